@@ -3,6 +3,7 @@ package client
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -206,7 +207,8 @@ func (c *Client) send(ctx context.Context, base string, r *request) (reply, erro
 // unsent reports whether err came before a connection stood.
 func unsent(err error) bool {
 	var e *net.OpError
-	return errors.As(err, &e) && e.Op == "dial"
+	var untrusted *tls.CertificateVerificationError
+	return errors.As(err, &e) && e.Op == "dial" || errors.As(err, &untrusted) || errors.Is(err, http.ErrSchemeMismatch)
 }
 
 func readBody(resp *http.Response) ([]byte, error) {

@@ -36,14 +36,14 @@ type Client struct {
 }
 
 // New makes a client for a list of base URLs separated by commas, such as
-// "http://10.0.0.1:7942,http://10.0.0.2:7942"; the scheme defaults to http. It opens
-// no connection. An empty list is ErrNoNodes.
+// "http://10.0.0.1:7942,http://10.0.0.2:7942"; the scheme defaults to http, with WithTLS or
+// WithCAFile to https. It opens no connection. An empty list is ErrNoNodes.
 func New(addrs string, opts ...Option) (*Client, error) {
 	o := defaults()
 	for _, set := range opts {
 		set(&o)
 	}
-	if err := o.validate(); err != nil {
+	if err := errors.Join(o.validate(), o.loadCAFile()); err != nil {
 		return nil, err
 	}
 	var bases []string
@@ -51,7 +51,7 @@ func New(addrs string, opts ...Option) (*Client, error) {
 		if a = strings.TrimSpace(a); a == "" {
 			continue
 		}
-		base, err := baseURL(a)
+		base, err := o.baseURL(a)
 		if err != nil {
 			return nil, err
 		}
@@ -88,8 +88,12 @@ func newTransport(o options, nodes int) *http.Transport {
 }
 
 // baseURL checks an address and brings it into the form scheme://host[:port][/path].
-func baseURL(addr string) (string, error) {
-	if !strings.Contains(addr, "://") {
+func (o *options) baseURL(addr string) (string, error) {
+	switch {
+	case strings.Contains(addr, "://"):
+	case o.tls != nil:
+		addr = "https://" + addr
+	default:
 		addr = "http://" + addr
 	}
 	u, err := url.Parse(addr)
@@ -120,7 +124,7 @@ func (c *Client) Nodes() []string { return c.nodes.bases() }
 // is its reason. It asks once, and what it learns does not change how the client
 // routes.
 func (c *Client) Ping(ctx context.Context, node string) error {
-	base, err := baseURL(node)
+	base, err := c.opt.baseURL(node)
 	if err != nil {
 		return err
 	}

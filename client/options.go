@@ -2,9 +2,11 @@ package client
 
 import (
 	"crypto/tls"
+	"crypto/x509"
 	"encoding/base64"
 	"fmt"
 	"log/slog"
+	"os"
 	"time"
 )
 
@@ -51,6 +53,7 @@ type options struct {
 	idleConnections int
 	cautious        bool
 	tls             *tls.Config
+	caFile          string
 	log             *slog.Logger
 }
 
@@ -77,6 +80,25 @@ func (o *options) validate() error {
 		return fmt.Errorf("narad client: %d idle connections: want 1 or more", o.idleConnections)
 	case o.name == "":
 		return fmt.Errorf("narad client: empty name: batch consumes need one")
+	}
+	return nil
+}
+
+// loadCAFile makes the file of WithCAFile a part of the TLS settings.
+func (o *options) loadCAFile() error {
+	if o.caFile == "" {
+		return nil
+	}
+	bundle, err := os.ReadFile(o.caFile)
+	if err != nil {
+		return fmt.Errorf("narad client: CA file: %w", err)
+	}
+	if o.tls = o.tls.Clone(); o.tls == nil {
+		o.tls = &tls.Config{}
+	}
+	o.tls.RootCAs = x509.NewCertPool()
+	if !o.tls.RootCAs.AppendCertsFromPEM(bundle) {
+		return fmt.Errorf("narad client: CA file %s holds no certificate in PEM form", o.caFile)
 	}
 	return nil
 }
@@ -118,6 +140,10 @@ func WithBasicAuth(user, password string) Option {
 
 // WithTLS sets how https base URLs are verified and which certificate is shown.
 func WithTLS(cfg *tls.Config) Option { return func(o *options) { o.tls = cfg } }
+
+// WithCAFile has https base URLs verified against the certificates of a PEM file in place of the
+// system's, or those of WithTLS. New reads it.
+func WithCAFile(path string) Option { return func(o *options) { o.caFile = path } }
 
 // WithName sets the X-Narad-Client header, by which the server tells programs from
 // browsers, and its operators tell one program from another.

@@ -158,7 +158,7 @@ func devClusterBanner(io stdio, s *supervisor, dir string, scratch bool) {
 	}
 	first, last := s.processes[0].node, s.processes[len(s.processes)-1].node
 	flag := ""
-	if "http://"+first.api() != defaultServer {
+	if first.api() != defaultServer {
 		flag = " -s http://" + first.api()
 	}
 	fmt.Fprintf(io.out, `

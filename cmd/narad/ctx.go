@@ -109,7 +109,7 @@ var contextName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
 func contextAdd(r *remote) *cobra.Command {
 	return &cobra.Command{
 		Use: "add <name> --server <url>", Short: "Add a context, or change one", Args: cobra.ExactArgs(1),
-		Long:    "Add a context from --server, --user and --password or --password-stdin, or change the one of\nthat name. The first one added is selected.",
+		Long:    "Add a context from --server, --ca-file, --user and --password or --password-stdin, or change the one of\nthat name. The first one added is selected.",
 		Example: "  narad ctx add prod --server https://narad.example.com --user orders --password-stdin < password.txt",
 		RunE: func(_ *cobra.Command, args []string) error {
 			if !contextName.MatchString(args[0]) {
@@ -121,6 +121,12 @@ func contextAdd(r *remote) *cobra.Command {
 			l := login{Server: r.server, User: r.user}
 			if err := r.readPassword(&l); err != nil {
 				return err
+			}
+			if r.caFile != "" {
+				var err error
+				if l.CAFile, err = filepath.Abs(r.caFile); err != nil { // it is used from any directory
+					return err
+				}
 			}
 			c, err := changeContexts(func(c *contexts) error {
 				c.Contexts[args[0]] = l

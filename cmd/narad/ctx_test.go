@@ -89,11 +89,11 @@ func TestWhereACommandGoes(t *testing.T) {
 	check("default", login{Server: defaultServer})
 	must(t, "", "ctx", "add", "a", "-s", "http://a", "-u", "ua", "-p", "pa")
 	must(t, "", "ctx", "add", "b", "-s", "http://b", "-u", "ub", "-p", "pb")
-	check("selected context", login{"http://a", "ua", "pa"})
-	check("named context", login{"http://b", "ub", "pb"}, "--ctx", "b")
+	check("selected context", login{"http://a", "ua", "pa", ""})
+	check("named context", login{"http://b", "ub", "pb", ""}, "--ctx", "b")
 	t.Setenv("NARAD_USER", "ue")
-	check("environment over context", login{"http://a", "ue", "pa"})
-	check("flags over environment", login{"http://f", "uf", "typed"}, "-s", "http://f", "-u", "uf", "--password-stdin")
+	check("environment over context", login{"http://a", "ue", "pa", ""})
+	check("flags over environment", login{"http://f", "uf", "typed", ""}, "-s", "http://f", "-u", "uf", "--password-stdin")
 	for _, name := range environment {
 		t.Setenv("NARAD_USER", "")
 		t.Setenv(name, "x")
@@ -114,7 +114,9 @@ func TestCredentialsOverPlainHTTPAreWarnedAbout(t *testing.T) {
 	} {
 		var e strings.Builder
 		r := &remote{stdio: stdio{err: &e}}
-		r.warnPlain(login{Server: server, User: "ann", Password: "s3cret"})
+		if _, err := r.connect(login{Server: server, User: "ann", Password: "s3cret"}); err != nil {
+			t.Fatal(err)
+		}
 		if got := strings.HasPrefix(e.String(), `warning: sending credentials for "ann" over plain http to `); got != warned {
 			t.Errorf("%s: warned %v, want %v: %s", server, got, warned, e.String())
 		}

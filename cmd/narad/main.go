@@ -60,6 +60,9 @@ func run(ctx context.Context, args []string, io stdio) int {
 		return exitFailure
 	}
 	fmt.Fprintf(io.err, "narad: %v\n", err)
+	if text := advice(err); text != "" {
+		fmt.Fprintln(io.err, text)
+	}
 	return exitFailure
 }
 

@@ -16,15 +16,15 @@ import (
 	"github.com/narad-mq/narad/client"
 )
 
-const defaultServer = "http://127.0.0.1:7942"
+const defaultServer = "127.0.0.1:7942"
 
 // remote is what the client verbs share: where to send, as whom.
 type remote struct {
 	stdio
 	root *cobra.Command // its persistent flags are the ones below
 
-	server, user, password, ctx string
-	passwordStdin               bool
+	server, user, password, caFile, ctx string
+	passwordStdin                       bool
 }
 
 func newRemote(io stdio, root *cobra.Command) *remote {
@@ -34,6 +34,7 @@ func newRemote(io stdio, root *cobra.Command) *remote {
 	flags.StringVarP(&r.user, "user", "u", "", "user name (environment: NARAD_USER)")
 	flags.StringVarP(&r.password, "password", "p", "", "password (environment: NARAD_PASS); visible to other processes, better --password-stdin")
 	flags.BoolVar(&r.passwordStdin, "password-stdin", false, "read the password from the first line of standard input")
+	flags.StringVar(&r.caFile, "ca-file", "", "PEM file of the CA that https servers are verified against (environment: NARAD_CA_FILE; default: those of the system)")
 	flags.StringVar(&r.ctx, "ctx", "", "use this saved context, and nothing of the environment")
 	return r
 }
@@ -46,10 +47,11 @@ type login struct {
 	Server   string `json:"server"`
 	User     string `json:"user,omitempty"`
 	Password string `json:"password,omitempty"`
+	CAFile   string `json:"ca_file,omitempty"`
 }
 
 // environment are the variables of a login, in the order of its fields.
-var environment = [...]string{"NARAD_ADDR", "NARAD_USER", "NARAD_PASS"}
+var environment = [...]string{"NARAD_ADDR", "NARAD_USER", "NARAD_PASS", "NARAD_CA_FILE"}
 
 // login decides where to go, setting by setting: flag, then environment, then the
 // selected context, then the default. --ctx names the context and shuts the
@@ -71,7 +73,7 @@ func (r *remote) login() (login, error) {
 		}
 	} else {
 		l = saved.Contexts[saved.Current]
-		for i, field := range []*string{&l.Server, &l.User, &l.Password} {
+		for i, field := range []*string{&l.Server, &l.User, &l.Password, &l.CAFile} {
 			if v := os.Getenv(environment[i]); v != "" {
 				*field = v
 			}
@@ -82,6 +84,9 @@ func (r *remote) login() (login, error) {
 	}
 	if r.given("user") {
 		l.User = r.user
+	}
+	if r.given("ca-file") {
+		l.CAFile = r.caFile
 	}
 	if l.Server == "" {
 		l.Server = defaultServer
@@ -149,14 +154,16 @@ func (r *remote) openAt(server string, opts ...client.Option) (*client.Client, e
 
 // connect makes the client for a login.
 func (r *remote) connect(l login, opts ...client.Option) (*client.Client, error) {
-	opts = append([]client.Option{client.WithName("narad-cli/" + version()), client.WithLogger(warnings(r.err))}, opts...)
+	opts = append([]client.Option{client.WithName("narad-cli/" + version()), client.WithLogger(warnings(r.err)), client.WithCAFile(l.CAFile)}, opts...)
 	if l.User != "" {
-		r.warnPlain(l)
 		opts = append(opts, client.WithBasicAuth(l.User, l.Password))
 	}
 	c, err := client.New(l.Server, opts...)
 	if err != nil {
 		return nil, usageError{err}
+	}
+	if l.User != "" {
+		r.warnPlain(l.User, c.Nodes())
 	}
 	return c, nil
 }
@@ -201,16 +208,13 @@ func (r *remote) ask(doing string, f func(ctx context.Context, cl *client.Client
 }
 
 // warnPlain says when credentials are about to cross a network in the clear.
-func (r *remote) warnPlain(l login) {
-	for server := range strings.SplitSeq(l.Server, ",") {
-		if !strings.Contains(server, "://") {
-			server = "http://" + server
-		}
-		u, err := url.Parse(strings.TrimSpace(server))
+func (r *remote) warnPlain(user string, servers []string) {
+	for _, server := range servers {
+		u, err := url.Parse(server)
 		if err != nil || u.Scheme != "http" || loopback(u.Hostname()) {
 			continue
 		}
-		fmt.Fprintf(r.err, "warning: sending credentials for %q over plain http to %s; use an https:// server URL\n", l.User, u.Host)
+		fmt.Fprintf(r.err, "warning: sending credentials for %q over plain http to %s; use an https:// server URL\n", user, u.Host)
 	}
 }
 

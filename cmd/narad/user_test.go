@@ -56,7 +56,7 @@ func TestUserAndSchemaCommands(t *testing.T) {
 
 	must(t, "new-s3cret\n", "user", "password", "svc", "--user-password-stdin")
 	_, _, errOut = cli(t, "", "topic", "list", "-u", "svc", "-p", "svc-s3cret")
-	want(t, "the old password", errOut, `narad: list topics: narad: 401: invalid credentials\n`)
+	want(t, "the old password", errOut, `narad: list topics: narad: 401: invalid credentials\nUser and password come from .*\n`)
 	must(t, "", "topic", "list", "-u", "svc", "-p", "new-s3cret")
 	must(t, "own-s3cret\n", "user", "password", "svc", "-u", "svc", "-p", "new-s3cret", "--user-password-stdin")
 	must(t, "", "user", "rm", "svc")

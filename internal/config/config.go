@@ -35,7 +35,11 @@ type HTTP struct {
 	MetricsAddr               string
 	MetricsUnauthenticated    bool
 	PprofAddr                 string
+	TLSCertFile, TLSKeyFile   string // PEM, of the API port: both or none
 }
+
+// TLS reports whether the API port speaks TLS.
+func (h *HTTP) TLS() bool { return h.TLSCertFile != "" }
 
 // LongestWait is how long a consume may wait, asked here or through another node (SRV-4).
 func (h *HTTP) LongestWait() time.Duration {
@@ -152,6 +156,8 @@ type key struct {
 func (c *Config) keys() []key {
 	return []key{
 		{"http.addr", "NARAD_HTTP_ADDR", &c.HTTP.Addr},
+		{"http.tls_cert_file", "NARAD_HTTP_TLS_CERT_FILE", &c.HTTP.TLSCertFile},
+		{"http.tls_key_file", "NARAD_HTTP_TLS_KEY_FILE", &c.HTTP.TLSKeyFile},
 		{"http.read_timeout", "NARAD_HTTP_READ_TIMEOUT", &c.HTTP.ReadTimeout},
 		{"http.write_timeout", "NARAD_HTTP_WRITE_TIMEOUT", &c.HTTP.WriteTimeout},
 		{"http.idle_timeout", "NARAD_HTTP_IDLE_TIMEOUT", &c.HTTP.IdleTimeout},

@@ -125,17 +125,22 @@ func (c *Config) validatePeers(p *problems) {
 	}
 	p.check(len(cl.Peers) >= peersMin && len(cl.Peers) <= peersMax,
 		"cluster.peers has %d entries, want none or %d to %d", len(cl.Peers), peersMin, peersMax)
+	named := cl.Peers
 	c.fillAPIPorts(p)
 	owner := map[string]string{} // address -> id
 	seen := map[string]bool{}
-	for _, peer := range cl.Peers {
+	for i, peer := range cl.Peers {
 		p.check(validNodeID(peer.ID), "cluster.peers: id %q: want 1 to %d of A-Z a-z 0-9 . _ -", peer.ID, nodeIDMax)
 		p.check(!seen[peer.ID], "cluster.peers names %q twice", peer.ID)
 		seen[peer.ID] = true
 		checkDialable(p, "cluster.peers: addr of "+peer.ID, peer.RaftAddr)
 		for _, addr := range []string{peer.RaftAddr, peer.APIAddr} {
 			other, taken := owner[addr]
-			p.check(!taken || addr == "", "cluster.peers: %s of %q is also an address of %q", addr, peer.ID, other)
+			advice := ""
+			if addr == peer.APIAddr && named[i].APIAddr == "" {
+				advice = fmt.Sprintf(`: nodes on one host need their API ports too, as in %s/<port of its http.addr>, or "api_port" in the file`, named[i])
+			}
+			p.check(!taken || addr == "", "cluster.peers: %s of %q is also an address of %q%s", addr, peer.ID, other, advice)
 			owner[addr] = peer.ID
 		}
 	}

@@ -43,15 +43,20 @@ func (c *Config) CheckPosture(secret bool) error {
 func (c *Config) RaftTLS() bool { return c.Security.ClusterTLSCertFile != "" }
 
 // PlaintextReason says why CheckPosture lets a Raft transport without TLS pass, for the
-// line that tells of it at start.
+// line that tells of it at the start of a node that is not Standalone.
 func (c *Config) PlaintextReason() string {
-	switch {
-	case !c.Security.Enabled:
+	if !c.Security.Enabled {
 		return "security.enabled is off"
-	case loopback(c.Cluster.Addr) && len(c.Cluster.Peers) == 0:
-		return "cluster.addr is a loopback address"
 	}
 	return "security.allow_plaintext_raft is set"
+}
+
+// Standalone reports whether the node has no peers, and a Raft port that no other machine reaches.
+func (c *Cluster) Standalone() bool { return len(c.Peers) == 0 && loopback(c.Addr) }
+
+// PasswordsInTheClear reports whether other machines are asked for credentials without TLS.
+func (c *Config) PasswordsInTheClear() bool {
+	return c.Security.Enabled && !c.HTTP.TLS() && !loopback(c.HTTP.Addr)
 }
 
 // loopback reports whether addr can be reached from this machine only.

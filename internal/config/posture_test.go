@@ -15,7 +15,7 @@ func TestCheckPosture(t *testing.T) {
 		addr, advertise    string
 		refusals, allowing []string
 	}{
-		{name: "default", secured: true, addr: ":7943", refusals: []string{plaintext, unadvertised}},
+		{name: "no host", secured: true, addr: ":7943", refusals: []string{plaintext, unadvertised}},
 		{name: "loopback v4", secured: true, addr: "127.0.0.1:7943", allowing: []string{plaintext, unadvertised}},
 		{name: "loopback v4, another", secured: true, addr: "127.9.9.9:7943", allowing: []string{plaintext}},
 		{name: "loopback v6", secured: true, addr: "[::1]:7943", allowing: []string{plaintext, unadvertised}},
@@ -74,13 +74,39 @@ func TestPlaintextReason(t *testing.T) {
 		want     string
 	}{
 		{Security{}, "127.0.0.1:1", "security.enabled is off"},
-		{Security{Enabled: true}, "127.0.0.1:1", "cluster.addr is a loopback address"},
 		{Security{Enabled: true, AllowPlaintextRaft: true}, "10.0.0.7:1", "security.allow_plaintext_raft is set"},
 	} {
 		c := Default()
 		c.Security, c.Cluster.Addr = tc.security, tc.addr
 		if got := c.PlaintextReason(); got != tc.want {
 			t.Errorf("%+v at %s: %q, want %q", tc.security, tc.addr, got, tc.want)
+		}
+	}
+}
+
+func TestCFG8RaftOfANodeAloneStaysOnLoopback(t *testing.T) {
+	for advertise, want := range map[string]string{"": "127.0.0.1:7943", "10.0.0.7:7943": ":7943"} {
+		c := Default()
+		c.Cluster.AdvertiseAddr = advertise
+		if err := c.Validate(); err != nil || c.Cluster.Addr != want {
+			t.Errorf("advertised as %q: bound to %s, want %s: %v", advertise, c.Cluster.Addr, want, err)
+		}
+		if err := c.CheckPosture(false); (err == nil) != (advertise == "") {
+			t.Errorf("advertised as %q, without TLS: %v", advertise, err)
+		}
+	}
+}
+
+func TestRefusalsSayTheWayOut(t *testing.T) {
+	c := Default()
+	c.HTTP.TLSKeyFile = "key.pem"
+	if err := c.Set("cluster.peers", "n1@host:7943,n2@host:7945,n3@host:7947"); err != nil {
+		t.Fatal(err)
+	}
+	err := c.Validate()
+	for _, want := range []string{"set both or none", "n2@host:7945/<port of its http.addr>", `"api_port"`} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v lacks %q", err, want)
 		}
 	}
 }

@@ -31,7 +31,7 @@ func (p *problems) check(ok bool, format string, args ...any) {
 
 // Validate checks the merged settings and reports every problem found, one per
 // line, each naming its key and both values. It completes what one setting takes from
-// another: the API port of peers that were named without one.
+// another: the API port of peers that were named without one, and the Raft host of a node alone.
 func (c *Config) Validate() error {
 	var p problems
 	c.validateHTTP(&p)
@@ -61,6 +61,7 @@ func (c *Config) validateHTTP(p *problems) {
 		checkAddr(p, "http.pprof_addr", h.PprofAddr)
 		p.check(distinct(h.PprofAddr, h.Addr), "http.pprof_addr %s must differ from http.addr", h.PprofAddr)
 	}
+	p.check(h.TLS() == (h.TLSKeyFile != ""), "http.tls_cert_file (%q) and http.tls_key_file (%q) go together: set both or none", h.TLSCertFile, h.TLSKeyFile)
 	p.check(h.ReadTimeout > 0, "http.read_timeout (%v) must be > 0", h.ReadTimeout)
 	p.check(h.WriteTimeout > 0, "http.write_timeout (%v) must be > 0", h.WriteTimeout)
 	p.check(h.IdleTimeout > 0, "http.idle_timeout (%v) must be > 0", h.IdleTimeout)
@@ -82,6 +83,9 @@ func (c *Config) validateCluster(p *problems) {
 	p.check(distinct(cl.Addr, c.HTTP.Addr), "cluster.addr (%s) must differ from http.addr (%s)", cl.Addr, c.HTTP.Addr)
 	if cl.AdvertiseAddr != "" {
 		checkDialable(p, "cluster.advertise_addr", cl.AdvertiseAddr)
+	}
+	if len(cl.Peers) == 0 && cl.AdvertiseAddr == "" && strings.HasPrefix(cl.Addr, ":") {
+		cl.Addr = "127.0.0.1" + cl.Addr // nobody is to dial it (CFG-8)
 	}
 	c.validatePeers(p)
 	p.check(validNodeID(cl.NodeID), "cluster.node_id %q: want 1 to %d of A-Z a-z 0-9 . _ -", cl.NodeID, nodeIDMax)

@@ -19,6 +19,7 @@ import (
 	"github.com/narad-mq/narad/internal/broker"
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/config"
+	"github.com/narad-mq/narad/internal/httpserver"
 	"github.com/narad-mq/narad/internal/ingress"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/router"
@@ -199,11 +200,11 @@ func serveWith(t testing.TB, edit func(*config.HTTP), secured bool) *server {
 		t.Fatal(err)
 	}
 	s.addr = l.Addr().String()
-	srv := NewServer(s.api, cfg)
+	srv := httpserver.New(s.api, cfg, s.api.log)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		_ = srv.Serve(LimitListener(l, cfg.MaxConnections, clock.Real()))
+		_ = srv.Serve(httpserver.LimitListener(l, cfg.MaxConnections, clock.Real()))
 	}()
 	s.stop = func() {
 		_ = srv.Close()

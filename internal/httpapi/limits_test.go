@@ -18,6 +18,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/config"
+	"github.com/narad-mq/narad/internal/httpserver"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/telemetry"
 	"github.com/narad-mq/narad/internal/testutil"
@@ -308,7 +309,7 @@ func (*timeoutError) Temporary() bool { return true }
 func TestServerSettings(t *testing.T) {
 	cfg := config.Default().HTTP
 	a := New(Options{Config: cfg, Clock: clock.Real(), Logger: telemetry.Discard()})
-	srv := NewServer(a, cfg)
+	srv := httpserver.New(a, cfg, a.log)
 	if srv.ReadHeaderTimeout != 5*time.Second || srv.ReadTimeout != 10*time.Second || srv.WriteTimeout != 30*time.Second || srv.IdleTimeout != time.Minute {
 		t.Fatalf("timeouts %v %v %v", srv.ReadHeaderTimeout, srv.WriteTimeout, srv.IdleTimeout)
 	}
@@ -316,7 +317,7 @@ func TestServerSettings(t *testing.T) {
 		t.Fatalf("a change may take %v", a.writeBudget)
 	}
 	cfg.MaxHeaderBytes, cfg.MaxConsumeWait = 4096, 0
-	if srv := NewServer(a, cfg); srv.MaxHeaderBytes < 1 {
+	if srv := httpserver.New(a, cfg, a.log); srv.MaxHeaderBytes < 1 {
 		t.Fatalf("MaxHeaderBytes %d means the library's own default", srv.MaxHeaderBytes)
 	}
 	if a := New(Options{Config: cfg, Clock: clock.Real(), Logger: telemetry.Discard()}); a.maxWait != 30*time.Second {

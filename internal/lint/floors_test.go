@@ -52,6 +52,8 @@ var floors = map[string]floor{
 	"internal/catalog":   {level: 2, also: []string{"internal/boltfile"}},
 	"internal/boltfile":  {level: 2},
 
+	"internal/httpserver": {level: 2},
+
 	"internal/identity": {level: 2},
 	"internal/datadir":  {level: 2},
 

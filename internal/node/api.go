@@ -7,10 +7,12 @@ import (
 	"github.com/narad-mq/narad/internal/controller"
 	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/httpapi"
+	"github.com/narad-mq/narad/internal/httpserver"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/reclaim"
 	"github.com/narad-mq/narad/internal/topics"
 	"github.com/narad-mq/narad/internal/users"
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
@@ -23,8 +25,30 @@ func (n *Node) listen(context.Context) error {
 	if err := n.setClusterSecret(); err != nil {
 		return err
 	}
-	n.listeners = &listeners{log: n.log, clock: n.clk, fail: n.fail}
+	cert, err := n.loadCertificate()
+	if err != nil {
+		return err
+	}
+	n.listeners = &listeners{log: n.log, clock: n.clk, fail: n.fail, cert: cert}
 	return n.listeners.open(n.api, n.cfg.HTTP, n.listenRPC)
+}
+
+// loadCertificate returns that of the API port, nil where it has no TLS.
+func (n *Node) loadCertificate() (*httpserver.Certificate, error) {
+	if n.cfg.PasswordsInTheClear() {
+		n.log.Warn("the API has no TLS, so passwords and messages cross the network in the clear: "+
+			"set http.tls_cert_file and http.tls_key_file, or end TLS in front of the node", "addr", n.cfg.HTTP.Addr)
+	}
+	if !n.cfg.HTTP.TLS() {
+		return nil, nil
+	}
+	cert, err := httpserver.LoadCertificate(n.cfg.HTTP, n.clk, n.log)
+	if err != nil {
+		return nil, err
+	}
+	return cert, n.reg.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "narad_http_tls_cert_not_after_seconds", Help: "Unix time at which the certificate of the API port expires.",
+	}, func() float64 { return float64(cert.NotAfter().Unix()) }))
 }
 
 // openAccess opens the check of credentials. On a secured node it also makes the first user,
@@ -80,6 +104,6 @@ func (n *Node) openRoutes(context.Context) error {
 	})
 	n.servePeers()
 	registerBoot(n.reg, n.clk.Now().Sub(n.began), n.Ready)
-	n.log.Info("http listening", "addr", n.listeners.api.Addr().String())
+	n.log.Info("http listening", "addr", n.listeners.api.Addr().String(), "tls", n.cfg.HTTP.TLS())
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/config"
 	"github.com/narad-mq/narad/internal/httpapi"
+	"github.com/narad-mq/narad/internal/httpserver"
 )
 
 // listeners are the node's HTTP ports: the API, and where configured the metrics and pprof
@@ -20,7 +21,8 @@ import (
 type listeners struct {
 	log     *slog.Logger
 	clock   clock.Clock
-	fail    func(error) // is called by one that ends by itself
+	fail    func(error)             // is called by one that ends by itself
+	cert    *httpserver.Certificate // of the API; nil without TLS
 	api     net.Listener
 	servers []*http.Server
 }
@@ -52,7 +54,11 @@ func (l *listeners) open(api *httpapi.API, cfg config.HTTP, listenRPC func(addr 
 	if err := l.bindAPI(cfg.Addr, listenRPC); err != nil {
 		return err
 	}
-	l.serve("http.addr", l.api, httpapi.NewServer(api, cfg), cfg.MaxConnections)
+	clients := httpserver.LimitListener(l.api, cfg.MaxConnections, l.clock)
+	if l.cert != nil {
+		clients = l.cert.Listener(clients)
+	}
+	l.serve("http.addr", clients, httpserver.New(api, cfg, l.log))
 	return nil
 }
 
@@ -86,14 +92,14 @@ func (l *listeners) listen(key, addr string, s *http.Server) error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", key, err)
 	}
-	l.serve(key, bound, s, 0)
+	l.serve(key, bound, s)
 	return nil
 }
 
-func (l *listeners) serve(key string, bound net.Listener, s *http.Server, connections int) {
+func (l *listeners) serve(key string, bound net.Listener, s *http.Server) {
 	l.servers = append(l.servers, s)
 	go func() {
-		if err := s.Serve(httpapi.LimitListener(bound, connections, l.clock)); !errors.Is(err, http.ErrServerClosed) {
+		if err := s.Serve(bound); !errors.Is(err, http.ErrServerClosed) {
 			l.fail(fmt.Errorf("%s: %w", key, err))
 		}
 	}()

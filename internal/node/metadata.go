@@ -20,9 +20,12 @@ import (
 
 func (n *Node) openMetastore(ctx context.Context) error {
 	o := metastoreOptions(&n.cfg)
-	if o.TLS != nil {
+	switch {
+	case o.TLS != nil:
 		n.log.Info("raft metadata transport secured with mutual TLS")
-	} else {
+	case n.cfg.Cluster.Standalone():
+		n.log.Info("raft listens on loopback only: this node runs alone, and no other machine can join it", "addr", o.BindAddr)
+	default:
 		n.log.Warn("raft metadata transport is plaintext", "reason", n.cfg.PlaintextReason())
 	}
 	var err error

@@ -1,7 +1,8 @@
-package httpapi
+package httpserver
 
 import (
 	"context"
+	"crypto/tls"
 	"net"
 	"net/http"
 	"sync"
@@ -160,6 +161,9 @@ type connKey struct{}
 
 // withConn is the http.Server's ConnContext.
 func withConn(ctx context.Context, conn net.Conn) context.Context {
+	if secure, ok := conn.(*tls.Conn); ok {
+		conn = secure.NetConn()
+	}
 	if c, ok := conn.(*limitConn); ok {
 		return context.WithValue(ctx, connKey{}, c)
 	}

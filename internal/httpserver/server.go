@@ -1,4 +1,6 @@
-package httpapi
+// Package httpserver holds the connections of the API port: how many there may be, how long
+// they may take, and their TLS. What is asked over them is the business of httpapi.
+package httpserver
 
 import (
 	"log/slog"
@@ -14,12 +16,12 @@ const headerTimeout = 5 * time.Second
 // headerSlop is what net/http reads past MaxHeaderBytes before it refuses.
 const headerSlop = 4096
 
-// NewServer makes the server of the API port. The read timeout bounds headers and
+// New makes the server of the API port. The read timeout bounds headers and
 // body; net/http lifts it once the body is read, so a long poll may outlast it.
 // The caller serves it on LimitListener and shuts it down.
-func NewServer(a *API, cfg config.HTTP) *http.Server {
+func New(h http.Handler, cfg config.HTTP, log *slog.Logger) *http.Server {
 	return &http.Server{
-		Handler:                      noted{a},
+		Handler:                      noted{h},
 		ConnContext:                  withConn,
 		ReadHeaderTimeout:            headerTimeout,
 		ReadTimeout:                  cfg.ReadTimeout,
@@ -27,6 +29,6 @@ func NewServer(a *API, cfg config.HTTP) *http.Server {
 		IdleTimeout:                  cfg.IdleTimeout,
 		MaxHeaderBytes:               max(cfg.MaxHeaderBytes-headerSlop, 1),
 		DisableGeneralOptionsHandler: true, // OPTIONS * is a route nobody has
-		ErrorLog:                     slog.NewLogLogger(a.log.Handler(), slog.LevelDebug),
+		ErrorLog:                     slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
 }

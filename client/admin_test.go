@@ -10,15 +10,15 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/narad-mq/narad/client"
 )
 
 func TestTopics(t *testing.T) {
 	c := dial(t)
-	forever := int64(0)
-	made, err := c.CreateTopic(bg, client.CreateTopic{Name: "admin-a", Partitions: 4, RetentionMS: &forever, VisibilityTimeoutMS: 5000})
-	if err != nil || made.Partitions != 4 || made.RetentionMS != 0 || made.VisibilityTimeoutMS != 5000 {
+	made, err := c.CreateTopic(bg, client.CreateTopic{Name: "admin-a", Partitions: 4, Retention: client.Forever, VisibilityTimeout: 5 * time.Second})
+	if err != nil || made.Partitions != 4 || made.Retention != client.Forever || made.VisibilityTimeout != 5*time.Second {
 		t.Fatalf("created %+v, %v", made, err)
 	}
 	_, err = c.CreateTopic(bg, client.CreateTopic{Name: "admin-a"})

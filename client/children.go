@@ -9,8 +9,8 @@ import (
 
 // ChildStatus is one child of a parent and how far behind its copy is.
 type ChildStatus struct {
-	Name    string `json:"name"`
-	DelayMS int64  `json:"delay_ms"`
+	Name  string        `json:"name"`
+	Delay time.Duration `json:"-"`
 	// LagMessages counts the parent's committed messages that are not in the child yet.
 	// For a delay child those that are not due are among them.
 	LagMessages int64 `json:"lag_messages"`
@@ -29,9 +29,9 @@ type Children struct {
 // returns the parent. A link the two cannot have is ErrConflict.
 func (c *Client) Attach(ctx context.Context, parent, child string, delay time.Duration) (Topic, error) {
 	in := struct {
-		Child   string `json:"child"`
-		DelayMS int64  `json:"delay_ms,omitempty"`
-	}{child, delay.Milliseconds()}
+		Child string `json:"child"`
+		Delay millis `json:"delay_ms,omitempty"`
+	}{child, millis(delay)}
 	var out Topic
 	err := c.doJSON(ctx, &request{op: opChange, method: http.MethodPost, path: topicPath(parent, "/children"), want: http.StatusOK}, in, &out)
 	return out, err

@@ -10,17 +10,17 @@ import (
 
 // Member is a node of the cluster, as the node that was asked knows it.
 type Member struct {
-	ID              string  `json:"id"`
-	Addr            string  `json:"addr"`           // host:port of its API
-	Zone            string  `json:"zone,omitempty"` // what fails with it; "" = its configuration does not say
-	Status          string  `json:"status"`         // alive or dead; unknown where the node that answers sees no leader
-	Draining        bool    `json:"draining"`
-	OwnedPartitions int     `json:"owned_partitions"`
-	Copies          int     `json:"copies"` // of partitions that others lead
-	OutboundMoves   int     `json:"outbound_moves"`
-	Voter           bool    `json:"voter"`  // it counts toward the quorum
-	Leader          bool    `json:"leader"` // of the metadata
-	HeartbeatAge    float64 `json:"heartbeat_age_seconds"`
+	ID              string        `json:"id"`
+	Addr            string        `json:"addr"`           // host:port of its API
+	Zone            string        `json:"zone,omitempty"` // what fails with it; "" = its configuration does not say
+	Status          string        `json:"status"`         // alive or dead; unknown where the node that answers sees no leader
+	Draining        bool          `json:"draining"`
+	OwnedPartitions int           `json:"owned_partitions"`
+	Copies          int           `json:"copies"` // of partitions that others lead
+	OutboundMoves   int           `json:"outbound_moves"`
+	Voter           bool          `json:"voter"`  // it counts toward the quorum
+	Leader          bool          `json:"leader"` // of the metadata
+	HeartbeatAge    time.Duration `json:"-"`
 	// With detail one of these: what the member says of itself, or why it did not.
 	NodeStatus  *NodeStatus `json:"node_status,omitempty"`
 	StatusError string      `json:"status_error,omitempty"`

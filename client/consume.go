@@ -98,7 +98,7 @@ func (c *Client) Consume(ctx context.Context, topic string, h Handler, o Consume
 		}
 		return fmt.Errorf("consume %s: %w", topic, err)
 	}
-	visibility := time.Duration(t.VisibilityTimeoutMS) * time.Millisecond
+	visibility := t.VisibilityTimeout
 	if visibility <= 0 {
 		return fmt.Errorf("consume %s: visibility timeout of %v", topic, visibility)
 	}

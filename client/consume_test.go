@@ -111,7 +111,7 @@ func TestConsumeWorksOnEverythingOnce(t *testing.T) {
 			t.Parallel()
 			c := dial(t)
 			const visibility = 2 * time.Second
-			topic := newTopic(t, c, client.CreateTopic{VisibilityTimeoutMS: visibility.Milliseconds()})
+			topic := newTopic(t, c, client.CreateTopic{VisibilityTimeout: visibility})
 			const n = 300
 			produceN(t, c, topic, n)
 			var y tally
@@ -141,7 +141,7 @@ func TestConsumeWorksOnEverythingOnce(t *testing.T) {
 func TestConsumeHandsFailuresBack(t *testing.T) {
 	t.Parallel()
 	c := dial(t)
-	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeoutMS: 60_000})
+	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeout: time.Minute})
 	produceN(t, c, topic, 20)
 	var y tally
 	var done atomic.Int64
@@ -224,7 +224,7 @@ func (s *safeBuffer) String() string {
 func TestConsumeKeepsLeasesAlive(t *testing.T) {
 	t.Parallel()
 	c := dial(t)
-	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeoutMS: 600})
+	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeout: 600 * time.Millisecond})
 	produceN(t, c, topic, 6)
 	var y tally
 	var done atomic.Int64
@@ -253,7 +253,7 @@ func TestConsumeKeepsLeasesAlive(t *testing.T) {
 func TestConsumeEndsHandlersOfLostLeases(t *testing.T) {
 	t.Parallel()
 	c := dial(t)
-	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeoutMS: 600})
+	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeout: 600 * time.Millisecond})
 	produceN(t, c, topic, 1)
 	lost := make(chan error, 1)
 	var y tally
@@ -285,7 +285,7 @@ func TestConsumeEndsHandlersOfLostLeases(t *testing.T) {
 func TestConsumeShutdown(t *testing.T) {
 	t.Parallel()
 	c := dial(t)
-	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeoutMS: 60_000})
+	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeout: time.Minute})
 	produceN(t, c, topic, 10)
 	begun, finish := make(chan struct{}, 10), make(chan struct{})
 	stop := consuming(t, c, topic, func(ctx context.Context, _ client.Delivery) error {
@@ -318,7 +318,7 @@ func TestConsumeShutdown(t *testing.T) {
 func TestConsumeGrace(t *testing.T) {
 	t.Parallel()
 	c := dial(t)
-	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeoutMS: 60_000})
+	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeout: time.Minute})
 	produceN(t, c, topic, 1)
 	begun := make(chan struct{})
 	stop := consuming(t, c, topic, func(ctx context.Context, _ client.Delivery) error {
@@ -428,7 +428,7 @@ func TestConsumeInsistsOnAcks(t *testing.T) {
 				forward()
 			})
 			c := dialTo(t, m.URL, client.WithBackoff(time.Millisecond, 10*time.Millisecond))
-			topic := newTopic(t, c, client.CreateTopic{VisibilityTimeoutMS: visibility.Milliseconds()})
+			topic := newTopic(t, c, client.CreateTopic{VisibilityTimeout: visibility})
 			produceN(t, c, topic, 50)
 			var y tally
 			stop := consuming(t, c, topic, func(_ context.Context, d client.Delivery) error {
@@ -466,7 +466,7 @@ func TestConsumeExtendsPartitionsSideBySide(t *testing.T) {
 		forward()
 	})
 	c := dialTo(t, m.URL, client.WithBackoff(time.Millisecond, 10*time.Millisecond))
-	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeoutMS: visibility.Milliseconds()})
+	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeout: visibility})
 	for partition := range 2 {
 		if err := c.Produce(bg, topic, client.Message{Payload: []byte("x"), Pin: client.Partition(partition)}); err != nil {
 			t.Fatal(err)
@@ -510,7 +510,7 @@ func TestConsumeShutdownWithoutAcks(t *testing.T) {
 		forward()
 	})
 	c := dialTo(t, m.URL, client.WithBackoff(time.Millisecond, 10*time.Millisecond))
-	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeoutMS: 900})
+	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeout: 900 * time.Millisecond})
 	produceN(t, c, topic, 5)
 	var y tally
 	stop := consuming(t, c, topic, func(_ context.Context, d client.Delivery) error { y.add(d); return nil }, client.ConsumeOptions{Workers: 2})

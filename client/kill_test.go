@@ -72,7 +72,7 @@ func TestKilledNodeLosesNothingAcknowledged(t *testing.T) {
 	r := newRelay(t)
 	r.point(node.URL)
 	c := dialTo(t, "http://"+r.Addr().String(), client.WithTimeout(3*time.Second), client.WithBreaker(5, 50*time.Millisecond))
-	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeoutMS: 2000})
+	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeout: 2 * time.Second})
 
 	var stored, failed, worked tally
 	p := newProducer(t, c, topic, client.ProducerOptions{BatchMessages: 50})

@@ -8,30 +8,30 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"time"
 )
 
-// Topic is a topic as the server describes it. Times are Unix seconds, durations
-// milliseconds.
+// Topic is a topic as the server describes it. Times are Unix seconds.
 type Topic struct {
-	Name                string `json:"name"`
-	ID                  string `json:"id"` // changes when the topic is deleted and made again
-	Partitions          int    `json:"partitions"`
-	RetentionMS         int64  `json:"retention_ms"` // 0 = forever
-	VisibilityTimeoutMS int64  `json:"visibility_timeout_ms"`
-	MaxInFlight         int    `json:"max_in_flight_per_partition"`
-	MaxAckedAhead       int    `json:"max_acked_ahead_per_partition"`
-	CreatedAt           int64  `json:"created_at"`
-	Owner               string `json:"owner,omitempty"` // who made it; "" with security off
-	Role                string `json:"role,omitempty"`  // standalone, parent or child
+	Name              string        `json:"name"`
+	ID                string        `json:"id"` // changes when the topic is deleted and made again
+	Partitions        int           `json:"partitions"`
+	Retention         time.Duration `json:"-"` // or Forever
+	VisibilityTimeout time.Duration `json:"-"`
+	MaxInFlight       int           `json:"max_in_flight_per_partition"`
+	MaxAckedAhead     int           `json:"max_acked_ahead_per_partition"`
+	CreatedAt         int64         `json:"created_at"`
+	Owner             string        `json:"owner,omitempty"` // who made it; "" with security off
+	Role              string        `json:"role,omitempty"`  // standalone, parent or child
 
 	Replicas  int `json:"replicas,omitempty"`    // copies of each partition; 0 = one
 	MinInSync int `json:"min_in_sync,omitempty"` // copies that have to have a message before it is visible; 0 = the one
 
-	Children      []string `json:"children,omitempty"`        // of a parent, in the order they were attached
-	Parent        string   `json:"parent,omitempty"`          // of a child
-	AttachEpoch   string   `json:"attach_epoch,omitempty"`    // of a child; new on each attach
-	FanoutDelayMS int64    `json:"fanout_delay_ms,omitempty"` // of a delay child
-	AttachOffsets []int64  `json:"attach_offsets,omitempty"`  // of a child: where its copy begins, by parent partition
+	Children      []string      `json:"children,omitempty"`       // of a parent, in the order they were attached
+	Parent        string        `json:"parent,omitempty"`         // of a child
+	AttachEpoch   string        `json:"attach_epoch,omitempty"`   // of a child; new on each attach
+	FanoutDelay   time.Duration `json:"-"`                        // of a delay child
+	AttachOffsets []int64       `json:"attach_offsets,omitempty"` // of a child: where its copy begins, by parent partition
 }
 
 // PartitionStats describes one partition of a topic.
@@ -69,28 +69,28 @@ type TopicDetails struct {
 // CreateTopic is what a new topic may say about itself; a zero field takes the
 // server's default.
 type CreateTopic struct {
-	Name                string          `json:"name"`
-	Partitions          int             `json:"partitions,omitempty"`
-	RetentionMS         *int64          `json:"retention_ms,omitempty"` // nil = default; 0 = forever
-	VisibilityTimeoutMS int64           `json:"visibility_timeout_ms,omitempty"`
-	MaxInFlight         int             `json:"max_in_flight_per_partition,omitempty"`
-	MaxAckedAhead       int             `json:"max_acked_ahead_per_partition,omitempty"`
-	Replicas            int             `json:"replicas,omitempty"`        // copies of each partition, each on another node
-	MinInSync           int             `json:"min_in_sync,omitempty"`     // copies that a message needs; 0 = most of them
-	Schema              json.RawMessage `json:"schema,omitempty"`          // JSON Schema every payload must meet
-	Parent              string          `json:"parent,omitempty"`          // make it a child of this topic
-	FanoutDelayMS       int64           `json:"fanout_delay_ms,omitempty"` // of a child
+	Name              string          `json:"name"`
+	Partitions        int             `json:"partitions,omitempty"`
+	Retention         time.Duration   `json:"-"` // or Forever
+	VisibilityTimeout time.Duration   `json:"-"`
+	MaxInFlight       int             `json:"max_in_flight_per_partition,omitempty"`
+	MaxAckedAhead     int             `json:"max_acked_ahead_per_partition,omitempty"`
+	Replicas          int             `json:"replicas,omitempty"`    // copies of each partition, each on another node
+	MinInSync         int             `json:"min_in_sync,omitempty"` // copies that a message needs; 0 = most of them
+	Schema            json.RawMessage `json:"schema,omitempty"`      // JSON Schema every payload must meet
+	Parent            string          `json:"parent,omitempty"`      // make it a child of this topic
+	FanoutDelay       time.Duration   `json:"-"`                     // of a child
 }
 
-// AlterTopic is what may change in a topic's life; a nil field stays as it is. Its
+// AlterTopic is what may change in a topic's life; a nil or zero field stays as it is. Its
 // schema changes with SetSchema.
 type AlterTopic struct {
-	RetentionMS   *int64 `json:"retention_ms,omitempty"` // 0 = forever
-	Partitions    *int   `json:"partitions,omitempty"`   // only up
-	MaxInFlight   *int   `json:"max_in_flight_per_partition,omitempty"`
-	MaxAckedAhead *int   `json:"max_acked_ahead_per_partition,omitempty"`
-	Replicas      *int   `json:"replicas,omitempty"`    // up and down
-	MinInSync     *int   `json:"min_in_sync,omitempty"` // 0 = most of the replicas
+	Retention     time.Duration `json:"-"`                    // or Forever
+	Partitions    *int          `json:"partitions,omitempty"` // only up
+	MaxInFlight   *int          `json:"max_in_flight_per_partition,omitempty"`
+	MaxAckedAhead *int          `json:"max_acked_ahead_per_partition,omitempty"`
+	Replicas      *int          `json:"replicas,omitempty"`    // up and down
+	MinInSync     *int          `json:"min_in_sync,omitempty"` // 0 = most of the replicas
 }
 
 // CreateTopic makes a topic, ready for use when it returns. A name that exists is

@@ -28,8 +28,7 @@ type benchFlags struct {
 	message     template // its content, or one made of size bytes
 	batching    bool     // through the client's Producer
 	handlers    bool     // through the client's Consume
-	asJSON      bool
-	consumeAt   string // URL of the node that is consumed from; "" = the one produced to
+	consumeAt   string   // URL of the node that is consumed from; "" = the one produced to
 }
 
 func benchCommand(r *remote) *cobra.Command {
@@ -80,7 +79,7 @@ func benchVerb(r *remote, f *benchFlags, use, short, long string, run func(conte
 			if runErr != nil {
 				return runErr
 			}
-			return b.report()
+			return b.report(r.json)
 		},
 	}
 	fl := c.Flags()
@@ -91,7 +90,6 @@ func benchVerb(r *remote, f *benchFlags, use, short, long string, run func(conte
 	fl.DurationVarP(&f.duration, "duration", "d", 10*time.Second, "how long to run")
 	fl.Float64Var(&f.rate, "rate", 0, "messages per second over all connections (0 = as fast as possible)")
 	fl.IntVar(&f.partitions, "partitions", 0, "partitions of the new topic (0 = server default)")
-	fl.BoolVar(&f.asJSON, "json", false, "print the result as JSON")
 	switch use {
 	case "produce":
 		fl.StringVar(&f.file, "file", "", "send this file's content as every message, instead of --size bytes")

@@ -107,9 +107,9 @@ func (b *benchRun) result() benchResult {
 }
 
 // report prints the result; a run in which nothing succeeded is an error.
-func (b *benchRun) report() error {
+func (b *benchRun) report(asJSON bool) error {
 	r := b.result()
-	if b.flags.asJSON {
+	if asJSON {
 		if err := printJSON(b.out, r); err != nil {
 			return err
 		}

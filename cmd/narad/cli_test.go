@@ -56,7 +56,7 @@ func TestCommandsAgainstANode(t *testing.T) {
 	node.Start()
 	t.Setenv("NARAD_ADDR", node.URL)
 
-	out, _ := must(t, "", "topic", "create", "orders", "--partitions", "4", "--retention", "forever", "--visibility", "1m")
+	out, _ := must(t, "", "topic", "create", "orders", "--partitions", "4", "--retention", "forever", "--visibility", "1m", "--json")
 	var topic map[string]any
 	if err := json.Unmarshal([]byte(out), &topic); err != nil || topic["partitions"] != 4.0 || topic["retention_ms"] != 0.0 || topic["visibility_timeout_ms"] != 60000.0 {
 		t.Errorf("topic create: %v, %s", err, out)
@@ -64,7 +64,7 @@ func TestCommandsAgainstANode(t *testing.T) {
 	out, _ = must(t, "", "topic", "list")
 	want(t, "topic list", out, `NAME    PARTITIONS  RETENTION  ROLE\norders  4           forever    -\n`)
 	out, _ = must(t, "", "topic", "alter", "orders", "--retention", "48h", "--partitions", "6")
-	want(t, "topic alter", out, `(?s)\{.*"partitions": 6,.*"retention_ms": 172800000,.*\}\n`)
+	want(t, "topic alter", out, `(?s)Topic: +orders\nPartitions: +6\n.*Retention: +2d\nVisibility timeout: +1m\n.*`)
 	for _, verb := range []string{"create", "alter"} {
 		topic := map[string]string{"create": "many", "alter": "orders"}[verb]
 		code, _, errOut := cli(t, "", "topic", verb, topic, "--replicas", "3", "--min-in-sync", "2")
@@ -107,9 +107,8 @@ func TestCommandsAgainstANode(t *testing.T) {
 	want(t, "produce --committed", errOut, `accepted \(5 bytes\)\n`)
 	out, _ = must(t, "a\nb\n", "produce", "orders", "--lines", "--committed", "--json", "--partition", "2")
 	want(t, "produce --lines --committed --json", out, `\{"partition":2,"offset":3\}\n\{"partition":2,"offset":4\}\n`)
-	if code, _, _ = cli(t, "", "produce", "orders", "x", "--json"); code != exitUsage {
-		t.Errorf("produce --json without --committed: exit code %d, want %d", code, exitUsage)
-	}
+	out, _ = must(t, "", "produce", "orders", "x", "--json")
+	want(t, "produce --json", out, `\{"accepted":1\}\n`)
 
 	out, _ = must(t, "", "cluster", "members", "--detail")
 	want(t, "cluster members", out, `MEMBER +ADDRESS +ZONE +STATUS +METADATA +LEADS +COPIES +MOVING +HEARD +WAITING\nn1 +\S+ +- +alive +leader +6 +0 +0 +\ds ago +\d+\n`)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,24 +14,23 @@ import (
 
 func clusterCommand(r *remote) *cobra.Command {
 	return group("cluster", "Run a playground cluster, look at one, or bring one back (for admins)",
-		clusterDev(r.stdio), clusterMembers(r), clusterPartitions(r), clusterMoves(r), clusterRebalance(r), clusterDecommission(r), clusterRecover(r.stdio))
+		clusterDev(r.stdio), clusterMembers(r), clusterPartitions(r), clusterMoves(r), clusterRebalance(r), clusterDecommission(r), clusterRecover(r))
 }
 
 // clusterMembers lists the members, and holds the verb that removes what is none.
 func clusterMembers(r *remote) *cobra.Command {
-	var detail, asJSON bool
+	var detail bool
 	c := &cobra.Command{
 		Use: "members", Short: "List the members, what each leads and has copies of", Args: cobra.NoArgs,
 		RunE: r.ask("list members", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
 			members, err := cl.Members(ctx, detail)
-			if err != nil || asJSON {
-				return members, err
+			if err != nil {
+				return nil, err
 			}
-			return nil, printMembers(r.out, members, detail)
+			return nil, r.show(members, func(w io.Writer) { printMembers(w, members, detail) })
 		}),
 	}
 	c.Flags().BoolVar(&detail, "detail", false, "also ask every member how many accepted messages wait to be committed")
-	c.Flags().BoolVar(&asJSON, "json", false, "print them as a JSON array")
 	c.AddCommand(&cobra.Command{
 		Use: "forget <id>", Short: "Remove a Raft server that never became a member", Args: cobra.ExactArgs(1),
 		Long: "Remove a server that is in the Raft configuration and has no member record: a node\n" +
@@ -40,36 +38,34 @@ func clusterMembers(r *remote) *cobra.Command {
 		Example: "  narad cluster members forget narad-3",
 		RunE: r.ask("forget server", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			voter, err := cl.ForgetServer(ctx, args[0])
-			return struct {
-				ID    string `json:"id"`
-				Voter bool   `json:"voter"`
-			}{args[0], voter}, err
+			if err != nil {
+				return nil, err
+			}
+			return nil, r.say(map[string]any{"id": args[0], "voter": voter}, "%s is no Raft server any more.", args[0])
 		}),
 	})
 	return c
 }
 
-func printMembers(w io.Writer, members []client.Member, detail bool) error {
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprint(tw, "MEMBER\tADDRESS\tZONE\tSTATUS\tMETADATA\tLEADS\tCOPIES\tMOVING\tHEARD")
+func printMembers(w io.Writer, members []client.Member, detail bool) {
+	fmt.Fprint(w, "MEMBER\tADDRESS\tZONE\tSTATUS\tMETADATA\tLEADS\tCOPIES\tMOVING\tHEARD")
 	if detail {
-		fmt.Fprint(tw, "\tWAITING")
+		fmt.Fprint(w, "\tWAITING")
 	}
-	fmt.Fprintln(tw)
+	fmt.Fprintln(w)
 	for i := range members {
 		m := &members[i]
-		fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%s ago", m.ID, m.Addr, cmp.Or(m.Zone, "-"), statusOf(m), roleOf(m),
-			m.OwnedPartitions, m.Copies, m.OutboundMoves, time.Duration(m.HeartbeatAge*float64(time.Second)).Round(time.Second))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%s ago", m.ID, m.Addr, cmp.Or(m.Zone, "-"), statusOf(m), roleOf(m),
+			m.OwnedPartitions, m.Copies, m.OutboundMoves, m.HeartbeatAge.Round(time.Second))
 		switch {
 		case !detail:
 		case m.NodeStatus != nil:
-			fmt.Fprintf(tw, "\t%d", m.NodeStatus.DispatchBacklog)
+			fmt.Fprintf(w, "\t%d", m.NodeStatus.DispatchBacklog)
 		default:
-			fmt.Fprintf(tw, "\t%s", m.StatusError)
+			fmt.Fprintf(w, "\t%s", m.StatusError)
 		}
-		fmt.Fprintln(tw)
+		fmt.Fprintln(w)
 	}
-	return tw.Flush()
 }
 
 func statusOf(m *client.Member) string {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,47 +14,34 @@ import (
 )
 
 func clusterMoves(r *remote) *cobra.Command {
-	var asJSON bool
-	c := &cobra.Command{
+	return &cobra.Command{
 		Use: "moves", Short: "List the copies of partitions on their way", Args: cobra.NoArgs,
 		RunE: r.ask("list moves", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
-			moves, err := cl.Moves(ctx, true)
-			if err != nil || asJSON {
-				return moves, err
-			}
-			return nil, printMoves(r.out, moves)
+			return cl.Moves(ctx, true)
 		}),
 	}
-	c.Flags().BoolVar(&asJSON, "json", false, "print them as a JSON array")
-	return c
 }
 
 func clusterRebalance(r *remote) *cobra.Command {
-	var asJSON, dryRun bool
+	var dryRun bool
 	c := &cobra.Command{
 		Use: "rebalance", Short: "Move copies now to where they should be", Args: cobra.NoArgs,
 		Long: "Have copies set out now that should be on another member, and list them. The cluster does the\n" +
 			"same by itself within seconds of a change; the others follow, at most 8 partitions at a time.",
 		RunE: r.ask("rebalance", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
-			moves, err := cl.Rebalance(ctx, dryRun)
-			if err != nil || asJSON {
-				return moves, err
-			}
-			return nil, printMoves(r.out, moves)
+			return cl.Rebalance(ctx, dryRun)
 		}),
 	}
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "change nothing, and list all that is to move in the end")
-	c.Flags().BoolVar(&asJSON, "json", false, "print them as a JSON array")
 	return c
 }
 
-func printMoves(w io.Writer, moves []client.Move) error {
+func printMoves(w io.Writer, moves []client.Move) {
 	if len(moves) == 0 {
-		_, err := fmt.Fprintln(w, "Nothing is to move.")
-		return err
+		fmt.Fprintln(w, "Nothing is to move.")
+		return
 	}
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(tw, "TOPIC\tPARTITION\tFROM\tTO\tREASON\tSTARTED\tCOPIED\tBLOCKED")
+	fmt.Fprintln(w, "TOPIC\tPARTITION\tFROM\tTO\tREASON\tSTARTED\tCOPIED\tBLOCKED")
 	for _, m := range moves {
 		started := "-"
 		if !m.StartedAt.IsZero() {
@@ -65,28 +51,24 @@ func printMoves(w io.Writer, moves []client.Move) error {
 		if all := m.CopiedBytes + m.RemainingBytes; all > 0 {
 			copied = sizeText(m.CopiedBytes) + " of " + sizeText(all)
 		}
-		fmt.Fprintf(tw, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\n", m.Topic, m.Partition, cmp.Or(m.From, "-"), cmp.Or(m.To, "-"), m.Reason, started, copied, cmp.Or(m.Blocked, "-"))
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\t%s\t%s\t%s\n", m.Topic, m.Partition, cmp.Or(m.From, "-"), cmp.Or(m.To, "-"), m.Reason, started, copied, cmp.Or(m.Blocked, "-"))
 	}
-	return tw.Flush()
 }
 
 func clusterPartitions(r *remote) *cobra.Command {
-	var asJSON bool
 	c := &cobra.Command{
 		Use: "partitions", Short: "List who leads each partition, and who has a copy", Args: cobra.NoArgs,
 		RunE: r.ask("list partitions", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
 			all, err := cl.Placements(ctx)
-			if err != nil || asJSON {
-				return all, err
-			}
-			tw := tabwriter.NewWriter(r.out, 0, 0, 2, ' ', 0)
-			fmt.Fprintln(tw, "TOPIC\tPARTITION\tLEADER\tREPLICAS\tIN SYNC")
-			for _, p := range all {
-				fmt.Fprintf(tw, "%s\t%d\t%s\t%s\t%s\n", p.Topic, p.Partition, cmp.Or(p.Leader, "-"), strings.Join(p.Replicas, ","), strings.Join(p.InSync, ","))
-			}
-			return nil, tw.Flush()
+			return append([]client.Placement{}, all...), err // never null
 		}),
 	}
-	c.Flags().BoolVar(&asJSON, "json", false, "print them as a JSON array")
 	return c
+}
+
+func printPlacements(w io.Writer, all []client.Placement) {
+	fmt.Fprintln(w, "TOPIC\tPARTITION\tLEADER\tREPLICAS\tIN SYNC")
+	for _, p := range all {
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\n", p.Topic, p.Partition, cmp.Or(p.Leader, "-"), strings.Join(p.Replicas, ","), strings.Join(p.InSync, ","))
+	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -30,7 +29,7 @@ func clusterDecommission(r *remote) *cobra.Command {
 			"and then it is removed. Its volume is not needed any more once it is gone from the list of members.",
 		Example: "  narad cluster decommission n4 --wait\n  narad cluster decommission n4 --status",
 		RunE: r.ask("decommission", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
-			return f.run(ctx, cl, r.out, args[0])
+			return f.run(ctx, cl, r, args[0])
 		}),
 	}
 	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "say whether it could leave, and change nothing")
@@ -42,13 +41,13 @@ func clusterDecommission(r *remote) *cobra.Command {
 	return c
 }
 
-func (f *decommissionFlags) run(ctx context.Context, cl *client.Client, out io.Writer, id string) (answer any, err error) {
+func (f *decommissionFlags) run(ctx context.Context, cl *client.Client, r *remote, id string) (answer any, err error) {
 	switch {
 	case f.dryRun:
-		return nil, couldLeave(ctx, cl, out, id)
+		return nil, couldLeave(ctx, cl, r, id)
 	case f.abort:
 		if err = cl.AbortDecommission(ctx, id); err == nil {
-			_, err = fmt.Fprintf(out, "%s stays.\n", id)
+			err = r.say(departure{ID: id, State: "stays"}, "%s stays.", id)
 		}
 		return nil, err
 	case !f.status:
@@ -58,15 +57,18 @@ func (f *decommissionFlags) run(ctx context.Context, cl *client.Client, out io.W
 	}
 	last := ""
 	for seen := !f.status; ; seen = true { // one that was never a member is a typing error
-		text, gone, err := leaving(ctx, cl, id)
+		d, err := leaving(ctx, cl, id)
 		if err != nil {
 			return nil, err
 		}
+		text, gone := d.String(), d.Member == nil
 		if gone && !seen {
 			return nil, fmt.Errorf("%q is no member: it has left, or never was one", id)
 		}
 		if text != last {
-			fmt.Fprintln(out, text)
+			if err := r.say(d, "%s", text); err != nil {
+				return nil, err
+			}
 		}
 		if last = text; gone || !f.wait {
 			return nil, nil
@@ -78,7 +80,7 @@ func (f *decommissionFlags) run(ctx context.Context, cl *client.Client, out io.W
 }
 
 // couldLeave says whether a member could leave; it is an error if not.
-func couldLeave(ctx context.Context, cl *client.Client, out io.Writer, id string) error {
+func couldLeave(ctx context.Context, cl *client.Client, r *remote, id string) error {
 	check, err := cl.CheckDecommission(ctx, id)
 	if err != nil {
 		return err
@@ -90,25 +92,38 @@ func couldLeave(ctx context.Context, cl *client.Client, out io.Writer, id string
 		}
 		return fmt.Errorf("%q cannot leave: %s", id, strings.Join(reasons, "; "))
 	}
-	_, err = fmt.Fprintf(out, "%s can leave. It leads %d partitions and has %d other copies, which move first.\n", id, check.OwnedPartitions, check.Copies)
-	return err
+	return r.say(check, "%s can leave. It leads %d partitions and has %d other copies, which move first.", id, check.OwnedPartitions, check.Copies)
 }
 
-// leaving says how far a member is.
-func leaving(ctx context.Context, cl *client.Client, id string) (text string, gone bool, err error) {
+// departure is how far a member is with leaving.
+type departure struct {
+	ID     string         `json:"id"`
+	State  string         `json:"state"`            // leaving, gone or stays
+	Member *client.Member `json:"member,omitempty"` // while it is leaving
+}
+
+func leaving(ctx context.Context, cl *client.Client, id string) (departure, error) {
 	members, err := cl.Members(ctx, true)
 	if err != nil {
-		return "", false, err
+		return departure{}, err
 	}
 	i := slices.IndexFunc(members, func(m client.Member) bool { return m.ID == id })
 	if i < 0 {
-		return id + " is no member any more: stop it, and keep or remove its volume as you like.", true, nil
+		return departure{ID: id, State: "gone"}, nil
 	}
 	m := members[i]
 	if !m.Draining {
-		return "", false, errors.New("it is not being decommissioned")
+		return departure{}, errors.New("it is not being decommissioned")
 	}
-	text = fmt.Sprintf("%s leads %d partitions and has %d other copies", id, m.OwnedPartitions, m.Copies)
+	return departure{ID: id, State: "leaving", Member: &m}, nil
+}
+
+func (d departure) String() string {
+	m := d.Member
+	if m == nil {
+		return d.ID + " is no member any more: stop it, and keep or remove its volume as you like."
+	}
+	text := fmt.Sprintf("%s leads %d partitions and has %d other copies", d.ID, m.OwnedPartitions, m.Copies)
 	if s := m.NodeStatus; s != nil {
 		text += fmt.Sprintf("; it hands on %d messages", s.DispatchBacklog)
 	} else {
@@ -117,5 +132,5 @@ func leaving(ctx context.Context, cl *client.Client, id string) (text string, go
 	for _, b := range m.Blocked {
 		text += "\n  blocked: " + b.Message
 	}
-	return text, false, nil
+	return text
 }

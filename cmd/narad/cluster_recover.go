@@ -17,7 +17,7 @@ import (
 )
 
 // clusterRecover is the way back when most voters have lost their metadata for good.
-func clusterRecover(io stdio) *cobra.Command {
+func clusterRecover(r *remote) *cobra.Command {
 	var file, by string
 	var yes bool
 	c := &cobra.Command{
@@ -36,7 +36,7 @@ func clusterRecover(io stdio) *cobra.Command {
 			if err := cfg.Validate(); err != nil {
 				return err
 			}
-			return recoverCluster(&cfg, io, by, yes)
+			return recoverCluster(&cfg, r, by, yes)
 		},
 	}
 	fl := c.Flags()
@@ -65,7 +65,7 @@ func operator() string {
 
 var errNotConfirmed = errors.New("not confirmed; nothing was changed")
 
-func recoverCluster(cfg *config.Config, io stdio, by string, yes bool) error {
+func recoverCluster(cfg *config.Config, io *remote, by string, yes bool) error {
 	log := slog.New(slog.NewTextHandler(io.err, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	r, err := node.Recover(cfg, by, log, func(r catalog.Recovery) error {
 		fmt.Fprintf(io.err, "The metadata of node %s, up to index %d of cluster %s, becomes a cluster of this node alone.\n"+
@@ -84,5 +84,5 @@ func recoverCluster(cfg *config.Config, io stdio, by string, yes bool) error {
 	if err != nil {
 		return err
 	}
-	return printJSON(io.out, r)
+	return io.say(r, "Node %s is now cluster %s, alone. Start it, then the others with an empty metastore directory.", r.Node, r.Cluster)
 }

@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -31,7 +30,6 @@ type consumeFlags struct {
 	wait      time.Duration
 	follow    bool
 	ack       bool
-	asJSON    bool
 	raw       bool
 	dated     bool // times are printed with their dates
 }
@@ -73,7 +71,6 @@ func consumeCommand(r *remote) *cobra.Command {
 	durationVar(c.Flags(), &f.wait, "wait", 0, "wait this long for a message when there is none")
 	c.Flags().BoolVar(&f.follow, "follow", false, "keep consuming until interrupted")
 	c.Flags().BoolVar(&f.ack, "ack", false, "ack each message after printing it")
-	c.Flags().BoolVar(&f.asJSON, "json", false, "print each message as one JSON object")
 	c.Flags().BoolVar(&f.raw, "raw", false, "print payloads alone")
 	return c
 }
@@ -109,7 +106,7 @@ func (f *consumeFlags) run(ctx context.Context, cl *client.Client, r *remote, to
 
 func (f *consumeFlags) handle(ctx context.Context, cl *client.Client, r *remote, topic string, ds []client.Delivery) error {
 	for _, d := range ds {
-		if err := f.print(r.out, d); err != nil {
+		if err := f.print(r, d); err != nil {
 			return err
 		}
 		if !f.ack {
@@ -122,10 +119,11 @@ func (f *consumeFlags) handle(ctx context.Context, cl *client.Client, r *remote,
 	return nil
 }
 
-func (f *consumeFlags) print(w io.Writer, d client.Delivery) error {
+func (f *consumeFlags) print(r *remote, d client.Delivery) error {
+	w := r.out
 	var err error
 	switch {
-	case f.asJSON:
+	case r.json:
 		e := json.NewEncoder(w)
 		e.SetEscapeHTML(false) // it would rewrite payloads
 		err = e.Encode(jsonMessage(d))
@@ -188,7 +186,7 @@ func replayCommand(r *remote) *cobra.Command {
 					fmt.Fprintf(r.err, "narad: %v; going on behind it\n", err)
 					continue
 				case err == nil:
-					err = out.print(r.out, d)
+					err = out.print(r, d)
 				}
 				if err != nil {
 					return fmt.Errorf("replay of %q after %d messages: %w", args[0], n, err)
@@ -203,7 +201,6 @@ func replayCommand(r *remote) *cobra.Command {
 	c.Flags().IntVar(&partition, "partition", client.AnyPartition, "partition to read (-1 = all, one after the other)")
 	c.Flags().Int64Var(&o.From, "from", 0, "with --partition: first offset (default: the oldest retained)")
 	c.Flags().Int64Var(&o.To, "to", 0, "with --partition: offset to stop before (default: the end when the command starts)")
-	c.Flags().BoolVar(&out.asJSON, "json", false, "print each message as one JSON object")
 	c.Flags().BoolVar(&out.raw, "raw", false, "print payloads alone")
 	return c
 }

@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"maps"
 	"os"
@@ -11,7 +13,6 @@ import (
 	"regexp"
 	"runtime"
 	"slices"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -136,7 +137,7 @@ func contextAdd(r *remote) *cobra.Command {
 				return nil
 			})
 			if err == nil {
-				fmt.Fprintf(r.out, "context %q saved (current: %s)\n", args[0], c.Current)
+				err = r.say(map[string]string{"current": c.Current}, "context %q saved (current: %s)", args[0], c.Current)
 			}
 			return err
 		},
@@ -154,7 +155,7 @@ func contextSelect(r *remote) *cobra.Command {
 				return err
 			})
 			if err == nil {
-				fmt.Fprintf(r.out, "current context: %s\n", args[0])
+				err = r.say(map[string]string{"current": args[0]}, "current context: %s", args[0])
 			}
 			return err
 		},
@@ -170,20 +171,22 @@ func contextList(r *remote) *cobra.Command {
 				return err
 			}
 			warnReadable(r.stdio)
-			tw := tabwriter.NewWriter(r.out, 0, 0, 2, ' ', 0)
-			for _, name := range slices.Sorted(maps.Keys(c.Contexts)) {
-				mark, l := " ", c.Contexts[name]
-				if name == c.Current {
-					mark = "*"
-				}
-				user := l.User
-				if user == "" {
-					user = "-"
-				}
-				fmt.Fprintf(tw, "%s %s\t%s\tuser=%s\n", mark, name, l.Server, user)
+			for name, l := range c.Contexts {
+				l.Password = ""
+				c.Contexts[name] = l
 			}
-			return tw.Flush()
+			return showAs(r, c, printContexts)
 		},
+	}
+}
+
+func printContexts(w io.Writer, c contexts) {
+	for _, name := range slices.Sorted(maps.Keys(c.Contexts)) {
+		mark, l := " ", c.Contexts[name]
+		if name == c.Current {
+			mark = "*"
+		}
+		fmt.Fprintf(w, "%s %s\t%s\tuser=%s\n", mark, name, l.Server, cmp.Or(l.User, "-"))
 	}
 }
 

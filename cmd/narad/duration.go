@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"github.com/narad-mq/narad/client"
 )
 
 const day = 24 * time.Hour
@@ -29,6 +31,19 @@ func parseDuration(s string) (time.Duration, error) {
 	}
 	more, err := time.ParseDuration(rest)
 	return d + more, err
+}
+
+// durationText writes a duration as people type it: 7d, 1h30m; none is "-".
+func durationText(d time.Duration) string {
+	switch {
+	case d == 0:
+		return "-"
+	case d == client.Forever:
+		return foreverWord
+	case d%day == 0:
+		return fmt.Sprintf("%dd", d/day)
+	}
+	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
 }
 
 // durationFlag is a flag that takes what parseDuration does.

@@ -82,7 +82,7 @@ func newRoot(io stdio) *cobra.Command {
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
 	rem := newRemote(io, root)
 	root.AddCommand(
-		serveCommand(io), serverCommand(rem), versionCommand(io), contextCommand(rem),
+		serveCommand(io), serverCommand(rem), versionCommand(rem), contextCommand(rem),
 		topicCommand(rem), produceCommand(rem), consumeCommand(rem), subscribeCommand(rem), replayCommand(rem),
 		ackCommand(rem), userCommand(rem), clusterCommand(rem), benchCommand(rem),
 	)
@@ -116,16 +116,15 @@ func group(use, short string, subs ...*cobra.Command) *cobra.Command {
 	return c
 }
 
-func versionCommand(io stdio) *cobra.Command {
+func versionCommand(r *remote) *cobra.Command {
 	return &cobra.Command{
 		Use: "version", Short: "Print the version", Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
+			build := map[string]string{"version": version(), "commit": commit()}
 			if release != "" {
-				fmt.Fprintf(io.out, "narad %s\n", release)
-			} else {
-				fmt.Fprintf(io.out, "narad dev (%s)\n", commit())
+				return r.say(build, "narad %s", release)
 			}
-			return nil
+			return r.say(build, "narad dev (%s)", commit())
 		},
 	}
 }

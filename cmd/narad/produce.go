@@ -32,7 +32,6 @@ type produceFlags struct {
 	count     int
 	rate      float64
 	committed bool
-	asJSON    bool
 
 	idempotencyKey string
 }
@@ -57,9 +56,6 @@ func produceCommand(r *remote) *cobra.Command {
 			}
 			if f.idempotencyKey != "" && (f.lines || f.count > 1) {
 				return usageError{errors.New("--idempotency-key names one message: it goes with neither --lines nor --count")}
-			}
-			if f.asJSON && !f.committed {
-				return usageError{errors.New("--json prints where messages are: it needs --committed")}
 			}
 			cl, err := r.open()
 			if err != nil {
@@ -98,7 +94,6 @@ func produceCommand(r *remote) *cobra.Command {
 	c.Flags().IntVar(&f.count, "count", 1, "produce the message so many times")
 	c.Flags().Float64Var(&f.rate, "rate", 0, "with --count: messages per second (0 = as fast as it goes)")
 	c.Flags().BoolVar(&f.committed, "committed", false, "wait until consumers can get the messages, and print partition and offset of each")
-	c.Flags().BoolVar(&f.asJSON, "json", false, "with --committed: print them as one JSON object each")
 	return c
 }
 
@@ -115,7 +110,7 @@ func (f *produceFlags) send(ctx context.Context, cl *client.Client, r *remote, t
 	if err != nil {
 		return err
 	}
-	return f.print(r.out, at)
+	return printPlaces(r, at)
 }
 
 // sendBatch is send for several.
@@ -127,19 +122,28 @@ func (f *produceFlags) sendBatch(ctx context.Context, cl *client.Client, r *remo
 	if err != nil {
 		return err
 	}
-	return f.print(r.out, places...)
+	return printPlaces(r, places...)
 }
 
-func (f *produceFlags) print(out io.Writer, places ...client.Place) error {
+func printPlaces(r *remote, places ...client.Place) error {
 	var b []byte
 	for _, at := range places {
-		if f.asJSON {
+		if r.json {
 			b = fmt.Appendf(b, "{\"partition\":%d,\"offset\":%d}\n", at.Partition, at.Offset)
 		} else {
 			b = fmt.Appendf(b, "[p%d @%d]\n", at.Partition, at.Offset)
 		}
 	}
-	_, err := out.Write(b)
+	_, err := r.out.Write(b)
+	return err
+}
+
+// printAccepted is the result for programs where there are no places to print.
+func (f *produceFlags) printAccepted(r *remote, n int) error {
+	if !r.json || f.committed {
+		return nil
+	}
+	_, err := fmt.Fprintf(r.out, "{\"accepted\":%d}\n", n)
 	return err
 }
 
@@ -156,11 +160,11 @@ func (f *produceFlags) one(ctx context.Context, cl *client.Client, r *remote, to
 	}
 	if f.count == 1 {
 		fmt.Fprintf(r.err, "accepted (%d bytes)\n", len(body))
-		return nil
+		return f.printAccepted(r, 1)
 	}
 	took := time.Since(start)
 	fmt.Fprintf(r.err, "accepted %d messages in %v (%.0f msg/s)\n", f.count, took.Round(time.Millisecond), float64(f.count)/took.Seconds())
-	return nil
+	return f.printAccepted(r, f.count)
 }
 
 // each sends the lines of in as batches, with progress on a terminal. A failure says
@@ -226,5 +230,5 @@ func (f *produceFlags) each(ctx context.Context, cl *client.Client, r *remote, t
 		fmt.Fprint(r.err, "\r")
 	}
 	fmt.Fprintf(r.err, "accepted %d messages in %v (%.0f msg/s)\n", sent, took.Round(time.Millisecond), float64(sent)/took.Seconds())
-	return nil
+	return f.printAccepted(r, sent)
 }

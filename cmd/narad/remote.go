@@ -18,13 +18,13 @@ import (
 
 const defaultServer = "127.0.0.1:7942"
 
-// remote is what the client verbs share: where to send, as whom.
+// remote is what the client verbs share: where to send, as whom, and how to print.
 type remote struct {
 	stdio
 	root *cobra.Command // its persistent flags are the ones below
 
 	server, user, password, caFile, ctx string
-	passwordStdin                       bool
+	passwordStdin, json                 bool
 }
 
 func newRemote(io stdio, root *cobra.Command) *remote {
@@ -36,6 +36,7 @@ func newRemote(io stdio, root *cobra.Command) *remote {
 	flags.BoolVar(&r.passwordStdin, "password-stdin", false, "read the password from the first line of standard input")
 	flags.StringVar(&r.caFile, "ca-file", "", "PEM file of the CA that https servers are verified against (environment: NARAD_CA_FILE; default: those of the system)")
 	flags.StringVar(&r.ctx, "ctx", "", "use this saved context, and nothing of the environment")
+	flags.BoolVar(&r.json, "json", false, "print JSON in place of tables and text; messages as one object a line")
 	return r
 }
 
@@ -181,7 +182,7 @@ func warnings(w io.Writer) *slog.Logger {
 	}))
 }
 
-// ask makes the body of a verb that asks a node, and prints what it answers as JSON, if
+// ask makes the body of a verb that asks a node, and prints what it answers, if
 // anything. A failure is told as what was being done to the arguments.
 func (r *remote) ask(doing string, f func(ctx context.Context, cl *client.Client, args []string) (any, error)) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
@@ -203,7 +204,7 @@ func (r *remote) ask(doing string, f func(ctx context.Context, cl *client.Client
 		case answer == nil:
 			return nil
 		}
-		return printJSON(r.out, answer)
+		return r.print(answer)
 	}
 }
 

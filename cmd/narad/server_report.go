@@ -3,8 +3,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"io"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -15,10 +15,7 @@ func serverReport(r *remote) *cobra.Command {
 	return &cobra.Command{
 		Use: "report", Short: "Sum up every topic: messages, size, owners", Args: cobra.NoArgs,
 		RunE: r.ask("report", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
-			tw := tabwriter.NewWriter(r.out, 0, 0, 2, ' ', 0)
-			fmt.Fprintln(tw, "TOPIC\tPARTS\tMESSAGES\tSIZE\tOWNERS\tROLE")
-			var total topicSum
-			topics, partial := 0, 0
+			sums := []topicSum{}
 			for t, err := range cl.Topics(ctx) {
 				if err != nil {
 					return nil, err
@@ -27,60 +24,68 @@ func serverReport(r *remote) *cobra.Command {
 				if err != nil {
 					return nil, fmt.Errorf("topic %q: %w", t.Name, err)
 				}
-				s := sumUp(d)
-				fmt.Fprintf(tw, "%s\t%d\t%d\t%s\t%s\t%s%s\n", t.Name, s.partitions, s.messages, sizeText(s.bytes),
-					strings.Join(s.owners, ","), roleText(d.Role), s.missingText())
-				topics++
-				total.partitions += s.partitions
-				total.messages += s.messages
-				total.bytes += s.bytes
-				if s.missing > 0 {
-					partial++
-				}
+				sums = append(sums, sumUp(d))
 			}
-			fmt.Fprintf(tw, "total\t%d\t%d\t%s\t\t\n", total.partitions, total.messages, sizeText(total.bytes))
-			if err := tw.Flush(); err != nil {
-				return nil, err
-			}
-			if partial > 0 {
-				fmt.Fprintf(r.out, "%d of %d topics could not be asked in full\n", partial, topics)
-			}
-			return nil, nil
+			return nil, showAs(r, sums, printReport)
 		}),
 	}
 }
 
-// topicSum is a row of the report; partitions that did not answer count in missing
+// topicSum is a row of the report; partitions that did not answer count in Missing
 // alone.
 type topicSum struct {
-	partitions, missing int
-	messages, bytes     int64
-	owners              []string // in order of first appearance
+	Topic      string   `json:"topic"`
+	Role       string   `json:"role,omitempty"`
+	Partitions int      `json:"partitions"`
+	Missing    int      `json:"partitions_unavailable"`
+	Messages   int64    `json:"messages"`
+	Bytes      int64    `json:"size_bytes"`
+	Owners     []string `json:"owners,omitempty"` // in order of first appearance
+}
+
+func printReport(w io.Writer, sums []topicSum) {
+	fmt.Fprintln(w, "TOPIC\tPARTS\tMESSAGES\tSIZE\tOWNERS\tROLE")
+	var total topicSum
+	partial := 0
+	for _, s := range sums {
+		fmt.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s%s\n", s.Topic, s.Partitions, s.Messages, sizeText(s.Bytes),
+			strings.Join(s.Owners, ","), roleText(s.Role), s.missingText())
+		total.Partitions += s.Partitions
+		total.Messages += s.Messages
+		total.Bytes += s.Bytes
+		if s.Missing > 0 {
+			partial++
+		}
+	}
+	fmt.Fprintf(w, "total\t%d\t%d\t%s\t\t\n", total.Partitions, total.Messages, sizeText(total.Bytes))
+	if partial > 0 {
+		fmt.Fprintf(w, "%d of %d topics could not be asked in full\n", partial, len(sums))
+	}
 }
 
 func sumUp(d client.TopicDetails) topicSum {
-	s := topicSum{partitions: d.Partitions}
+	s := topicSum{Topic: d.Name, Role: d.Role, Partitions: d.Partitions}
 	seen := map[string]bool{}
 	for _, p := range d.PartitionStats {
 		if !p.Answered() {
-			s.missing++
+			s.Missing++
 			continue
 		}
-		s.messages += p.HighWatermark - p.OldestOffset
-		s.bytes += p.SizeBytes
+		s.Messages += p.HighWatermark - p.OldestOffset
+		s.Bytes += p.SizeBytes
 		if !seen[p.OwnerNode] {
 			seen[p.OwnerNode] = true
-			s.owners = append(s.owners, p.OwnerNode)
+			s.Owners = append(s.Owners, p.OwnerNode)
 		}
 	}
 	return s
 }
 
 func (s topicSum) missingText() string {
-	if s.missing == 0 {
+	if s.Missing == 0 {
 		return ""
 	}
-	return fmt.Sprintf(" [%d of %d partitions unavailable]", s.missing, s.partitions)
+	return fmt.Sprintf(" [%d of %d partitions unavailable]", s.Missing, s.Partitions)
 }
 
 // sizeText is a size in binary units with one decimal.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -82,7 +81,7 @@ func (f *subscribeFlags) follow(ctx context.Context, cl *client.Client, r *remot
 	out := consumeFlags{raw: f.raw}
 	for total := 0; ; {
 		for p := range next {
-			n, err := out.printFrom(ctx, cl, r.out, topic, p, next[p])
+			n, err := out.printFrom(ctx, cl, r, topic, p, next[p])
 			next[p] += n
 			total += int(n)
 			if err != nil && ctx.Err() == nil {
@@ -97,13 +96,13 @@ func (f *subscribeFlags) follow(ctx context.Context, cl *client.Client, r *remot
 }
 
 // printFrom prints a partition's messages from an offset on, to its end, and returns how many.
-func (f *consumeFlags) printFrom(ctx context.Context, cl *client.Client, w io.Writer, topic string, partition int, from int64) (n int64, err error) {
+func (f *consumeFlags) printFrom(ctx context.Context, cl *client.Client, r *remote, topic string, partition int, from int64) (n int64, err error) {
 	for off := from; ; off++ {
 		d, ok, err := cl.Read(ctx, topic, partition, off)
 		if err != nil || !ok {
 			return n, err
 		}
-		if err := f.print(w, d); err != nil {
+		if err := f.print(r, d); err != nil {
 			return n, err
 		}
 		n++

@@ -9,7 +9,6 @@ import (
 	"io"
 	"os"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -28,29 +27,27 @@ func topicCommand(r *remote) *cobra.Command {
 // foreverWord is how the command line spells a retention without end.
 const foreverWord = "forever"
 
-// retentionMS turns a --retention text into the API's milliseconds; nil = not given.
-func retentionMS(s string) (*int64, error) {
-	if s == "" {
-		return nil, nil
+// parseRetention reads a --retention text; 0 = not given.
+func parseRetention(s string) (time.Duration, error) {
+	switch s {
+	case "":
+		return 0, nil
+	case foreverWord:
+		return client.Forever, nil
 	}
-	var ms int64
-	if s != foreverWord {
-		d, err := parseDuration(s)
-		if err != nil {
-			return nil, usageError{fmt.Errorf("--retention %q: want a duration such as 48h or 7d, or %s", s, foreverWord)}
-		}
-		if d == 0 {
-			return nil, usageError{fmt.Errorf("--retention 0 is ambiguous: say %s to keep messages forever", foreverWord)}
-		}
-		ms = d.Milliseconds()
+	d, err := parseDuration(s)
+	if err != nil {
+		return 0, usageError{fmt.Errorf("--retention %q: want a duration such as 48h or 7d, or %s", s, foreverWord)}
 	}
-	return &ms, nil
+	if d == 0 {
+		return 0, usageError{fmt.Errorf("--retention 0 is ambiguous: say %s to keep messages forever", foreverWord)}
+	}
+	return d, nil
 }
 
 func topicCreate(r *remote) *cobra.Command {
 	var in client.CreateTopic
 	var retention, schema string
-	var visibility, delay time.Duration
 	c := &cobra.Command{
 		Use: "create <name>", Aliases: []string{"add"}, Short: "Create a topic",
 		Example: "  narad topic create orders --partitions 6 --retention 48h --visibility 1m\n" +
@@ -58,12 +55,11 @@ func topicCreate(r *remote) *cobra.Command {
 			"  narad topic create orders-due --parent orders --delay 1m",
 		Args: cobra.ExactArgs(1),
 		RunE: r.ask("create topic", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
-			ms, err := retentionMS(retention)
+			keep, err := parseRetention(retention)
 			if err != nil {
 				return nil, err
 			}
-			in.FanoutDelayMS = delay.Milliseconds()
-			in.Name, in.RetentionMS, in.VisibilityTimeoutMS = args[0], ms, visibility.Milliseconds()
+			in.Name, in.Retention = args[0], keep
 			if in.Schema, err = schemaText(schema, r.in); err != nil {
 				return nil, err
 			}
@@ -74,9 +70,9 @@ func topicCreate(r *remote) *cobra.Command {
 	f.IntVar(&in.Partitions, "partitions", 0, "number of partitions (0 = server default)")
 	f.StringVar(&retention, "retention", "", "how long messages are kept, such as 48h or 7d, or forever (default: the server's)")
 	f.StringVar(&schema, "schema", "", "JSON Schema that every payload must meet: the document, @file, or - for standard input")
-	durationVar(f, &visibility, "visibility", 0, "lease length; fixed for the topic's life (0 = server default)")
+	durationVar(f, &in.VisibilityTimeout, "visibility", 0, "lease length; fixed for the topic's life (0 = server default)")
 	f.StringVar(&in.Parent, "parent", "", "make it a child of this topic: it gets a copy of what is produced to that one from now on")
-	durationVar(f, &delay, "delay", 0, "of a child: copy each message this long after it was committed to the parent")
+	durationVar(f, &in.FanoutDelay, "delay", 0, "of a child: copy each message this long after it was committed to the parent")
 	f.IntVar(&in.MaxInFlight, "max-in-flight", 0, "leases a partition gives out at most (0 = server default)")
 	f.IntVar(&in.MaxAckedAhead, "max-acked-ahead", 0, "gaps a partition may have among its acked messages (0 = server default)")
 	f.IntVar(&in.Replicas, "replicas", 0, "copies of each partition, each on another node (0 = server default)")
@@ -85,8 +81,7 @@ func topicCreate(r *remote) *cobra.Command {
 }
 
 func topicList(r *remote) *cobra.Command {
-	var asJSON bool
-	c := &cobra.Command{
+	return &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List every topic", Args: cobra.NoArgs,
 		RunE: r.ask("list topics", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
 			topics := []client.Topic{}
@@ -96,38 +91,14 @@ func topicList(r *remote) *cobra.Command {
 				}
 				topics = append(topics, t)
 			}
-			if asJSON {
-				return topics, nil
-			}
-			tw := tabwriter.NewWriter(r.out, 0, 0, 2, ' ', 0)
-			fmt.Fprintln(tw, "NAME\tPARTITIONS\tRETENTION\tROLE")
-			for _, t := range topics {
-				fmt.Fprintf(tw, "%s\t%d\t%s\t%s\n", t.Name, t.Partitions, retentionText(t.RetentionMS), roleText(t.Role))
-			}
-			return nil, tw.Flush()
+			return topics, nil
 		}),
 	}
-	c.Flags().BoolVar(&asJSON, "json", false, "print the topics as a JSON array")
-	return c
-}
-
-func retentionText(ms int64) string {
-	if ms == 0 {
-		return foreverWord
-	}
-	return (time.Duration(ms) * time.Millisecond).String()
-}
-
-func roleText(role string) string {
-	if role == "" || role == "standalone" {
-		return "-"
-	}
-	return role
 }
 
 func topicDescribe(r *remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "describe <name>", Aliases: []string{"info"}, Short: "Show a topic and its partitions as JSON", Args: cobra.ExactArgs(1),
+		Use: "describe <name>", Aliases: []string{"info"}, Short: "Show a topic and its partitions", Args: cobra.ExactArgs(1),
 		RunE: r.ask("describe topic", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			return cl.DescribeTopic(ctx, args[0])
 		}),
@@ -142,11 +113,11 @@ func topicAlter(r *remote) *cobra.Command {
 		Example: "  narad topic alter orders --partitions 12 --retention forever\n  narad topic alter orders --schema @order.schema.json",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ms, err := retentionMS(retention)
+			keep, err := parseRetention(retention)
 			if err != nil {
 				return err
 			}
-			in := client.AlterTopic{RetentionMS: ms}
+			in := client.AlterTopic{Retention: keep}
 			given := func(name string, v *int) *int {
 				if cmd.Flags().Changed(name) {
 					return v
@@ -187,7 +158,7 @@ func topicAlter(r *remote) *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("alter topic %q: %w", args[0], err)
 			}
-			return printJSON(r.out, t)
+			return r.print(t)
 		},
 	}
 	f := c.Flags()
@@ -238,7 +209,7 @@ func schemaText(v string, in io.Reader) (json.RawMessage, error) {
 func topicSchema(r *remote) *cobra.Command {
 	var current bool
 	c := &cobra.Command{
-		Use: "schema <name>", Short: "Show a topic's schema versions as JSON", Args: cobra.ExactArgs(1),
+		Use: "schema <name>", Short: "Show a topic's schema versions", Args: cobra.ExactArgs(1),
 		Example: "  narad topic schema orders --current",
 		RunE: r.ask("schema of topic", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			h, err := cl.Schemas(ctx, args[0])
@@ -246,8 +217,7 @@ func topicSchema(r *remote) *cobra.Command {
 			case err != nil || !current:
 				return h, err
 			case len(h.Versions) == 0:
-				fmt.Fprintln(r.out, "no schema")
-				return nil, nil
+				return nil, r.say(nil, "no schema")
 			}
 			return h.Versions[len(h.Versions)-1].Schema, nil
 		}),
@@ -301,11 +271,4 @@ func interactive(v any) bool {
 	}
 	info, err := f.Stat()
 	return err == nil && info.Mode()&os.ModeCharDevice != 0
-}
-
-func printJSON(w io.Writer, v any) error {
-	enc := json.NewEncoder(w)
-	enc.SetEscapeHTML(false)
-	enc.SetIndent("", "  ")
-	return enc.Encode(v)
 }

@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"text/tabwriter"
+	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -35,31 +35,19 @@ func topicDetach(r *remote) *cobra.Command {
 }
 
 func topicChildren(r *remote) *cobra.Command {
-	var asJSON bool
-	c := &cobra.Command{
+	return &cobra.Command{
 		Use: "children <parent>", Short: "List a topic's children and how far behind they are", Args: cobra.ExactArgs(1),
 		RunE: r.ask("children of topic", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
-			list, err := cl.Children(ctx, args[0])
-			if err != nil || asJSON {
-				return list, err
-			}
-			tw := tabwriter.NewWriter(r.out, 0, 0, 2, ' ', 0)
-			fmt.Fprintln(tw, "NAME\tDELAY\tLAG")
-			for _, ch := range list.Children {
-				fmt.Fprintf(tw, "%s\t%s\t%s\n", ch.Name, delayText(ch.DelayMS), lagText(ch))
-			}
-			return nil, tw.Flush()
+			return cl.Children(ctx, args[0])
 		}),
 	}
-	c.Flags().BoolVar(&asJSON, "json", false, "print the answer as JSON")
-	return c
 }
 
-func delayText(ms int64) string {
-	if ms == 0 {
-		return "-"
+func printChildren(w io.Writer, list client.Children) {
+	fmt.Fprintln(w, "NAME\tDELAY\tLAG")
+	for _, ch := range list.Children {
+		fmt.Fprintf(w, "%s\t%s\t%s\n", ch.Name, durationText(ch.Delay), lagText(ch))
 	}
-	return (time.Duration(ms) * time.Millisecond).String()
 }
 
 // lagText marks a lag that is only a lower bound.
@@ -96,9 +84,9 @@ func topicWait(r *remote) *cobra.Command {
 	}
 	f := c.Flags()
 	f.BoolVar(&w.lagZero, "lag-zero", false, "wait for a lag of 0, reported by every partition")
-	f.DurationVar(&w.stable, "stable", 0, "for this long without interruption")
-	f.DurationVar(&w.timeout, "timeout", 30*time.Minute, "give up after this long")
-	f.DurationVar(&w.interval, "interval", 2*time.Second, "ask this often")
+	durationVar(f, &w.stable, "stable", 0, "for this long without interruption")
+	durationVar(f, &w.timeout, "timeout", 30*time.Minute, "give up after this long")
+	durationVar(f, &w.interval, "interval", 2*time.Second, "ask this often")
 	return c
 }
 

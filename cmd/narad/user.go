@@ -1,9 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -142,10 +144,27 @@ func userPassword(r *remote) *cobra.Command {
 
 func userList(r *remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "ls", Aliases: []string{"list"}, Short: "List the users as JSON", Args: cobra.NoArgs,
+		Use: "ls", Aliases: []string{"list"}, Short: "List the users and their grants", Args: cobra.NoArgs,
 		RunE: r.ask("list users", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
 			return cl.Users(ctx)
 		}),
+	}
+}
+
+func printUser(w io.Writer, u client.User) { printUsers(w, []client.User{u}) }
+
+// printUsers writes grants as --grant takes them.
+func printUsers(w io.Writer, users []client.User) {
+	fmt.Fprintln(w, "USER\tGRANTS")
+	for _, u := range users {
+		var grants []string
+		if u.Root {
+			grants = append(grants, "(root)")
+		}
+		for _, g := range u.Grants {
+			grants = append(grants, strings.TrimSuffix(string(g.Action)+":"+strings.Join(g.Patterns, ","), ":"))
+		}
+		fmt.Fprintf(w, "%s\t%s\n", u.Username, cmp.Or(strings.Join(grants, " "), "-"))
 	}
 }
 

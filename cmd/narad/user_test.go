@@ -19,8 +19,8 @@ func TestUserAndSchemaCommands(t *testing.T) {
 	must(t, "root-s3cret\n", "ctx", "add", "root", "-s", node.URL, "-u", "admin", "--password-stdin")
 
 	out, _ := must(t, "svc-s3cret\n", "user", "add", "svc", "--grant", "produce:orders,invoices-*", "--grant", "consume:orders", "--user-password-stdin")
-	want(t, "user add", out, `(?s)\{\n  "username": "svc",\n  "grants": \[.*"invoices-\*".*\}\n`)
-	out, errOut := must(t, "", "user", "ls")
+	want(t, "user add", out, `USER +GRANTS\nsvc +produce:orders,invoices-\* consume:orders\n`)
+	out, errOut := must(t, "", "user", "ls", "--json")
 	want(t, "user ls", out, `(?s)\[\n.*"admin".*"root": true.*"svc".*\]\n`)
 	if all := out + errOut; strings.Contains(all, "s3cret") {
 		t.Errorf("a password was printed: %s", all)
@@ -51,7 +51,7 @@ func TestUserAndSchemaCommands(t *testing.T) {
 	must(t, `{"type":"object"}`, "topic", "alter", "orders", "--schema", "-", "--schema-base-version", "1")
 	out, _ = must(t, "", "topic", "schema", "orders", "--current")
 	want(t, "topic schema --current", out, `\{\n  "type": "object"\n\}\n`)
-	out, _ = must(t, "", "topic", "schema", "orders")
+	out, _ = must(t, "", "topic", "schema", "orders", "--json")
 	want(t, "topic schema", out, `(?s)\{\n  "topic": "orders",\n  "version": 2,.*\}\n`)
 
 	must(t, "new-s3cret\n", "user", "password", "svc", "--user-password-stdin")

@@ -22,7 +22,7 @@ func TestO7FanoutThroughDirectedCuts(t *testing.T) {
 	c := form(t, 3, fmt.Sprint("NARAD_FANOUT_MAX_BATCH_RECORDS=", killSlab), "NARAD_FANOUT_LINGER_MS=1")
 	c.family(client.CreateTopic{Name: "p", Partitions: killParts},
 		client.CreateTopic{Name: "same", Partitions: killParts},
-		client.CreateTopic{Name: "late", Partitions: 4, FanoutDelayMS: killDelay.Milliseconds()})
+		client.CreateTopic{Name: "late", Partitions: 4, FanoutDelay: killDelay})
 	s := c.stream("p", 20*time.Millisecond, 0)
 	s.flows("before", 100)
 	cuts := 0
@@ -55,7 +55,7 @@ func TestFanoutGoesOnWithoutALeader(t *testing.T) {
 	c := form(t, 3)
 	c.family(client.CreateTopic{Name: "p", Partitions: killParts},
 		client.CreateTopic{Name: "same", Partitions: killParts},
-		client.CreateTopic{Name: "late", Partitions: 4, FanoutDelayMS: killDelay.Milliseconds()})
+		client.CreateTopic{Name: "late", Partitions: 4, FanoutDelay: killDelay})
 	s := c.stream("p", 20*time.Millisecond, 0)
 	s.flows("before", 100)
 	for p, owner := range c.owners("p") { // to begin a cursor needs the leader's word

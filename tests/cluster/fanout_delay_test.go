@@ -171,7 +171,7 @@ func (p *punctual) judge(why string) (half, most time.Duration) {
 func TestFO7DelayIsNeverEarlyAndArrives(t *testing.T) {
 	c := form(t, 3)
 	c.family(client.CreateTopic{Name: "p", Partitions: killParts},
-		client.CreateTopic{Name: "late", Partitions: killParts, FanoutDelayMS: dueDelay.Milliseconds(), VisibilityTimeoutMS: visibility.Milliseconds()})
+		client.CreateTopic{Name: "late", Partitions: killParts, FanoutDelay: dueDelay, VisibilityTimeout: visibility})
 	p := c.punctual("late")
 	all := p.produce("healthy", testutil.Rounds(2000))
 	p.delivered(all)

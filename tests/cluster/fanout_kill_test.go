@@ -28,7 +28,7 @@ func TestO7FanoutUnderKills(t *testing.T) {
 	c.family(client.CreateTopic{Name: "p", Partitions: killParts},
 		client.CreateTopic{Name: "same", Partitions: killParts},
 		client.CreateTopic{Name: "narrow", Partitions: 4},
-		client.CreateTopic{Name: "late", Partitions: killParts, FanoutDelayMS: killDelay.Milliseconds()})
+		client.CreateTopic{Name: "late", Partitions: killParts, FanoutDelay: killDelay})
 	s := c.stream("p", 10*time.Millisecond, 0)
 	s.flows("before", 100)
 	kills := 0
@@ -109,7 +109,7 @@ func TestO7FanoutRestartedInTurn(t *testing.T) {
 	c := form(t, 3, fmt.Sprint("NARAD_FANOUT_MAX_BATCH_RECORDS=", killSlab), "NARAD_FANOUT_LINGER_MS=1")
 	c.family(client.CreateTopic{Name: "p", Partitions: killParts},
 		client.CreateTopic{Name: "same", Partitions: killParts},
-		client.CreateTopic{Name: "late", Partitions: 4, FanoutDelayMS: killDelay.Milliseconds()})
+		client.CreateTopic{Name: "late", Partitions: 4, FanoutDelay: killDelay})
 	s := c.stream("p", 10*time.Millisecond, 0)
 	s.flows("before", 100)
 	stops := 0

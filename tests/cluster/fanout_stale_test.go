@@ -39,7 +39,7 @@ func newStaleLink(t *testing.T) *staleLink {
 	s := &staleLink{c: c, victim: c.initial[2]}
 	c.family(client.CreateTopic{Name: "p", Partitions: killParts},
 		client.CreateTopic{Name: "copy", Partitions: killParts},
-		client.CreateTopic{Name: "late", Partitions: killParts, FanoutDelayMS: staleDelay.Milliseconds()})
+		client.CreateTopic{Name: "late", Partitions: killParts, FanoutDelay: staleDelay})
 	s.load(400)
 	first := c.dispatched("p", s.accepted)
 	c.settled("p", "copy", "late")

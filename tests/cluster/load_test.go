@@ -55,14 +55,14 @@ func (c *cluster) newLoad(topic string, partitions int, children ...client.Creat
 	cl := c.living()[0].client()
 	for i, in := range append([]client.CreateTopic{{Name: topic}}, children...) {
 		name := in.Name
-		in.Partitions, in.VisibilityTimeoutMS = partitions, visibility.Milliseconds()
+		in.Partitions, in.VisibilityTimeout = partitions, visibility
 		if i > 0 {
 			in.Parent = topic
 		}
 		if _, err := cl.CreateTopic(c.t.Context(), in); err != nil {
 			c.t.Fatalf("create %s: %v", name, err)
 		}
-		delay := time.Duration(in.FanoutDelayMS) * time.Millisecond // a copy is made so much later
+		delay := in.FanoutDelay // a copy is made so much later
 		book := ledger.New(ledger.Windows{Ack: ackWindow, Copy: copyWindow + delay, Lease: visibility})
 		l.paths[name] = book
 		c.faults = append(c.faults, func(f fault) func(time.Time) {

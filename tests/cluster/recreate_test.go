@@ -236,7 +236,7 @@ func (c *cluster) makeAgain(old string) {
 		}, "the topic to be deleted")
 	}
 	testutil.Eventually(c.t, patience, func() bool {
-		_, err := any().CreateTopic(context.Background(), client.CreateTopic{Name: reborn, VisibilityTimeoutMS: visibility.Milliseconds()})
+		_, err := any().CreateTopic(context.Background(), client.CreateTopic{Name: reborn, VisibilityTimeout: visibility})
 		return err == nil || errors.Is(err, client.ErrExists)
 	}, "the topic to be made again")
 	var id string

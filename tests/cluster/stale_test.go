@@ -124,7 +124,7 @@ type staleLoad struct {
 func newStaleLoad(t *testing.T, env ...string) *staleLoad {
 	c := form(t, 3, append(slices.Clone(snapshots), env...)...)
 	s := &staleLoad{c: c, victim: c.initial[2]}
-	s.orders = c.newLoad("orders", 6, client.CreateTopic{Name: "orders-late", FanoutDelayMS: lateBy.Milliseconds()})
+	s.orders = c.newLoad("orders", 6, client.CreateTopic{Name: "orders-late", FanoutDelay: lateBy})
 	c.agree()
 	over := c.stop(s.victim)
 	s.old = c.copyOf(s.victim)

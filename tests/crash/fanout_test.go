@@ -59,7 +59,7 @@ func TestKilledUnderFanout(t *testing.T) {
 	for _, in := range []client.CreateTopic{
 		{Name: "p", Partitions: fanoutParts},
 		{Name: "same", Parent: "p"}, {Name: "more", Parent: "p", Partitions: 5},
-		{Name: "late", Parent: "p", FanoutDelayMS: fanoutDelay.Milliseconds()},
+		{Name: "late", Parent: "p", FanoutDelay: fanoutDelay},
 	} {
 		if _, err := c.CreateTopic(t.Context(), in); err != nil {
 			t.Fatal(err)

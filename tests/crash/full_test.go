@@ -157,8 +157,7 @@ func TestF14ReserveRefusesProducesAndRecovers(t *testing.T) {
 	testutil.Eventually(t, patience, func() bool { return l.refusedWithRetryAfter("bulk") }, "a produce to be answered 503 with Retry-After: 1")
 
 	l.settle() // consumes and acks go on
-	hour := int64(3_600_000)
-	if _, err := l.client().AlterTopic(ctx, "bulk", client.AlterTopic{RetentionMS: &hour}); err != nil {
+	if _, err := l.client().AlterTopic(ctx, "bulk", client.AlterTopic{Retention: time.Hour}); err != nil {
 		t.Errorf("alter on a full disk: %v", err)
 	}
 	if !l.node.Ready() {
@@ -224,10 +223,10 @@ func TestF14WithoutReserveLatchesAndLosesNothing(t *testing.T) {
 	if err := os.WriteFile(rest, make([]byte, volumeBytes), 0o600); !errors.Is(err, syscall.ENOSPC) {
 		t.Fatalf("filling the volume: %v, want ENOSPC", err)
 	}
-	retention := int64(3_600_000)
+	retention := time.Hour
 	alter := func() bool {
-		retention++
-		_, err := l.client().AlterTopic(t.Context(), l.topic, client.AlterTopic{RetentionMS: &retention})
+		retention += time.Millisecond
+		_, err := l.client().AlterTopic(t.Context(), l.topic, client.AlterTopic{Retention: retention})
 		return err == nil
 	}
 	altered := 0

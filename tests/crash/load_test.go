@@ -72,8 +72,8 @@ func (l *load) crash() {
 func (l *load) create(in client.CreateTopic) {
 	l.t.Helper()
 	in.Name = l.topic
-	if in.VisibilityTimeoutMS == 0 {
-		in.VisibilityTimeoutMS = visibility.Milliseconds()
+	if in.VisibilityTimeout == 0 {
+		in.VisibilityTimeout = visibility
 	}
 	if _, err := l.client().CreateTopic(l.t.Context(), in); err != nil {
 		l.t.Fatal(err)

@@ -142,7 +142,7 @@ func (l *load) deleteUntilGone() {
 func (l *load) createUntilThere() {
 	l.t.Helper()
 	testutil.Eventually(l.t, patience, func() bool {
-		in := client.CreateTopic{Name: l.topic, VisibilityTimeoutMS: visibility.Milliseconds()}
+		in := client.CreateTopic{Name: l.topic, VisibilityTimeout: visibility}
 		_, err := l.client().CreateTopic(context.Background(), in)
 		return err == nil || errors.Is(err, client.ErrExists)
 	}, "the topic to be made again")
@@ -162,7 +162,7 @@ func (l *load) recreateKilled(rng *rand.Rand) {
 		if inDelete {
 			_ = c.DeleteTopic(context.Background(), l.topic)
 		} else {
-			_, _ = c.CreateTopic(context.Background(), client.CreateTopic{Name: l.topic, VisibilityTimeoutMS: visibility.Milliseconds()})
+			_, _ = c.CreateTopic(context.Background(), client.CreateTopic{Name: l.topic, VisibilityTimeout: visibility})
 		}
 	}()
 	select { // the kill falls at a random point of the call

@@ -97,7 +97,7 @@ func TestMetricsDocument(t *testing.T) {
 	if _, err := c.CreateTopic(ctx, client.CreateTopic{Name: "orders"}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := c.CreateTopic(ctx, client.CreateTopic{Name: "orders-due", Parent: "orders", FanoutDelayMS: 1}); err != nil {
+	if _, err := c.CreateTopic(ctx, client.CreateTopic{Name: "orders-due", Parent: "orders", FanoutDelay: time.Millisecond}); err != nil {
 		t.Fatal(err)
 	}
 	if err := c.Produce(ctx, "orders", client.Message{Payload: []byte("{}"), Pin: client.Partition(0)}); err != nil {

@@ -69,7 +69,7 @@ func TestIdleChildrenCostNothing(t *testing.T) {
 	create := func(i int) error {
 		in := client.CreateTopic{Name: linkedName(i), Parent: parentOf(i)}
 		if in.Parent != "" && i%3 == 0 {
-			in.FanoutDelayMS = hour.Milliseconds()
+			in.FanoutDelay = hour
 		}
 		_, err := c.CreateTopic(t.Context(), in)
 		return err

@@ -1,0 +1,175 @@
+package client
+
+import (
+	"encoding/json"
+	"math"
+	"strconv"
+	"time"
+)
+
+// Every length of time in this package is a time.Duration. The API has numbers, and so has
+// the JSON of these types: this file is where the two meet.
+
+// Forever is the retention of a topic that keeps its messages without end.
+const Forever time.Duration = math.MaxInt64
+
+// millis is a duration that JSON has as a number of milliseconds.
+type millis time.Duration
+
+// IsZero is what omitzero asks.
+func (m *millis) IsZero() bool { return *m == 0 }
+
+// MarshalJSON writes 0 for no other duration than that: to the API it is "default" or "forever".
+func (m millis) MarshalJSON() ([]byte, error) {
+	ms := time.Duration(m).Milliseconds()
+	if ms == 0 {
+		ms = int64(max(-1, min(m, 1)))
+	}
+	return strconv.AppendInt(nil, ms, 10), nil
+}
+
+// UnmarshalJSON reads what is too long for a duration as the longest there is.
+func (m *millis) UnmarshalJSON(b []byte) error {
+	var ms int64
+	err := json.Unmarshal(b, &ms)
+	*m = millis(time.Duration(min(ms, Forever.Milliseconds())) * time.Millisecond)
+	return err
+}
+
+// retention is millis with 0 for Forever.
+type retention time.Duration
+
+// IsZero is what omitzero asks.
+func (r *retention) IsZero() bool { return *r == 0 }
+
+// MarshalJSON implements json.Marshaler.
+func (r retention) MarshalJSON() ([]byte, error) {
+	if r == retention(Forever) {
+		r = 0
+	}
+	return millis(r).MarshalJSON()
+}
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (r *retention) UnmarshalJSON(b []byte) error {
+	err := (*millis)(r).UnmarshalJSON(b)
+	if *r == 0 {
+		*r = retention(Forever)
+	}
+	return err
+}
+
+// seconds is a duration that JSON has as a number of seconds, with a fraction.
+type seconds time.Duration
+
+// MarshalJSON implements json.Marshaler.
+func (s seconds) MarshalJSON() ([]byte, error) { return json.Marshal(time.Duration(s).Seconds()) }
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (s *seconds) UnmarshalJSON(b []byte) error {
+	var n float64
+	err := json.Unmarshal(b, &n)
+	*s = seconds(math.Round(n * float64(time.Second)))
+	return err
+}
+
+// fieldsOnly, embedded beside another type, hides the JSON methods of that one: a name that two
+// embedded types have is promoted from neither. So each wire below is the fields of its type, and
+// its durations under the API's names.
+type fieldsOnly struct {
+	MarshalJSON, UnmarshalJSON struct{} `json:"-"`
+}
+
+type topicDurations struct {
+	Retention         *retention `json:"retention_ms,omitzero"`
+	VisibilityTimeout *millis    `json:"visibility_timeout_ms,omitzero"`
+	FanoutDelay       *millis    `json:"fanout_delay_ms,omitzero"`
+}
+
+func durationsAt(keep, visibility, delay *time.Duration) topicDurations {
+	return topicDurations{(*retention)(keep), (*millis)(visibility), (*millis)(delay)}
+}
+
+func (t *Topic) wire() any {
+	return &struct {
+		*Topic
+		fieldsOnly
+		topicDurations
+	}{t, fieldsOnly{}, durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
+}
+
+// MarshalJSON writes the API's form.
+func (t Topic) MarshalJSON() ([]byte, error) { return json.Marshal(t.wire()) }
+
+// UnmarshalJSON reads the API's form.
+func (t *Topic) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, t.wire()) }
+
+func (t *TopicDetails) wire() any {
+	return &struct {
+		*TopicDetails
+		fieldsOnly
+		topicDurations
+	}{t, fieldsOnly{}, durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
+}
+
+// MarshalJSON writes the API's form.
+func (t TopicDetails) MarshalJSON() ([]byte, error) { return json.Marshal(t.wire()) }
+
+// UnmarshalJSON reads the API's form.
+func (t *TopicDetails) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, t.wire()) }
+
+func (t *CreateTopic) wire() any {
+	return &struct {
+		*CreateTopic
+		fieldsOnly
+		topicDurations
+	}{t, fieldsOnly{}, durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
+}
+
+// MarshalJSON writes the API's form.
+func (t CreateTopic) MarshalJSON() ([]byte, error) { return json.Marshal(t.wire()) }
+
+// UnmarshalJSON reads the API's form.
+func (t *CreateTopic) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, t.wire()) }
+
+func (t *AlterTopic) wire() any {
+	return &struct {
+		*AlterTopic
+		fieldsOnly
+		topicDurations
+	}{t, fieldsOnly{}, durationsAt(&t.Retention, nil, nil)}
+}
+
+// MarshalJSON writes the API's form.
+func (t AlterTopic) MarshalJSON() ([]byte, error) { return json.Marshal(t.wire()) }
+
+// UnmarshalJSON reads the API's form.
+func (t *AlterTopic) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, t.wire()) }
+
+func (c *ChildStatus) wire() any {
+	return &struct {
+		*ChildStatus
+		fieldsOnly
+		Delay *millis `json:"delay_ms"`
+	}{c, fieldsOnly{}, (*millis)(&c.Delay)}
+}
+
+// MarshalJSON writes the API's form.
+func (c ChildStatus) MarshalJSON() ([]byte, error) { return json.Marshal(c.wire()) }
+
+// UnmarshalJSON reads the API's form.
+func (c *ChildStatus) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, c.wire()) }
+
+func (m *Member) wire() any {
+	return &struct {
+		*Member
+		fieldsOnly
+		HeartbeatAge *seconds `json:"heartbeat_age_seconds"`
+	}{m, fieldsOnly{}, (*seconds)(&m.HeartbeatAge)}
+}
+
+// MarshalJSON writes the API's form.
+func (m Member) MarshalJSON() ([]byte, error) { return json.Marshal(m.wire()) }
+
+// UnmarshalJSON reads the API's form.
+func (m *Member) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, m.wire()) }

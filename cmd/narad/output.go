@@ -1,0 +1,62 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"text/tabwriter"
+
+	"github.com/narad-mq/narad/client"
+)
+
+// show prints a result (CLI-6): with --json the value, else what text writes for people, in which
+// tabs set columns apart.
+func (r *remote) show(value any, text func(io.Writer)) error {
+	if r.json {
+		return printJSON(r.out, value)
+	}
+	tw := tabwriter.NewWriter(r.out, 0, 0, 2, ' ', 0)
+	text(tw)
+	return tw.Flush()
+}
+
+// say is show for a result that is one sentence to people.
+func (r *remote) say(value any, format string, args ...any) error {
+	return r.show(value, func(w io.Writer) { fmt.Fprintf(w, format+"\n", args...) })
+}
+
+// print shows an answer of the client. A document, such as a schema, is JSON to people too.
+func (r *remote) print(answer any) error {
+	switch a := answer.(type) {
+	case client.Topic:
+		return showAs(r, a, printTopic)
+	case []client.Topic:
+		return showAs(r, a, printTopics)
+	case client.TopicDetails:
+		return showAs(r, a, printTopicDetails)
+	case client.SchemaHistory:
+		return showAs(r, a, printSchemas)
+	case client.Children:
+		return showAs(r, a, printChildren)
+	case client.User:
+		return showAs(r, a, printUser)
+	case []client.User:
+		return showAs(r, a, printUsers)
+	case []client.Move:
+		return showAs(r, a, printMoves)
+	case []client.Placement:
+		return showAs(r, a, printPlacements)
+	}
+	return printJSON(r.out, answer)
+}
+
+func showAs[T any](r *remote, value T, text func(io.Writer, T)) error {
+	return r.show(value, func(w io.Writer) { text(w, value) })
+}
+
+func printJSON(w io.Writer, v any) error {
+	enc := json.NewEncoder(w)
+	enc.SetEscapeHTML(false)
+	enc.SetIndent("", "  ")
+	return enc.Encode(v)
+}

@@ -1,0 +1,66 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/narad-mq/narad/client"
+)
+
+func printTopics(w io.Writer, topics []client.Topic) {
+	fmt.Fprintln(w, "NAME\tPARTITIONS\tRETENTION\tROLE")
+	for _, t := range topics {
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\n", t.Name, t.Partitions, durationText(t.Retention), roleText(t.Role))
+	}
+}
+
+func roleText(role string) string {
+	if role == "" || role == "standalone" {
+		return "-"
+	}
+	return role
+}
+
+func printTopic(w io.Writer, t client.Topic) {
+	fmt.Fprintf(w, "Topic:\t%s\n", t.Name)
+	fmt.Fprintf(w, "Partitions:\t%d\n", t.Partitions)
+	fmt.Fprintf(w, "Replicas:\t%d, at least %d in sync\n", max(t.Replicas, 1), max(t.MinInSync, 1))
+	fmt.Fprintf(w, "Retention:\t%s\n", durationText(t.Retention))
+	fmt.Fprintf(w, "Visibility timeout:\t%s\n", durationText(t.VisibilityTimeout))
+	fmt.Fprintf(w, "Per partition:\tat most %d in flight, %d acked ahead\n", t.MaxInFlight, t.MaxAckedAhead)
+	if t.Owner != "" {
+		fmt.Fprintf(w, "Owner:\t%s\n", t.Owner)
+	}
+	if t.Parent != "" {
+		fmt.Fprintf(w, "Parent:\t%s\nDelay:\t%s\n", t.Parent, durationText(t.FanoutDelay))
+	}
+	if len(t.Children) > 0 {
+		fmt.Fprintf(w, "Children:\t%s\n", strings.Join(t.Children, ", "))
+	}
+}
+
+func printTopicDetails(w io.Writer, t client.TopicDetails) {
+	printTopic(w, t.Topic)
+	if t.SchemaVersion > 0 {
+		fmt.Fprintf(w, "Schema:\tversion %d\n", t.SchemaVersion)
+	}
+	fmt.Fprintln(w, "\nPARTITION\tLEADER\tREPLICAS\tIN SYNC\tOLDEST\tEND\tSIZE\tSTATUS")
+	for _, p := range t.PartitionStats {
+		leader := cmp.Or(p.OwnerNode, "-")
+		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t", p.Index, leader, cmp.Or(strings.Join(p.Replicas, ","), leader), cmp.Or(strings.Join(p.InSync, ","), leader))
+		if p.Answered() {
+			fmt.Fprintf(w, "%d\t%d\t%s\t%s\n", p.OldestOffset, p.HighWatermark, sizeText(p.SizeBytes), p.Status)
+		} else {
+			fmt.Fprintf(w, "?\t?\t?\t%s (%s)\n", p.Status, p.OwnerLiveness)
+		}
+	}
+}
+
+func printSchemas(w io.Writer, h client.SchemaHistory) {
+	fmt.Fprintln(w, "VERSION\tSCHEMA")
+	for _, v := range h.Versions {
+		fmt.Fprintf(w, "%d\t%s\n", v.Version, v.Schema)
+	}
+}

@@ -191,10 +191,14 @@ func (c *cluster) close() {
 
 // create makes a topic, or moves its partitions, or with no owner deletes it.
 func (c *cluster) create(name string, owners ...string) {
+	c.createWithLease(name, 30*time.Second, owners...)
+}
+
+func (c *cluster) createWithLease(name string, lease time.Duration, owners ...string) {
 	c.all.mu.Lock()
 	v := &model.TopicView{Owners: owners, Topic: model.Topic{
 		Name: name, ID: model.NewIncarnation(), Partitions: len(owners),
-		VisibilityTimeoutMS: 30_000, MaxInFlight: 1024, MaxAckedAhead: 1024,
+		VisibilityTimeoutMS: lease.Milliseconds(), MaxInFlight: 1024, MaxAckedAhead: 1024,
 	}}
 	if old := c.all.views[name]; old != nil {
 		v.ID = old.ID

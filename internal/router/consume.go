@@ -64,7 +64,7 @@ func (r *Router) consume(ctx context.Context, req broker.ConsumeRequest) (got []
 	return got, true, err
 }
 
-// consumeAny takes from this node's partitions, else from the other owners, else from whoever
+// consumeAny takes from this node's partitions, then from the other owners, else from whoever
 // has something first.
 func (r *Router) consumeAny(ctx context.Context, to *route, req broker.ConsumeRequest) ([]model.Delivery, error) {
 	c := r.Local.Consumer(req)
@@ -75,20 +75,20 @@ func (r *Router) consumeAny(ctx context.Context, to *route, req broker.ConsumeRe
 		}
 	}()
 	if asked {
-		if got := r.askOthers(ctx, req); len(got) > 0 {
-			return got, nil
+		if got := r.askOthers(ctx, req, nil); len(got) > 0 {
+			return r.fillHere(ctx, req, got), nil
 		}
 	}
 	for {
 		got, err := c.Take(ctx)
-		if err != nil || len(got) > 0 {
+		if err != nil {
 			return got, err
 		}
-		if !asked {
-			asked = true
-			if got := r.askOthers(ctx, req); len(got) > 0 {
-				return got, nil // never beside an error: nobody would give them back
-			}
+		if !asked && len(got) < req.Max {
+			asked, got = true, r.askOthers(ctx, req, got)
+		}
+		if len(got) > 0 {
+			return got, nil // never beside an error: nobody would give them back
 		}
 		if req.Wait <= 0 {
 			return nil, ctx.Err()
@@ -118,7 +118,7 @@ func (r *Router) consumeAny(ctx context.Context, to *route, req broker.ConsumeRe
 // yields shows that there is more to wait for: others that are parked get their turn at once.
 func (r *Router) follow(ctx context.Context, req broker.ConsumeRequest, owner string) (got []model.Delivery) {
 	if owner == "" {
-		if got = r.askOthers(ctx, req); len(got) > 0 {
+		if got = r.askOthers(ctx, req, nil); len(got) > 0 {
 			r.Local.Refer(req.Topic, "")
 		}
 	} else if o := r.Table.member(owner); o.Addr != "" {
@@ -141,33 +141,38 @@ func (r *Router) othersFirst(to *route) bool {
 }
 
 // askOthers asks the other owners of a topic one after the other, starting at another one each
-// time; the first that has something answers for all.
-func (r *Router) askOthers(ctx context.Context, req broker.ConsumeRequest) []model.Delivery {
+// time, until the batch that begins with got is full (CB-6). All of it is given back if the client
+// leaves meanwhile.
+func (r *Router) askOthers(ctx context.Context, req broker.ConsumeRequest, got []model.Delivery) []model.Delivery {
 	view, err := r.Table.topic(req.Topic)
 	if err != nil {
-		return nil
+		return got
 	}
-	to := r.Table.route(view)
-	if len(to.others) == 0 {
-		return nil
+	to, had := r.Table.route(view), len(got)
+	fills := view.VisibilityTimeoutMS >= fillLeaseMin.Milliseconds()
+	if len(to.others) == 0 || had > 0 && (!fills || room(got, req.Max) == 0) {
+		return got // the others keep their turn
 	}
 	began, start := r.now(), int(r.next.Add(1)%uint32(len(to.others)))
 	for i := range to.others {
-		o := to.others[(start+i)%len(to.others)]
-		if !o.Alive || r.isSilent(o) {
-			continue
+		want := room(got, req.Max)
+		if want == 0 || ctx.Err() != nil || len(got) > 0 && (!fills || r.now()-began >= int64(fillFor)) {
+			break
 		}
-		if ctx.Err() != nil {
-			return nil
-		}
-		if got := r.ask(ctx, o, peer.ConsumeRequest{Topic: req.Topic, Partition: -1, Max: req.Max}); len(got) > 0 {
-			now := r.now()
-			to.othersDue.Store(now + (now - began))
-			return got
+		if o := to.others[(start+i)%len(to.others)]; o.Alive && !r.isSilent(o) {
+			got = r.join(ctx, req.Topic, got, r.ask(ctx, o, peer.ConsumeRequest{Topic: req.Topic, Partition: -1, Max: want}))
 		}
 	}
-	to.othersDue.Store(r.now() + int64(othersEvery))
-	return nil
+	switch now := r.now(); {
+	case ctx.Err() != nil:
+		r.Release(ctx, req.Topic, got)
+		return nil
+	case len(got) > had:
+		to.othersDue.Store(now + (now - began))
+	default:
+		to.othersDue.Store(now + int64(othersEvery))
+	}
+	return got
 }
 
 // ask sends one consume that does not wait. An owner that gives no answer, or fails, is

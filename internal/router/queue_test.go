@@ -239,23 +239,3 @@ func TestR7_Replay(t *testing.T) {
 		refused(0, model.ErrOwnerDown, 0)
 	})
 }
-
-// TestCB6_BatchComesFromOneOwner, in the order of its partition.
-func TestCB6_BatchComesFromOneOwner(t *testing.T) {
-	inCluster(t, 3, func(t *testing.T, c *cluster) {
-		c.create("t", "n1", "n2")
-		c.commit(1, "t", 0, "a0", "a1", "a2")
-		c.commit(2, "t", 1, "b0", "b1", "b2")
-		for range 2 {
-			a := c.consume(t.Context(), 0, broker.ConsumeRequest{Topic: "t", Partition: -1, Max: 10})
-			if a.err != nil || len(a.got) != 3 {
-				t.Fatal(a)
-			}
-			for i, d := range a.got {
-				if d.Partition != a.got[0].Partition || d.Offset != int64(i) {
-					t.Fatalf("record %d is %d/%d", i, d.Partition, d.Offset)
-				}
-			}
-		}
-	})
-}

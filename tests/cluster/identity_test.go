@@ -256,7 +256,7 @@ func TestRecoveredNodeStartsBesideItsFormerCluster(t *testing.T) {
 // recovery runs the command on a node's directory, and says what it prints.
 func recovery(t *testing.T, n *node, typed string) (string, error) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), testutil.Binary(t), "cluster", "recover", "--node-id", n.ID, "--data-dir", n.Dir, "--by", "tester", "--json")
+	cmd := exec.CommandContext(t.Context(), testutil.Binary(t), "cluster", "recover", "--node-id", n.ID, "--data-dir", n.Dir, "--by", "tester")
 	cmd.Env = append(os.Environ(), n.Env...)
 	cmd.Stdin = strings.NewReader(typed)
 	out, err := cmd.CombinedOutput()

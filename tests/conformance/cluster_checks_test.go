@@ -90,16 +90,9 @@ var clusterChecks = map[string]check{
 			}
 			p.stored(s, topic, i, 3)
 		}
-		owners := p.describe(s, topic).Stats
-		for range 3 {
-			got := p.takeBatch(s, topic, "&max=100")
-			for _, m := range got {
-				if owners[m.Partition].Owner != owners[got[0].Partition].Owner {
-					p.Errorf("one batch of partitions %d and %d, of two owners", got[0].Partition, m.Partition)
-				}
-			}
-			if len(got) != 3 {
-				p.Errorf("a batch of %d, want all that one owner has", len(got))
+		for _, want := range []int{7, 2} {
+			if got := p.takeBatch(s, topic, "&max=7"); len(got) != want {
+				p.Errorf("a batch of %d, want %d of the 9 that three owners have", len(got), want)
 			}
 		}
 		p.empty(s, topic, "&max=100")

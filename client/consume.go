@@ -35,8 +35,15 @@ const (
 // ErrLeaseLost then: stop, somebody else may have the message) and when a shutdown
 // runs out of patience. Returning nil acks the message. After an error or a panic it is
 // nacked, and handed out again to anybody, behind those that wait; but first it rests, the
-// longer the more often it was delivered (see WithBackoff).
+// longer the more often it was delivered (see WithBackoff). With ErrLetLapse it is neither
+// acked nor nacked.
 type Handler func(ctx context.Context, d Delivery) error
+
+// ErrLetLapse is returned by a Handler, as it is or wrapped, to leave a message to its lease: it
+// comes again once the visibility timeout is over, also if this process ends meanwhile.
+var ErrLetLapse = errors.New("narad client: the lease is left to lapse")
+
+var errGoexit = errors.New("the handler ended its goroutine")
 
 // ConsumeOptions shape a Consume; a zero field takes its default.
 type ConsumeOptions struct {
@@ -256,21 +263,30 @@ func (k *consumer) one(polling context.Context, l *lease) {
 		return
 	}
 	k.busy.Add(1)
-	done := false
-	defer func() { // the handler may end its goroutine
+	err := errGoexit
+	defer func() {
 		k.busy.Add(-1)
-		if !done {
-			k.rest(polling, l)
-			return
-		}
+		k.conclude(polling, l, err)
+	}()
+	err = k.call(ctx, l.d)
+}
+
+// conclude does with a message what its handler's result says.
+func (k *consumer) conclude(polling context.Context, l *lease, err error) {
+	if err == nil {
 		k.leases.drop(l)
 		k.ackers.put(l)
-	}()
-	err := k.call(ctx, l.d)
-	if done = err == nil; !done {
-		k.c.opt.log.Warn("handler failed: message goes back", "topic", k.topic, "partition", l.d.Partition, "offset", l.d.Offset,
-			"delivery", l.d.DeliveryCount, "err", err)
+		return
 	}
+	about := []any{"topic", k.topic, "partition", l.d.Partition, "offset", l.d.Offset, "delivery", l.d.DeliveryCount, "err", err}
+	if errors.Is(err, ErrLetLapse) {
+		k.c.opt.log.Info("message comes back when its lease ends", about...)
+		k.leases.drop(l)
+		k.slots.give(l.slots)
+		return
+	}
+	k.c.opt.log.Warn("handler failed: message goes back", about...)
+	k.rest(polling, l)
 }
 
 // rest gives a message back whose handler failed, after a pause that grows with its

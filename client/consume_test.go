@@ -519,3 +519,30 @@ func TestConsumeShutdownWithoutAcks(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestConsumeLetsALeaseLapse(t *testing.T) {
+	t.Parallel()
+	c := dial(t)
+	lapse := func(lease time.Duration, deliveries int) (topic string, handles []string) {
+		topic = newTopic(t, c, client.CreateTopic{VisibilityTimeout: lease})
+		produceN(t, c, topic, 2)
+		var calls atomic.Int64
+		stop := consuming(t, c, topic, func(_ context.Context, d client.Delivery) error {
+			handles = append(handles, d.Handle)
+			calls.Add(1)
+			return fmt.Errorf("not now: %w", client.ErrLetLapse)
+		}, client.ConsumeOptions{Workers: 1, InFlight: 1})
+		eventually(t, func() bool { return calls.Load() >= int64(deliveries) }, "the deliveries")
+		if err := stop(); err != nil {
+			t.Fatal(err)
+		}
+		return topic, handles
+	}
+	lapse(200*time.Millisecond, 3)        // nothing extends it
+	topic, handles := lapse(time.Hour, 2) // it keeps no slot
+	for _, h := range handles {
+		if err := c.Ack(bg, topic, h); err != nil {
+			t.Errorf("the lease did not outlive the consumer: %v", err)
+		}
+	}
+}

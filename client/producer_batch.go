@@ -83,7 +83,7 @@ func (p *Producer) send(b *batch) {
 	b.free = err == nil && rep.attempts == 1
 	rest := b.items
 	for removed := 0; len(rest) > 0; removed++ {
-		i, own := blamed(err, len(rest))
+		i, own := RefusedMessage(err, len(rest))
 		if own == nil {
 			break
 		}
@@ -107,7 +107,7 @@ func (p *Producer) send(b *batch) {
 func (p *Producer) sendEach(b *batch, items []item) {
 	for _, it := range items {
 		_, err := p.post(b.bodyOf([]item{it}))
-		if _, own := blamed(err, 1); own != nil {
+		if _, own := RefusedMessage(err, 1); own != nil {
 			err = own
 		}
 		b.tell(it, err)
@@ -133,10 +133,10 @@ func (p *Producer) post(body []byte) (reply, error) {
 	return p.c.produceBody(p.ctx, p.topic, body)
 }
 
-// blamed reports which of n messages a refusal is about, and the refusal in the words
-// of that message's own produce; nil when it is about all of them or none (PB-4, PB-5,
-// PB-9).
-func blamed(err error, n int) (int, error) {
+// RefusedMessage reports which of the n messages of a batch a refusal is about, counted from 0, and
+// the refusal in the words of that message's own produce; nil when it is about all of them or none
+// (PB-4, PB-5, PB-9).
+func RefusedMessage(err error, n int) (int, error) {
 	var e *Error
 	if !errors.As(err, &e) || e.Status < 400 || e.Status >= 499 {
 		return 0, nil

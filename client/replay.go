@@ -42,8 +42,9 @@ func (c *Client) Replay(ctx context.Context, topic string, o ReplayOptions) iter
 			yield(Delivery{Topic: topic, Partition: max(0, o.Pin.number())}, fmt.Errorf("replay %s: %w", topic, err))
 			return
 		}
+		givenUp := map[string]bool{}
 		for _, stats := range t.PartitionStats {
-			r := replay{c: c, topic: topic, partition: stats.Index, yield: yield}
+			r := replay{c: c, topic: topic, partition: stats.Index, yield: yield, givenUp: givenUp}
 			if !r.run(ctx, stats, o) {
 				return
 			}
@@ -57,15 +58,17 @@ type replay struct {
 	topic     string
 	partition int
 	yield     func(Delivery, error) bool
-	patient   time.Time // when waiting for the partition began; zero = it is readable
+	patient   time.Time       // when waiting for the partition began; zero = it is readable
+	givenUp   map[string]bool // owners waited for in vain: their other partitions get one more look, no wait
 }
 
 // run reads the partition; false ends the whole replay.
 func (r *replay) run(ctx context.Context, stats PartitionStats, o ReplayOptions) bool {
 	for fails := 1; !stats.Answered(); fails++ {
-		if !r.wait(ctx, fails) {
-			err := fmt.Errorf("replay %s: %w", r.topic, &callError{err: &Error{Status: 503, Message: "partition owner is " + stats.OwnerLiveness}, retryable: true})
-			return r.report(ctx, o.From, err)
+		away := &Error{Status: 503, Message: fmt.Sprintf("partition owner %s is %s", stats.OwnerNode, stats.OwnerLiveness)}
+		if fails > 1 && r.givenUp[stats.OwnerNode] || !r.wait(ctx, fails, away) {
+			r.givenUp[stats.OwnerNode] = true
+			return r.report(ctx, o.From, fmt.Errorf("replay %s/%d: %w", r.topic, r.partition, &callError{err: away, retryable: true}))
 		}
 		var err error
 		if stats, err = r.stats(ctx); err != nil {
@@ -105,7 +108,7 @@ func (r *replay) run(ctx context.Context, stats PartitionStats, o ReplayOptions)
 			}
 			at = max(at+1, stats.OldestOffset)
 		case Retryable(err):
-			if fails++; !r.wait(ctx, fails) {
+			if fails++; !r.wait(ctx, fails, err) {
 				return r.report(ctx, at, err)
 			}
 		default:
@@ -121,7 +124,7 @@ func (r *replay) since(ctx context.Context, at time.Time, from, to int64) (int64
 	for at = at.Truncate(time.Second); from < to; {
 		mid := from + (to-from)/2
 		switch d, ok, err := r.c.Read(ctx, r.topic, r.partition, mid); {
-		case errors.Is(err, ErrOffsetGone), ok && d.Timestamp.Before(at):
+		case errors.Is(err, ErrOffsetGone) && !errors.Is(err, ErrUnreadable), ok && d.Timestamp.Before(at):
 			from = mid + 1
 		case err != nil && !errors.Is(err, ErrUnreadable):
 			return from, fmt.Errorf("replay %s/%d@%d: %w", r.topic, r.partition, mid, err)
@@ -149,10 +152,11 @@ func (r *replay) stats(ctx context.Context) (PartitionStats, error) {
 }
 
 // wait pauses before the partition is tried again; false when patience or ctx ended.
-func (r *replay) wait(ctx context.Context, fails int) bool {
+func (r *replay) wait(ctx context.Context, fails int, why error) bool {
 	now := time.Now()
 	if r.patient.IsZero() {
 		r.patient = now
+		r.c.opt.log.Warn("waiting for a partition that cannot be read", "topic", r.topic, "partition", r.partition, "at_most", replayPatience, "err", why)
 	}
 	return now.Sub(r.patient) < replayPatience && pause(ctx, r.c.backoff(fails))
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/narad-mq/narad/client"
 )
@@ -161,5 +162,27 @@ func TestReplayWaitsForTheOwner(t *testing.T) {
 	}
 	if n != 1 {
 		t.Errorf("%d records, want 1", n)
+	}
+}
+
+// The search for a time meets a damaged record first: what lies before it is not passed over.
+func TestReplaySinceLosesNothingToDamage(t *testing.T) {
+	m := newMeddler(t, func(w http.ResponseWriter, r *http.Request, _ func()) {
+		switch offset := r.URL.Query().Get("offset"); offset {
+		case "":
+			fmt.Fprint(w, `{"partitions":1,"partition_stats":[{"index":0,"status":"ok","high_watermark":9}]}`)
+		case "4":
+			w.WriteHeader(410)
+			fmt.Fprint(w, `{"error":"record is unreadable","code":"record_unreadable"}`)
+		default:
+			fmt.Fprintf(w, `{"topic":"t","partition":0,"offset":%s,"payload":1,"timestamp":%[1]s}`, offset)
+		}
+	})
+	var got []int64
+	for d := range dialTo(t, m.URL).Replay(bg, "t", client.ReplayOptions{Since: time.Unix(2, 0)}) {
+		got = append(got, d.Offset)
+	}
+	if fmt.Sprint(got) != "[2 3 4 5 6 7 8]" {
+		t.Errorf("offsets %v, want 2 to 8", got)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"strings"
+	"syscall"
 
 	"github.com/narad-mq/narad/client"
 )
@@ -22,6 +23,8 @@ func advice(err error) string {
 		return "The node has no TLS: begin --server or NARAD_ADDR with http://."
 	case errors.As(err, &refused) && strings.Contains(refused.Message, "HTTP request to an HTTPS server"): // net/http's words
 		return "The node has TLS: begin --server or NARAD_ADDR with https://."
+	case errors.Is(err, syscall.ECONNREFUSED):
+		return "No node listens there. Name one, or several with commas, in --server or NARAD_ADDR; 'narad server start --dev' runs one."
 	case errors.Is(err, client.ErrUnauthenticated):
 		return "User and password come from --user and --password-stdin, NARAD_USER and NARAD_PASS, or 'narad ctx add'."
 	}

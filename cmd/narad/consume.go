@@ -180,10 +180,14 @@ func replayCommand(r *remote) *cobra.Command {
 				return err
 			}
 			n := 0
+			var missing []error
 			for d, err := range cl.Replay(cmd.Context(), args[0], o) {
 				switch {
 				case errors.Is(err, client.ErrUnreadable):
 					fmt.Fprintf(r.err, "narad: %v; going on behind it\n", err)
+					continue
+				case client.Retryable(err):
+					missing = append(missing, err)
 					continue
 				case err == nil:
 					err = out.print(r, d)
@@ -194,6 +198,9 @@ func replayCommand(r *remote) *cobra.Command {
 				n++
 			}
 			fmt.Fprintf(r.err, "%d message(s) replayed\n", n)
+			if len(missing) > 0 {
+				return fmt.Errorf("not all of %q could be read; try again when these nodes are back:\n%w", args[0], errors.Join(missing...))
+			}
 			return nil
 		},
 	}

@@ -171,27 +171,23 @@ func (f *produceFlags) one(ctx context.Context, cl *client.Client, r *remote, to
 // from which line on nothing is known to be stored.
 func (f *produceFlags) each(ctx context.Context, cl *client.Client, r *remote, topic string, in io.Reader, name string) error {
 	var (
-		batch       []client.Message
-		size, sent  int
-		line, first int
-		start       = time.Now()
-		shown       = start
-		live        = interactive(r.err)
+		batch      []client.Message
+		size, sent int
+		line       int
+		lines      []int // of the batch
+		start      = time.Now()
+		shown      = start
+		live       = interactive(r.err)
 	)
 	flush := func() error {
 		if len(batch) == 0 {
 			return nil
 		}
 		if err := f.sendBatch(ctx, cl, r, topic, batch); err != nil {
-			outcome := "failed"
-			if client.Uncertain(err) {
-				outcome = "may have been stored"
-			}
-			return fmt.Errorf("produce to %q: %d messages accepted; the batch of lines %d to %d of %s %s: %w",
-				topic, sent, first, line, name, outcome, err)
+			return fmt.Errorf("produce to %q: %d messages accepted; %w", topic, sent, batchError(err, lines, name))
 		}
 		sent += len(batch)
-		batch, size = batch[:0], 0
+		batch, lines, size = batch[:0], lines[:0], 0
 		if live && time.Since(shown) >= progressEvery {
 			shown = time.Now()
 			fmt.Fprintf(r.err, "\raccepted %d messages (%.0f msg/s) ", sent, float64(sent)/time.Since(start).Seconds())
@@ -205,9 +201,7 @@ func (f *produceFlags) each(ctx context.Context, cl *client.Client, r *remote, t
 		if len(sc.Bytes()) == 0 {
 			continue
 		}
-		if len(batch) == 0 {
-			first = line
-		}
+		lines = append(lines, line)
 		batch = append(batch, f.message(bytes.Clone(sc.Bytes())))
 		size += len(sc.Bytes())
 		if len(batch) == batchMessages || size >= batchBytesMax {
@@ -231,4 +225,15 @@ func (f *produceFlags) each(ctx context.Context, cl *client.Client, r *remote, t
 	}
 	fmt.Fprintf(r.err, "accepted %d messages in %v (%.0f msg/s)\n", sent, took.Round(time.Millisecond), float64(sent)/took.Seconds())
 	return f.printAccepted(r, sent)
+}
+
+// batchError tells the failure of a batch by the numbers of its lines, as an editor counts them.
+func batchError(err error, lines []int, name string) error {
+	outcome := "failed"
+	if i, own := client.RefusedMessage(err, len(lines)); own != nil {
+		outcome, err = fmt.Sprintf("was refused for line %d", lines[i]), own
+	} else if client.Uncertain(err) {
+		outcome = "may have been stored"
+	}
+	return fmt.Errorf("the batch of lines %d to %d of %s %s: %w", lines[0], lines[len(lines)-1], name, outcome, err)
 }

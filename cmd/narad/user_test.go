@@ -40,6 +40,8 @@ func TestUserAndSchemaCommands(t *testing.T) {
 	if code != exitFailure {
 		t.Errorf("a payload the schema refuses: exit code %d, want %d", code, exitFailure)
 	}
+	_, _, errOut = cli(t, "{\"id\":1}\n\n{}\n{\"id\":2}\n", "produce", "orders", "--lines")
+	want(t, "a line the schema refuses", errOut, `(?s).*lines 1 to 4 of standard input was refused for line 3: narad: 400: [^m].*`)
 	must(t, "", "produce", "orders", `{"id":1}`, "-u", "svc", "-p", "svc-s3cret")
 	code, _, errOut = cli(t, "", "consume", "orders", "-u", "svc", "-p", "svc-s3cret")
 	want(t, "consume without the grant", errOut, `narad: consume "orders": narad: 403: consume not allowed on this topic\n`)

@@ -11,9 +11,10 @@ import (
 // Member is a node of the cluster, as the node that was asked knows it.
 type Member struct {
 	ID              string        `json:"id"`
-	Addr            string        `json:"addr"`           // host:port of its API
-	Zone            string        `json:"zone,omitempty"` // what fails with it; "" = its configuration does not say
-	Status          string        `json:"status"`         // alive or dead; unknown where the node that answers sees no leader
+	Addr            string        `json:"addr"`              // host:port of its API
+	Zone            string        `json:"zone,omitempty"`    // what fails with it; "" = its configuration does not say
+	Release         string        `json:"release,omitempty"` // that it last said it runs
+	Status          string        `json:"status"`            // alive or dead; unknown where the node that answers sees no leader
 	Draining        bool          `json:"draining"`
 	OwnedPartitions int           `json:"owned_partitions"`
 	Copies          int           `json:"copies"` // of partitions that others lead

@@ -111,7 +111,7 @@ func TestCommandsAgainstANode(t *testing.T) {
 	want(t, "produce --json", out, `\{"accepted":1\}\n`)
 
 	out, _ = must(t, "", "cluster", "members", "--detail")
-	want(t, "cluster members", out, `MEMBER +ADDRESS +ZONE +STATUS +METADATA +LEADS +COPIES +MOVING +HEARD +WAITING\nn1 +\S+ +- +alive +leader +6 +0 +0 +\ds ago +\d+\n`)
+	want(t, "cluster members", out, `MEMBER +ADDRESS +ZONE +RELEASE +STATUS +METADATA +LEADS +COPIES +MOVING +HEARD +WAITING\nn1 +\S+ +- +dev +alive +leader +6 +0 +0 +\ds ago +\d+\n`)
 	out, _ = must(t, "", "cluster", "members", "--json")
 	want(t, "cluster members --json", out, `(?s)\[\n  \{\n    "id": "n1",.*"status": "alive",.*"leader": true,.*\}\n\]\n`)
 	out, _ = must(t, "", "cluster", "moves", "--json")

@@ -14,7 +14,7 @@ import (
 
 func clusterCommand(r *remote) *cobra.Command {
 	return group("cluster", "Run a playground cluster, look at one, or bring one back (for admins)",
-		clusterDev(r.stdio), clusterMembers(r), clusterPartitions(r), clusterMoves(r), clusterRebalance(r), clusterDecommission(r), clusterRecover(r))
+		clusterDev(r.stdio), clusterMembers(r), clusterWait(r), clusterPartitions(r), clusterMoves(r), clusterRebalance(r), clusterDecommission(r), clusterRecover(r))
 }
 
 // clusterMembers lists the members, and holds the verb that removes what is none.
@@ -48,14 +48,14 @@ func clusterMembers(r *remote) *cobra.Command {
 }
 
 func printMembers(w io.Writer, members []client.Member, detail bool) {
-	fmt.Fprint(w, "MEMBER\tADDRESS\tZONE\tSTATUS\tMETADATA\tLEADS\tCOPIES\tMOVING\tHEARD")
+	fmt.Fprint(w, "MEMBER\tADDRESS\tZONE\tRELEASE\tSTATUS\tMETADATA\tLEADS\tCOPIES\tMOVING\tHEARD")
 	if detail {
 		fmt.Fprint(w, "\tWAITING")
 	}
 	fmt.Fprintln(w)
 	for i := range members {
 		m := &members[i]
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%s ago", m.ID, m.Addr, cmp.Or(m.Zone, "-"), statusOf(m), roleOf(m),
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%d\t%d\t%d\t%s ago", m.ID, m.Addr, cmp.Or(m.Zone, "-"), cmp.Or(m.Release, "-"), statusOf(m), roleOf(m),
 			m.OwnedPartitions, m.Copies, m.OutboundMoves, m.HeartbeatAge.Round(time.Second))
 		switch {
 		case !detail:

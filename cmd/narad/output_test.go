@@ -19,7 +19,7 @@ func TestCLI6TablesForPeopleAndJSONForPrograms(t *testing.T) {
 	for _, line := range []string{
 		"version", "ctx ls", "ctx select here", "server report", "user ls",
 		"topic list", "topic describe t", "topic alter t --retention 7d", "topic schema t", "topic children t",
-		"cluster members", "cluster partitions", "cluster moves", "cluster rebalance", "cluster decommission n1 --abort",
+		"cluster members", "cluster wait", "cluster partitions", "cluster moves", "cluster rebalance", "cluster decommission n1 --abort",
 	} {
 		text, _ := must(t, "", strings.Fields(line)...)
 		data, _ := must(t, "", strings.Fields(line+" --json")...)

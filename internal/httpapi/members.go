@@ -42,6 +42,7 @@ type memberView struct {
 	ID              string           `json:"id"`
 	Addr            string           `json:"addr"`
 	Zone            string           `json:"zone,omitempty"`
+	Release         string           `json:"release,omitempty"`
 	Status          string           `json:"status"`
 	Draining        bool             `json:"draining"`
 	OwnedPartitions int              `json:"owned_partitions"`
@@ -90,7 +91,7 @@ func (a *API) listMembers(c *call, be *Backends) error {
 		}
 		age := time.Duration(max(0, now-m.HeartbeatAt)) * time.Millisecond
 		list = append(list, memberView{
-			ID: m.ID, Addr: m.Addr, Zone: m.Zone, Status: status, Draining: m.Draining,
+			ID: m.ID, Addr: m.Addr, Zone: m.Zone, Release: m.Build, Status: status, Draining: m.Draining,
 			OwnedPartitions: be.Members.OwnedPartitions(m.ID), Copies: copies[m.ID], OutboundMoves: outbound[m.ID],
 			Voter: voters[m.ID], Leader: m.ID == leader, HeartbeatAge: float64(age.Milliseconds()) / 1000,
 		})

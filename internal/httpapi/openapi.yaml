@@ -1204,6 +1204,9 @@ components:
         zone:
           type: string
           description: its cluster.zone, if it has one
+        release:
+          type: string
+          description: the release it last said it runs
         status:
           type: string
           enum: [alive, dead, unknown]

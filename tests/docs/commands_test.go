@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,15 +21,20 @@ import (
 // start one or run the tests are for people.
 func scripts(t *testing.T, name string) []string {
 	t.Helper()
+	return slices.DeleteFunc(shellBlocks(t, name), func(s string) bool {
+		return !strings.Contains(s, "curl") && !strings.Contains(s, "./narad ")
+	})
+}
+
+func shellBlocks(t *testing.T, name string) []string {
+	t.Helper()
 	doc, err := os.ReadFile(filepath.Join("..", "..", name))
 	if err != nil {
 		t.Fatal(err)
 	}
 	var out []string
 	for _, m := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(string(doc), -1) {
-		if s := m[1]; strings.Contains(s, "curl") || strings.Contains(s, "./narad ") {
-			out = append(out, s)
-		}
+		out = append(out, m[1])
 	}
 	return out
 }
@@ -39,17 +45,24 @@ func forNode(script, binary, url string) string {
 	script = strings.ReplaceAll(script, "localhost:7942", strings.TrimPrefix(url, "http://"))
 	script = regexp.MustCompile(`(?m)^(.*)\./narad (.*# until Ctrl-C)$`).ReplaceAllString(script, `${1}timeout --preserve-status -s INT 2 ./narad $2`)
 	script = strings.ReplaceAll(script, "./narad ", binary+" ")
-	// curl exits 0 on any status; a tour must not hide a refusal.
-	return "set -euo pipefail\ncurl() { command curl --fail-with-body \"$@\"; }\n" + script
+	return strictShell + script
 }
 
-// Every line of the documents that people are told to type works.
-func TestCommandsInTheDocuments(t *testing.T) {
-	for _, tool := range []string{"bash", "curl", "timeout"} {
+// strictShell ends a script at its first failure. curl exits 0 on any status; a tour must not hide a refusal.
+const strictShell = "set -euo pipefail\ncurl() { command curl --fail-with-body \"$@\"; }\n"
+
+func needs(t *testing.T, tools ...string) {
+	t.Helper()
+	for _, tool := range tools {
 		if _, err := exec.LookPath(tool); err != nil {
 			t.Skipf("%s is not installed", tool)
 		}
 	}
+}
+
+// Every line of the documents that people are told to type works.
+func TestCommandsInTheDocuments(t *testing.T) {
+	needs(t, "bash", "curl", "timeout")
 	for _, name := range []string{
 		"README.md", "docs/quickstart.md", "docs/producing.md", "docs/consuming.md", "docs/retries.md", "docs/replay.md", "docs/fan-out.md", "docs/schemas.md",
 	} {

@@ -243,9 +243,6 @@ func TestLimitListener(t *testing.T) {
 	if n, err := second.Read(buf); err == nil {
 		t.Fatalf("the second connection was served over the cap: %q", buf[:n])
 	}
-	if err := (&limitConn{Conn: first}).CloseWrite(); err != nil {
-		t.Fatal(err)
-	}
 	first.Close()
 	_ = second.SetReadDeadline(time.Now().Add(10 * time.Second))
 	if n, err := second.Read(buf); err != nil || !strings.HasPrefix(string(buf[:n]), "HTTP/1.1 200") {

@@ -160,6 +160,23 @@ func (c ChildStatus) MarshalJSON() ([]byte, error) { return json.Marshal(c.wire(
 // UnmarshalJSON reads the API's form.
 func (c *ChildStatus) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, c.wire()) }
 
+func (l *RemoteLimits) wire() any {
+	return &struct {
+		*RemoteLimits
+		fieldsOnly
+		Request *millis `json:"request_timeout_ms,omitzero"`
+		Idle    *millis `json:"idle_conn_timeout_ms,omitzero"`
+		Age     *millis `json:"conn_max_age_ms,omitzero"`
+		Check   *millis `json:"check_interval_ms,omitzero"`
+	}{l, fieldsOnly{}, (*millis)(&l.RequestTimeout), (*millis)(&l.IdleConnTimeout), (*millis)(&l.ConnMaxAge), (*millis)(&l.CheckInterval)}
+}
+
+// MarshalJSON writes the API's form.
+func (l RemoteLimits) MarshalJSON() ([]byte, error) { return json.Marshal(l.wire()) }
+
+// UnmarshalJSON reads the API's form.
+func (l *RemoteLimits) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, l.wire()) }
+
 func (m *Member) wire() any {
 	return &struct {
 		*Member

@@ -79,7 +79,7 @@ func (e *Error) Is(target error) bool {
 
 func conflicts(code string, target error) bool {
 	switch code {
-	case "topic_exists", "user_exists":
+	case "topic_exists", "user_exists", "remote_exists":
 		return target == ErrExists
 	case "topic_name_taken":
 		return target == ErrNameTaken || target == ErrExists

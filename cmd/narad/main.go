@@ -84,7 +84,7 @@ func newRoot(io stdio) *cobra.Command {
 	root.AddCommand(
 		serveCommand(io), serverCommand(rem), versionCommand(rem), contextCommand(rem),
 		topicCommand(rem), produceCommand(rem), consumeCommand(rem), subscribeCommand(rem), replayCommand(rem),
-		ackCommand(rem), userCommand(rem), clusterCommand(rem), benchCommand(rem),
+		ackCommand(rem), userCommand(rem), remoteCommand(rem), clusterCommand(rem), benchCommand(rem),
 	)
 	strict(root)
 	return root

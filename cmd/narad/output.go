@@ -38,6 +38,8 @@ func (r *remote) print(answer any) error {
 		return showAs(r, a, printSchemas)
 	case client.Children:
 		return showAs(r, a, printChildren)
+	case client.Remote:
+		return showAs(r, a, printRemote)
 	case client.User:
 		return showAs(r, a, printUser)
 	case []client.User:

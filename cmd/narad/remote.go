@@ -211,12 +211,19 @@ func (r *remote) ask(doing string, f func(ctx context.Context, cl *client.Client
 // warnPlain says when credentials are about to cross a network in the clear.
 func (r *remote) warnPlain(user string, servers []string) {
 	for _, server := range servers {
-		u, err := url.Parse(server)
-		if err != nil || u.Scheme != "http" || loopback(u.Hostname()) {
-			continue
+		if host := inTheClear(server); host != "" {
+			fmt.Fprintf(r.err, "warning: sending credentials for %q over plain http to %s; use an https:// server URL\n", user, host)
 		}
-		fmt.Fprintf(r.err, "warning: sending credentials for %q over plain http to %s; use an https:// server URL\n", user, u.Host)
 	}
+}
+
+// inTheClear is the host of a server that is reached over a network without TLS, else "".
+func inTheClear(server string) string {
+	u, err := url.Parse(server)
+	if err != nil || u.Scheme != "http" || loopback(u.Hostname()) {
+		return ""
+	}
+	return u.Host
 }
 
 func loopback(host string) bool {

@@ -15,13 +15,14 @@ import (
 
 // Variables of secrets. They are no settings: nothing keeps them, and nothing shows them.
 const (
-	clusterSecretEnv = "NARAD_CLUSTER_SECRET"
-	adminPasswordEnv = "NARAD_ADMIN_PASSWORD"
+	clusterSecretEnv  = "NARAD_CLUSTER_SECRET"
+	previousSecretEnv = "NARAD_CLUSTER_SECRET_PREVIOUS"
+	adminPasswordEnv  = "NARAD_ADMIN_PASSWORD"
 )
 
 // serve runs a node until ctx ends (a graceful stop: nil), or until it cannot go on.
 func serve(ctx context.Context, cfg config.Config, io stdio) error {
-	secrets := node.Secrets{Cluster: os.Getenv(clusterSecretEnv), AdminPassword: os.Getenv(adminPasswordEnv)}
+	secrets := node.Secrets{Cluster: os.Getenv(clusterSecretEnv), PreviousCluster: os.Getenv(previousSecretEnv), AdminPassword: os.Getenv(adminPasswordEnv)}
 	if err := errors.Join(cfg.Validate(), cfg.CheckPosture(secrets.Cluster != "")); err != nil {
 		return err
 	}
@@ -32,7 +33,7 @@ func serve(ctx context.Context, cfg config.Config, io stdio) error {
 	// What libraries print through package log (quic-go, of small socket buffers) is a line
 	// of the node's log like any other.
 	slog.SetDefault(log)
-	others := append(environment[:], clusterSecretEnv, adminPasswordEnv, configDirEnv)
+	others := append(environment[:], clusterSecretEnv, previousSecretEnv, adminPasswordEnv, configDirEnv)
 	if unknown := config.UnknownVariables(os.Environ(), others...); len(unknown) > 0 {
 		log.Warn("there are no such settings: these variables have no effect", "variables", unknown)
 	}

@@ -2,7 +2,6 @@ package catalog
 
 import (
 	"bytes"
-	"strings"
 
 	"github.com/narad-mq/narad/internal/model"
 )
@@ -25,7 +24,7 @@ type CreateRemote struct {
 
 func (c CreateRemote) apply(t *txn) error {
 	rec := c.Remote
-	if _, err := model.ParseIncarnation(rec.ID); err != nil || !remoteName(rec.Name) || rec.Sealed.KeyVersion == "" {
+	if _, err := model.ParseIncarnation(rec.ID); err != nil || model.ValidateRemoteName(rec.Name) != nil || rec.Sealed.KeyVersion == "" {
 		return refusef(model.ErrInvalid, "remote %q with id %q, sealed by key %q", rec.Name, rec.ID, rec.Sealed.KeyVersion)
 	}
 	if t.tx.Bucket(bucketRemotes).Get(remoteKey(rec.Name)) != nil {
@@ -50,15 +49,6 @@ func (c CreateRemote) apply(t *txn) error {
 		return err
 	}
 	return t.putRemote(rec)
-}
-
-// remoteName is the rule of a remote's name: a letter, then up to 62 letters, digits
-// and hyphens, all lower case.
-func remoteName(name string) bool {
-	if name == "" || len(name) > 63 || name[0] < 'a' || name[0] > 'z' {
-		return false
-	}
-	return strings.Trim(name, "abcdefghijklmnopqrstuvwxyz0123456789-") == ""
 }
 
 func (t *txn) countRemotes() (n int) {

@@ -42,8 +42,9 @@ type views struct {
 	names   atomic.Pointer[nameIndex]
 	domains [domainCount]atomic.Uint64 // moves after a change of the domain is visible
 
-	schemaBytes atomic.Int64             // what all schema versions add up to
-	cluster     atomic.Pointer[model.ID] // never nil
+	schemaBytes atomic.Int64                  // what all schema versions add up to
+	cluster     atomic.Pointer[model.ID]      // never nil
+	remotesMove atomic.Pointer[chan struct{}] // closed and replaced when DomainRemotes has moved
 
 	mu     sync.RWMutex        // guards folds, owned, copies and stubs
 	folds  map[string][]string // lower-cased name -> the names that fold to it
@@ -78,6 +79,7 @@ func newViews() *views {
 	}
 	vs.members.Store(&[]model.Member{})
 	vs.cluster.Store(&model.ID{})
+	vs.remotesMove.Store(new(make(chan struct{})))
 	return vs
 }
 
@@ -183,6 +185,9 @@ func (vs *views) publish(ch changes) {
 		if moved {
 			vs.domains[d].Add(1)
 		}
+	}
+	if ch.moved[DomainRemotes] {
+		close(*vs.remotesMove.Swap(new(make(chan struct{}))))
 	}
 	vs.notify.push(slices.Sorted(maps.Keys(ch.topics)))
 }
@@ -294,6 +299,21 @@ func (vs *views) stubNames() map[string]struct{} {
 	vs.mu.RLock()
 	defer vs.mu.RUnlock()
 	return maps.Clone(vs.stubs)
+}
+
+// RemotesChanged is closed once the next change of remotes is visible.
+func (vs *views) RemotesChanged() <-chan struct{} { return *vs.remotesMove.Load() }
+
+// RemoteLinks names the remote children that send through a remote, as parent/child, sorted.
+func (vs *views) RemoteLinks(remote string) []string {
+	links := []string{}
+	for name := range vs.stubNames() {
+		if v, ok := vs.Topic(name); ok && v.Remote != nil && v.Remote.Name == remote {
+			links = append(links, v.Parent+"/"+name)
+		}
+	}
+	slices.Sort(links)
+	return links
 }
 
 // foldName maps A-Z to a-z and nothing else: names are ASCII, and every node must

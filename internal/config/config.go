@@ -15,6 +15,7 @@ type Config struct {
 	Storage  Storage
 	Topic    Topic
 	Fanout   Fanout
+	Remotes  Remotes
 	Log      Log
 	Security Security
 }
@@ -92,6 +93,14 @@ type Fanout struct {
 	LingerMS        int64 // to fill a slab at the end of the parent's log; 0 = none
 }
 
+// Remotes bounds where remotes may be; no request can change it.
+type Remotes struct {
+	AllowedHosts    []string // hosts and *.suffix; none = any
+	AllowedPorts    []int
+	AllowAddresses  []string // CIDRs that may be reached although they point inside, and without TLS
+	APIHopEncrypted bool     // something other than this node encrypts the way to its API
+}
+
 // Log is the node's own log.
 type Log struct {
 	Level  string
@@ -141,6 +150,7 @@ func Default() Config {
 			DefaultVisibilityMS: 30_000, DefaultMaxInFlight: 1024, DefaultMaxAckedAhead: 1024, DefaultReplicas: 1,
 		},
 		Fanout:   Fanout{MaxBatchRecords: 4096, MaxBatchBytes: 4 << 20, LingerMS: 25},
+		Remotes:  Remotes{AllowedPorts: []int{443}},
 		Log:      Log{Level: "info", Format: "json"},
 		Security: Security{Enabled: true},
 	}
@@ -150,7 +160,7 @@ func Default() Config {
 // the field it sets.
 type key struct {
 	name, env string
-	field     any // *string, *int, *int64, *bool, *time.Duration, *[]string or *[]Peer
+	field     any // *string, *int, *int64, *bool, *time.Duration, *[]string, *[]int or *[]Peer
 }
 
 func (c *Config) keys() []key {
@@ -198,6 +208,10 @@ func (c *Config) keys() []key {
 		{"fanout.max_batch_records", "NARAD_FANOUT_MAX_BATCH_RECORDS", &c.Fanout.MaxBatchRecords},
 		{"fanout.max_batch_bytes", "NARAD_FANOUT_MAX_BATCH_BYTES", &c.Fanout.MaxBatchBytes},
 		{"fanout.linger_ms", "NARAD_FANOUT_LINGER_MS", &c.Fanout.LingerMS},
+		{"remotes.allowed_hosts", "NARAD_REMOTES_ALLOWED_HOSTS", &c.Remotes.AllowedHosts},
+		{"remotes.allowed_ports", "NARAD_REMOTES_ALLOWED_PORTS", &c.Remotes.AllowedPorts},
+		{"remotes.allow_addresses", "NARAD_REMOTES_ALLOW_ADDRESSES", &c.Remotes.AllowAddresses},
+		{"remotes.api_hop_encrypted", "NARAD_REMOTES_API_HOP_ENCRYPTED", &c.Remotes.APIHopEncrypted},
 		{"log.level", "NARAD_LOG_LEVEL", &c.Log.Level},
 		{"log.format", "NARAD_LOG_FORMAT", &c.Log.Format},
 		{"security.enabled", "NARAD_SECURITY_ENABLED", &c.Security.Enabled},

@@ -32,6 +32,8 @@ func sample(field any) (inJSON, text, text2 string) {
 		return `"71ms"`, "72ms", "73ms"
 	case *[]string:
 		return `["a","b"]`, "c,d", "e"
+	case *[]int:
+		return "[1,2]", "3,4", "5"
 	case *[]Peer:
 		return `[{"id":"a","addr":"h:1"},{"id":"b","addr":"h:2","api_port":3}]`, "c@h:4,d@h:5/6", "e@h:7"
 	}
@@ -43,6 +45,8 @@ func fromJSON(field any, inJSON string) string {
 	switch field.(type) {
 	case *[]string:
 		return "a,b"
+	case *[]int:
+		return "1,2"
 	case *[]Peer:
 		return "a@h:1,b@h:2/3"
 	}
@@ -53,6 +57,8 @@ func value(field any) string {
 	switch f := field.(type) {
 	case *[]string:
 		return strings.Join(*f, ",")
+	case *[]int:
+		return strings.ReplaceAll(strings.Trim(fmt.Sprint(*f), "[]"), " ", ",")
 	case *[]Peer:
 		var out []string
 		for _, p := range *f {
@@ -220,6 +226,8 @@ func TestValidateReportsEveryProblemWithBothValues(t *testing.T) {
 		{"slab records", func(c *Config) { c.Fanout.MaxBatchRecords = 0 }, "fanout.max_batch_records (0) must be > 0"},
 		{"slab bytes", func(c *Config) { c.Fanout.MaxBatchBytes = -1 }, "fanout.max_batch_bytes (-1) must be > 0"},
 		{"linger", func(c *Config) { c.Fanout.LingerMS = -1 }, "fanout.linger_ms (-1) must be >= 0"},
+		{"ports of remotes", func(c *Config) { c.Remotes.AllowedPorts = []int{65536} }, "remotes.allowed_ports [65536]: want at least one, each 1 to 65535"},
+		{"remotes without security", func(c *Config) { c.Remotes.APIHopEncrypted, c.Security.Enabled = true, false }, "remotes settings require security.enabled"},
 		{"reserve", func(c *Config) { c.Storage.ReserveBytes = -2 }, "storage.reserve_bytes (-2) must be >= 0"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

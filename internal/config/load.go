@@ -210,6 +210,13 @@ func setText(field any, v string) error {
 		items, err := splitList(v)
 		*f = items
 		return err
+	case *[]int:
+		items, err := splitList(v)
+		*f = make([]int, len(items))
+		for i := 0; i < len(items) && err == nil; i++ {
+			err = setText(&(*f)[i], items[i])
+		}
+		return err
 	case *[]Peer:
 		items, err := splitList(v)
 		peers := make([]Peer, len(items))

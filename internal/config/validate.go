@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -38,6 +39,7 @@ func (c *Config) Validate() error {
 	c.validateCluster(&p)
 	c.validateStorage(&p)
 	c.validateTopic(&p)
+	c.validateRemotes(&p)
 	p.check(c.Fanout.MaxBatchRecords > 0, "fanout.max_batch_records (%d) must be > 0", c.Fanout.MaxBatchRecords)
 	p.check(c.Fanout.MaxBatchBytes > 0, "fanout.max_batch_bytes (%d) must be > 0", c.Fanout.MaxBatchBytes)
 	p.check(c.Fanout.LingerMS >= 0, "fanout.linger_ms (%d) must be >= 0", c.Fanout.LingerMS)
@@ -150,4 +152,11 @@ func validNodeID(id string) bool {
 		}
 	}
 	return true
+}
+
+func (c *Config) validateRemotes(p *problems) {
+	r, ports := &c.Remotes, c.Remotes.AllowedPorts
+	p.check(len(ports) > 0 && slices.Min(ports) >= 1 && slices.Max(ports) <= 65535, "remotes.allowed_ports %v: want at least one, each 1 to 65535", ports)
+	unset := len(r.AllowedHosts)+len(r.AllowAddresses) == 0 && !r.APIHopEncrypted && slices.Equal(ports, Default().Remotes.AllowedPorts)
+	p.check(unset || c.Security.Enabled, "remotes settings require security.enabled")
 }

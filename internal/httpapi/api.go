@@ -17,6 +17,7 @@ import (
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/config"
 	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/remote"
 	"github.com/narad-mq/narad/internal/router"
 	"github.com/narad-mq/narad/internal/telemetry"
 	"github.com/narad-mq/narad/internal/users"
@@ -44,6 +45,7 @@ type Backends struct {
 	Topics    Topics
 	Schemas   Schemas
 	Users     Users
+	Remotes   *remote.Registry
 	Links     Links
 	Children  Children
 	Router    Router

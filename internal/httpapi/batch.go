@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"fmt"
 	"strconv"
@@ -29,33 +30,42 @@ type batchElement struct {
 	partition       int64
 	pinned          bool
 	idempotencyKey  []byte // nil = absent
+	source          ingress.SourcePosition
 }
+
+// noSource is the position of an element that names none.
+func noSource() ingress.SourcePosition { return ingress.SourcePosition{Offset: -1, TimeMS: -1} }
 
 // decodeBatch reads the body of a batch produce: first the whole text, element by
 // element, refusing the 1,001st; then the form of every message. Payloads and
 // keys alias body, which belongs to the messages from then on. Range and schema
-// are the next floor's pass.
-func decodeBatch(body []byte) ([]ingress.Message, error) {
-	elements, err := scanBatch(body)
+// are the next floor's pass. The stream is nil unless the batch has a field of one.
+func decodeBatch(body []byte) ([]ingress.Message, *ingress.Stream, error) {
+	elements, stream, err := scanBatch(body)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if len(elements) == 0 {
-		return nil, errMessages
+		return nil, nil, errMessages
 	}
 	messages := make([]ingress.Message, len(elements))
 	for i := range elements {
 		if messages[i], err = elements[i].message(); err != nil {
-			return nil, inMessage(i, translate("produce", err))
+			return nil, nil, inMessage(i, translate("produce", err))
+		}
+		if stream != nil {
+			stream.Positions = append(stream.Positions, elements[i].source)
+		} else if elements[i].source != noSource() {
+			return nil, nil, inMessage(i, invalid("source_offset and source_time_ms go with an origin"))
 		}
 	}
-	return messages, nil
+	return messages, stream, nil
 }
 
 // elementsHint is where the list of elements starts; it doubles up to the bound.
 const elementsHint = 128
 
-func scanBatch(body []byte) ([]batchElement, error) {
+func scanBatch(body []byte) ([]batchElement, *ingress.Stream, error) {
 	s := scanner{b: body}
 	var elements []batchElement
 	var element batchElement
@@ -67,16 +77,18 @@ func scanBatch(body []byte) ([]batchElement, error) {
 		if elements == nil {
 			elements = make([]batchElement, 0, elementsHint)
 		}
-		element = batchElement{}
+		element = batchElement{source: noSource()}
 		if err := s.object("messages", field); err != nil {
 			return err
 		}
 		elements = append(elements, element)
 		return nil
 	}
+	var stream *ingress.Stream
 	err := s.object("body", func(name []byte) error {
 		if string(name) != "messages" {
-			return unknownField(name)
+			stream = cmp.Or(stream, &ingress.Stream{})
+			return s.streamField(name, stream)
 		}
 		if null, err := s.null(); null {
 			return err
@@ -87,9 +99,34 @@ func scanBatch(body []byte) ([]batchElement, error) {
 		return s.array("messages", elem)
 	})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return elements, s.end()
+	return elements, stream, s.end()
+}
+
+// streamField takes a member of the body other than its messages.
+func (s *scanner) streamField(name []byte, stream *ingress.Stream) error {
+	into := &stream.Origin
+	if string(name) == "topic_id" {
+		into = (*string)(&stream.TopicID)
+	} else if string(name) != "origin" {
+		return unknownField(name)
+	}
+	text, ok, err := s.optionalText(string(name))
+	if err == nil && !ok {
+		return invalid(string(name) + " is not valid UTF-8")
+	}
+	*into = string(text)
+	return err
+}
+
+// sourceField takes a part of a source position; null is -1.
+func (s *scanner) sourceField(field string) (int64, error) {
+	v, set, err := s.optionalInt(field)
+	if !set {
+		return -1, err
+	}
+	return v, nil
 }
 
 // batchField takes one member of an element. A repeated name overrides.
@@ -110,6 +147,10 @@ func (s *scanner) batchField(name []byte, e *batchElement) (err error) {
 		e.keyBad = !ok
 	case "partition":
 		e.partition, e.pinned, err = s.optionalInt("partition")
+	case "source_offset":
+		e.source.Offset, err = s.sourceField("source_offset")
+	case "source_time_ms":
+		e.source.TimeMS, err = s.sourceField("source_time_ms")
 	case "idempotency_key":
 		e.idempotencyKey, _, err = s.optionalText("idempotency_key")
 	default:

@@ -64,7 +64,7 @@ func TestDecodeBatch(t *testing.T) {
 		{"too deep", `{"messages":[{"payload":` + strings.Repeat("[", 10_001) + strings.Repeat("]", 10_001) + `}]}`, 400, "invalid json: exceeded max depth"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			ms, err := decodeBatch([]byte(tc.body))
+			ms, _, err := decodeBatch([]byte(tc.body))
 			if err == nil {
 				t.Fatalf("decoded %d messages, want %q", len(ms), tc.text)
 			}
@@ -101,7 +101,7 @@ func TestDecodeBatchValues(t *testing.T) {
 		{"{\"payload\":\"\xff\"}", m{"\"\xff\"", "", -1}},
 		{`{"p\u0061yload":3}`, m{"3", "", -1}},
 	} {
-		ms, err := decodeBatch([]byte(`{"messages":[` + tc.element + `]}`))
+		ms, _, err := decodeBatch([]byte(`{"messages":[` + tc.element + `]}`))
 		if err != nil || len(ms) != 1 {
 			t.Errorf("%s: %v", tc.element, err)
 			continue
@@ -113,7 +113,7 @@ func TestDecodeBatchValues(t *testing.T) {
 			t.Errorf("%s: key %v, want nil", tc.element, ms[0].Key)
 		}
 	}
-	if ms, err := decodeBatch([]byte(list(1000, `{"payload":1}`))); err != nil || len(ms) != 1000 {
+	if ms, _, err := decodeBatch([]byte(list(1000, `{"payload":1}`))); err != nil || len(ms) != 1000 {
 		t.Errorf("1000 messages: %d, %v", len(ms), err)
 	}
 }
@@ -130,7 +130,7 @@ func FuzzDecodeBatch(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		orig := bytes.Clone(body)
-		ms, err := decodeBatch(body)
+		ms, _, err := decodeBatch(body)
 		if !bytes.Equal(orig, body) {
 			t.Fatal("the body was written to")
 		}
@@ -183,7 +183,7 @@ func BenchmarkDecodeBatch100x1KiB(b *testing.B) {
 			var ms []ingress.Message
 			var err error
 			for b.Loop() {
-				if ms, err = decodeBatch(body); err != nil || len(ms) != 100 {
+				if ms, _, err = decodeBatch(body); err != nil || len(ms) != 100 {
 					b.Fatal(err)
 				}
 			}

@@ -70,6 +70,8 @@ func (a *API) change(c *call, op noderpc.Op, ch peer.Change) error {
 	switch op {
 	case noderpc.OpCreateUser, noderpc.OpUpdateUser, noderpc.OpDeleteUser:
 		return a.changeUser(c, be, op, ch)
+	case noderpc.OpRemoteWrite:
+		return a.decideRemote(c, be)
 	}
 	return c.route.handle(a, c, be)
 }
@@ -135,7 +137,7 @@ func (l *userLeader) CreateUser(ctx context.Context, caller access.Identity, n u
 	if l.forward.LeaderIsHere() {
 		return l.local.CreateUser(ctx, caller, n)
 	}
-	err = l.ask(ctx, noderpc.OpCreateUser, caller, n, &u)
+	err = sendChange(ctx, l.forward, noderpc.OpCreateUser, caller, n, &u)
 	return u, err
 }
 
@@ -144,7 +146,7 @@ func (l *userLeader) UpdateUser(ctx context.Context, caller access.Identity, up 
 	if l.forward.LeaderIsHere() {
 		return l.local.UpdateUser(ctx, caller, up)
 	}
-	err = l.ask(ctx, noderpc.OpUpdateUser, caller, up, &u)
+	err = sendChange(ctx, l.forward, noderpc.OpUpdateUser, caller, up, &u)
 	return u, err
 }
 
@@ -153,21 +155,21 @@ func (l *userLeader) DeleteUser(ctx context.Context, caller access.Identity, use
 	if l.forward.LeaderIsHere() {
 		return l.local.DeleteUser(ctx, caller, username)
 	}
-	return l.ask(ctx, noderpc.OpDeleteUser, caller, userName{username}, nil)
+	return sendChange(ctx, l.forward, noderpc.OpDeleteUser, caller, userName{username}, nil)
 }
 
-// ask sends a change and reads the user in the answer into u, if any is wanted.
-func (l *userLeader) ask(ctx context.Context, op noderpc.Op, caller access.Identity, change any, u *model.User) error {
+// sendChange sends the leader a change that was prepared here, and reads its answer into out, if any is wanted.
+func sendChange(ctx context.Context, f Forward, op noderpc.Op, caller access.Identity, change, out any) error {
 	doc, err := json.Marshal(change)
 	if err != nil {
 		return fmt.Errorf("encode %s: %w", op, err)
 	}
-	answer, err := askLeader(ctx, l.forward, op, peer.Change{Caller: caller, JSON: doc})
+	answer, err := askLeader(ctx, f, op, peer.Change{Caller: caller, JSON: doc})
 	if err != nil {
 		return err
 	}
-	if u != nil {
-		if err := json.Unmarshal(answer.body, u); err != nil {
+	if out != nil {
+		if err := json.Unmarshal(answer.body, out); err != nil {
 			return fmt.Errorf("%w: the leader's answer to %s: %w", model.ErrOutcomeUnknown, op, err)
 		}
 	}

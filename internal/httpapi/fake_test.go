@@ -117,6 +117,10 @@ func (f *fake) Accept(ctx context.Context, topic string, m ingress.Message) erro
 	return f.AcceptMany(ctx, topic, []ingress.Message{m})
 }
 
+func (f *fake) CommitStream(ctx context.Context, topic string, _ ingress.Stream, ms []ingress.Message) error {
+	return f.AcceptMany(ctx, topic, ms)
+}
+
 func (f *fake) AcceptMany(ctx context.Context, _ string, ms []ingress.Message) error {
 	if f.accept != nil {
 		if err := f.accept(ctx); err != nil {

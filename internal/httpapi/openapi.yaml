@@ -719,6 +719,233 @@ paths:
           $ref: "#/components/responses/Failed"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /v1/remotes:
+    get:
+      operationId: listRemotes
+      summary: List remotes by name
+      parameters:
+        - name: nodes
+          in: query
+          description: Ask every member how it has the remotes.
+          schema:
+            type: boolean
+            default: true
+      responses:
+        "200":
+          description: Every remote.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/RemoteList"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    post:
+      operationId: createRemote
+      summary: Add a cluster that this one may send to
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/CreateRemote"
+      responses:
+        "201":
+          description: The remote. Nothing was sent to it.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Remote"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/Precondition"
+        "415":
+          $ref: "#/components/responses/MediaType"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /v1/remotes/{name}:
+    parameters:
+      - $ref: "#/components/parameters/remote"
+    get:
+      operationId: getRemote
+      summary: One remote
+      parameters:
+        - name: nodes
+          in: query
+          description: Ask every member how it has the remotes.
+          schema:
+            type: boolean
+            default: true
+      responses:
+        "200":
+          description: The remote.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Remote"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    patch:
+      operationId: updateRemote
+      summary: Change a remote; url, username and ca_pem only with password
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/RemoteSettings"
+      responses:
+        "200":
+          description: The remote.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Remote"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/Precondition"
+        "415":
+          $ref: "#/components/responses/MediaType"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    delete:
+      operationId: deleteRemote
+      summary: Delete a remote
+      parameters:
+        - name: force
+          in: query
+          description: Even while remote children use it.
+          schema:
+            type: boolean
+            default: false
+      responses:
+        "204":
+          description: Deleted.
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/Precondition"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /v1/remotes/{name}/test:
+    parameters:
+      - $ref: "#/components/parameters/remote"
+    post:
+      operationId: testRemote
+      summary: Check that a topic of a remote can take records
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/TestRemote"
+      responses:
+        "200":
+          description: The verdict, pass or fail.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/RemoteVerdict"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "415":
+          $ref: "#/components/responses/MediaType"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /v1/cluster/reencrypt-remotes:
+    post:
+      operationId: reencryptRemotes
+      summary: Seal the passwords of remotes under the current cluster secret
+      responses:
+        "200":
+          description: What became of each remote.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Reencrypted"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/Precondition"
+        "415":
+          $ref: "#/components/responses/MediaType"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
   /v1/cluster/members:
     get:
       operationId: listMembers
@@ -1036,6 +1263,12 @@ components:
       type: http
       scheme: basic
   parameters:
+    remote:
+      name: name
+      in: path
+      required: true
+      schema:
+        type: string
     parent:
       name: parent
       in: path
@@ -1107,6 +1340,12 @@ components:
             $ref: "#/components/schemas/Error"
     Gone:
       description: The lease has ended, or the record is no longer there.
+      content:
+        application/json:
+          schema:
+            $ref: "#/components/schemas/Error"
+    Precondition:
+      description: The settings or the release of a node do not allow it.
       content:
         application/json:
           schema:
@@ -1394,6 +1633,14 @@ components:
             - authentication_unavailable
             - user_not_found
             - user_exists
+            - remote_not_found
+            - remote_exists
+            - remote_changed
+            - remote_in_use
+            - precondition_failed
+            - old_release
+            - too_many_remote_writes
+            - origin_unsettled
             - topic_not_found
             - topic_exists
             - topic_name_taken
@@ -1688,6 +1935,14 @@ components:
       type: object
       required: [messages]
       properties:
+        origin:
+          description: names an ordered stream, of which nothing is stored twice; one batch of it at a time
+          type: string
+          minLength: 1
+          maxLength: 256
+        topic_id:
+          description: with origin, the id that the topic must have
+          type: string
         messages:
           type: array
           minItems: 1
@@ -1708,6 +1963,14 @@ components:
                 enum: [base64]
               partition:
                 type: integer
+              source_offset:
+                type: integer
+                description: required with origin; rises
+                minimum: 0
+              source_time_ms:
+                type: integer
+                description: required with origin; when the source stored it; does not fall
+                minimum: 0
               idempotency_key:
                 description: as the header of a single produce
                 type: string
@@ -1804,6 +2067,267 @@ components:
                 type: string
               code:
                 type: string
+    RemoteSettings:
+      type: object
+      properties:
+        url:
+          type: string
+          maxLength: 2048
+        username:
+          type: string
+        password:
+          description: 24 to 72 bytes
+          type: string
+          writeOnly: true
+        ca_pem:
+          description: 1 to 16 certificates; empty for the roots of the system
+          type: string
+        limits:
+          $ref: "#/components/schemas/RemoteLimits"
+    CreateRemote:
+      allOf:
+        - $ref: "#/components/schemas/RemoteSettings"
+        - type: object
+          required: [name, url, username, password]
+          properties:
+            name:
+              type: string
+              pattern: "^[a-z][a-z0-9-]{0,62}$"
+    RemoteLimits:
+      type: object
+      properties:
+        max_in_flight:
+          type: integer
+          minimum: 1
+          maximum: 256
+          default: 32
+        request_timeout_ms:
+          type: integer
+          minimum: 5000
+          maximum: 120000
+          default: 30000
+        idle_conn_timeout_ms:
+          type: integer
+          minimum: 1000
+          maximum: 300000
+          default: 30000
+        conn_max_age_ms:
+          type: integer
+          minimum: 10000
+          maximum: 3600000
+          default: 300000
+        check_interval_ms:
+          type: integer
+          minimum: 10000
+          maximum: 3600000
+          default: 60000
+        compression:
+          type: string
+          enum: [none, zstd]
+    Remote:
+      type: object
+      required: [name, id, url, username, password, credential_version, limits, revision, created_at, created_by, links]
+      properties:
+        name:
+          type: string
+        id:
+          type: string
+        url:
+          type: string
+        username:
+          type: string
+        password:
+          type: object
+          required: [fingerprint, set_at, set_by, key_version]
+          properties:
+            fingerprint:
+              type: string
+            set_at:
+              type: string
+              format: date-time
+            set_by:
+              type: string
+            key_version:
+              type: string
+        credential_version:
+          type: integer
+        ca_pem_sha512:
+          type: string
+        limits:
+          $ref: "#/components/schemas/RemoteLimits"
+        revision:
+          type: integer
+        created_at:
+          type: string
+          format: date-time
+        created_by:
+          type: string
+        links:
+          type: array
+          items:
+            description: parent/child
+            type: string
+        nodes:
+          type: array
+          items:
+            $ref: "#/components/schemas/RemoteOnNode"
+    RemoteOnNode:
+      type: object
+      required: [node, state]
+      properties:
+        node:
+          type: string
+        state:
+          type: string
+          enum: [ready, stale, credential_unreadable, node_insecure, missing, unknown]
+        credential_version:
+          type: integer
+        key_version:
+          type: string
+        fingerprint:
+          type: string
+        last_ok_at:
+          type: string
+          format: date-time
+        last_error:
+          description: class of the last batch or check, if it failed
+          type: string
+        rtt_ms:
+          description: of the last connect; only with remotes.allowed_hosts
+          type: number
+        server_cert_not_after:
+          type: string
+          format: date-time
+    RemoteList:
+      type: object
+      required: [allowlist, remotes]
+      properties:
+        allowlist:
+          type: string
+          enum: [set, none]
+        key:
+          type: object
+          properties:
+            key_version:
+              type: string
+            first_sealed_at:
+              type: string
+              format: date-time
+            seals:
+              type: integer
+        remotes:
+          type: array
+          items:
+            $ref: "#/components/schemas/Remote"
+        lingering:
+          type: array
+          items:
+            type: object
+            required: [name, holding]
+            properties:
+              name:
+                description: a deleted remote
+                type: string
+              holding:
+                type: array
+                items:
+                  description: a member that still has it
+                  type: string
+        not_answering:
+          type: array
+          items:
+            type: string
+    TestRemote:
+      type: object
+      required: [topic]
+      properties:
+        topic:
+          description: at the remote
+          type: string
+        source:
+          description: the topic here that is to be copied
+          type: string
+    RemoteVerdict:
+      type: object
+      required: [remote, result, checks]
+      properties:
+        remote:
+          type: string
+        result:
+          type: string
+          enum: [pass, fail]
+        class:
+          description: why it failed
+          type: string
+        advice:
+          type: string
+        checks:
+          type: array
+          items:
+            $ref: "#/components/schemas/RemoteCheck"
+        warnings:
+          type: array
+          items:
+            type: string
+        capabilities:
+          $ref: "#/components/schemas/RemoteCapabilities"
+    RemoteCheck:
+      type: object
+      required: [node, result]
+      properties:
+        node:
+          type: string
+        result:
+          type: string
+          enum: [pass, fail]
+        class:
+          description: why it failed
+          type: string
+        credential_version:
+          type: integer
+        target_id:
+          type: string
+        rtt_ms:
+          description: of the last connect; only with remotes.allowed_hosts
+          type: number
+        server_cert_not_after:
+          type: string
+          format: date-time
+    RemoteCapabilities:
+      type: object
+      required: [max_messages, zstd, origins]
+      properties:
+        max_messages:
+          type: integer
+        zstd:
+          type: boolean
+        origins:
+          type: boolean
+    Reencrypted:
+      type: object
+      required: [reencrypted, already_current, failed]
+      properties:
+        key_version:
+          type: string
+        reencrypted:
+          type: array
+          items:
+            type: string
+        already_current:
+          type: array
+          items:
+            type: string
+        failed:
+          type: array
+          items:
+            type: object
+            required: [name, reason]
+            properties:
+              name:
+                type: string
+              reason:
+                type: string
+                enum: [key_unknown, open_failed]
     User:
       type: object
       required: [username, created_at_ms, updated_at_ms]

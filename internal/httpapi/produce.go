@@ -14,6 +14,7 @@ type Producer interface {
 	AcceptMany(ctx context.Context, topic string, ms []ingress.Message) error
 	Commit(ctx context.Context, topic string, m ingress.Message) (ingress.Place, error)
 	CommitMany(ctx context.Context, topic string, ms []ingress.Message) ([]ingress.Place, error)
+	CommitStream(ctx context.Context, topic string, s ingress.Stream, ms []ingress.Message) error
 }
 
 // produceParams are the documented query parameters of a produce.
@@ -107,22 +108,29 @@ func (a *API) produceBatch(c *call, be *Backends) error {
 	if err != nil {
 		return err
 	}
-	messages, err := a.readBatch(c)
+	messages, stream, err := a.readBatch(c)
 	if err != nil {
 		return err
 	}
 	if err := share.raise(len(messages)); err != nil {
 		return err
 	}
-	if committed {
+	switch {
+	case stream != nil && committed:
+		return invalid("a batch with an origin is always answered after its commit, without positions: leave committed out")
+	case stream != nil:
+		err = be.Produce.CommitStream(c.req.Context(), c.topic, *stream, messages)
+	case committed:
 		places, err := be.Produce.CommitMany(c.req.Context(), c.topic, messages)
 		if err != nil {
 			return err
 		}
 		_ = c.send(200, typeJSON, batchPlaces(places))
 		return nil
+	default:
+		err = be.Produce.AcceptMany(c.req.Context(), c.topic, messages)
 	}
-	if err := be.Produce.AcceptMany(c.req.Context(), c.topic, messages); err != nil {
+	if err != nil {
 		return err
 	}
 	_ = c.send(202, typeJSON, append(appendAccepted(make([]byte, 0, 24), len(messages)), '}', '\n'))
@@ -161,10 +169,10 @@ func batchCommitted(query string) (committed bool, err error) {
 	return boolParam(produceParams[2], q[2])
 }
 
-func (a *API) readBatch(c *call) ([]ingress.Message, error) {
+func (a *API) readBatch(c *call) ([]ingress.Message, *ingress.Stream, error) {
 	enc, err := parseCoding(c.req.Header.Get("Content-Encoding"))
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	share := budgetShare{budget: &a.batchBudget}
 	defer share.release()
@@ -175,7 +183,7 @@ func (a *API) readBatch(c *call) ([]ingress.Message, error) {
 		body, err = a.decoders.readCompressed(c.req, enc, &share)
 	}
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	return decodeBatch(body)
 }

@@ -31,7 +31,7 @@ type call struct {
 	route    *route
 	topic    string  // from the path, percent-decoded
 	child    string  // likewise, of a fan-out link
-	user     string  // likewise; on the cluster routes the member
+	user     string  // likewise; on the cluster routes the member, on those of remotes the remote
 	body     []byte  // of a request whose body is JSON
 	onBehalf bool    // a change that another node sent here for a client
 	shownBy  Forward // of a change: who tells when the other nodes show it; nil = of no change, or nobody

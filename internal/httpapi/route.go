@@ -45,6 +45,14 @@ var routes = [...]route{
 	{method: "PUT", path: "/v1/users/{username}/grants", op: "set grants", handle: (*API).setGrants, change: noderpc.OpUpdateUser},
 	{method: "PUT", path: "/v1/users/{username}/password", op: "set password", handle: (*API).setPassword, change: noderpc.OpUpdateUser},
 
+	{method: "POST", path: "/v1/remotes", op: "create remote", handle: remoteRoute("remote.create", 201, (*API).createRemote), change: noderpc.OpRemoteWrite},
+	{method: "GET", path: "/v1/remotes", op: "list remotes", handle: remoteRoute("remote.list", 200, (*API).showRemotes)},
+	{method: "GET", path: "/v1/remotes/{name}", op: "get remote", handle: remoteRoute("remote.get", 200, (*API).showRemotes)},
+	{method: "PATCH", path: "/v1/remotes/{name}", op: "update remote", handle: remoteRoute("remote.update", 200, (*API).updateRemote), change: noderpc.OpRemoteWrite},
+	{method: "DELETE", path: "/v1/remotes/{name}", op: "delete remote", handle: remoteRoute("remote.delete", 204, (*API).deleteRemote), change: noderpc.OpRemoteWrite},
+	{method: "POST", path: "/v1/remotes/{name}/test", op: "test remote", handle: remoteRoute("remote.test", 200, (*API).testRemote)},
+	{method: "POST", path: "/v1/cluster/reencrypt-remotes", op: "re-encrypt remotes", handle: remoteRoute("remote.reencrypt", 200, (*API).reencryptRemotes), change: noderpc.OpRemoteWrite},
+
 	{method: "GET", path: "/v1/cluster/members", op: "list members", handle: (*API).listMembers},
 	{method: "POST", path: "/v1/cluster/members/{id}/forget", op: "forget server", handle: (*API).forgetServer},
 	{method: "POST", path: "/v1/cluster/members/{id}/decommission", op: "decommission", handle: (*API).decommission, change: noderpc.OpDecommission},

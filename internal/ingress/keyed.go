@@ -46,6 +46,11 @@ func (in *Ingress) commitWithKeys(ctx context.Context, view *model.TopicView, re
 	if to == nil {
 		return without, nil
 	}
+	return without, in.commitPinned(ctx, view, records, to, places)
+}
+
+// commitPinned commits records that may go to no other partition; to has their indexes by partition.
+func (in *Ingress) commitPinned(ctx context.Context, view *model.TopicView, records []record, to map[int32][]int, places []Place) error {
 	ctx, cancel := context.WithTimeout(ctx, commitWaitMax)
 	defer cancel()
 	calls, ctx := errgroup.WithContext(ctx)
@@ -55,7 +60,7 @@ func (in *Ingress) commitWithKeys(ctx context.Context, view *model.TopicView, re
 			return in.commitKeyed(ctx, model.PartitionKey{Topic: view.Name, Partition: int(p)}, records, which, places)
 		})
 	}
-	return without, calls.Wait()
+	return calls.Wait()
 }
 
 // commitKeyed commits records with keys to their partition, again until it is known that they are

@@ -30,11 +30,11 @@ var floors = map[string]floor{
 	"internal/controller": {level: 5},
 	"internal/membership": {level: 5},
 	"internal/fanout":     {level: 5},
-	"internal/remote":     {level: 5, also: []string{"internal/fanout"}},
 	"internal/reclaim":    {level: 5},
 
 	"internal/broker":  {level: 4},
 	"internal/ingress": {level: 4},
+	"internal/remote":  {level: 4},
 
 	"internal/partition": {level: 3, also: []string{"internal/replica"}},
 	"internal/replica":   {level: 3, also: []string{"internal/peer"}},

@@ -98,6 +98,8 @@ var (
 	ErrKeyBusy = errors.New("too many messages with idempotency keys in the last 10 minutes; retry")
 	// ErrKeyUnsettled: whoever knows the idempotency key does not answer.
 	ErrKeyUnsettled = errors.New("it is not known whether this idempotency key was stored; retry with the same key")
+	// ErrStreamUnsettled: a partition did not take its share of a batch with an origin in time.
+	ErrStreamUnsettled = errors.New("a partition takes no commits now, and a part of the batch may be stored; send it again with the same origin")
 	// ErrCommitUnknown: a produce waited for its commit and was not told of one.
 	ErrCommitUnknown = errors.New("no commit was confirmed: what was produced may be stored and delivered; produce it again and expect a duplicate")
 	// ErrSchemaBusy: no slot to check a payload in came free in time; nothing was

@@ -3,6 +3,7 @@ package model
 import (
 	"errors"
 	"fmt"
+	"regexp"
 )
 
 // Sentinels of remotes; see errors.go for the rules.
@@ -15,6 +16,10 @@ var (
 	ErrRemoteChanged = errors.New("remote changed since it was read")
 	// ErrRemoteInUse: a delete without force of a remote that remote children name.
 	ErrRemoteInUse = errors.New("remote is used by remote children")
+	// ErrRemoteWrites: a node has taken as many changes of remotes as it may.
+	ErrRemoteWrites = errors.New("at most 10 remote writes a minute on this node")
+	// ErrPrecondition: the node's settings do not allow what is asked.
+	ErrPrecondition = errors.New("precondition failed")
 )
 
 // Limits of remotes.
@@ -26,6 +31,16 @@ const (
 	RemoteLanesMax           = 8
 	RemoteSaltBytes          = 32
 )
+
+var remoteName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,62}$`)
+
+// ValidateRemoteName refuses with ErrInvalid what cannot name a remote.
+func ValidateRemoteName(name string) error {
+	if !remoteName.MatchString(name) {
+		return fmt.Errorf("%w: the name of a remote is a letter and up to 62 letters, digits and hyphens, in lower case", ErrInvalid)
+	}
+	return nil
+}
 
 // Remote is the replicated record of a remote cluster. Times are Unix milliseconds.
 type Remote struct {

@@ -34,6 +34,39 @@ func KeySource(idempotencyKey string, key, payload []byte) Source {
 // node since its start, or a link for the offsets of its parent.
 func NumberSource(origin, seq uint64) Source { return Source{Origin: origin &^ byKey, Seq: seq} }
 
+// The Seq of a source in a stream: a bit that no number reaches, the second in 32 bits, and the low bits
+// of the offset.
+const (
+	inStream         = 1 << 63
+	streamOffsetBits = 31
+)
+
+// StreamOrigin is the origin of a stream into a topic of so many partitions. With more it is another
+// stream: keys then lead to partitions that have later records of the old one, and not theirs.
+func StreamOrigin(name string, partitions int) uint64 {
+	sum := sha256.Sum256(append(binary.BigEndian.AppendUint32(nil, uint32(partitions)), name...))
+	return binary.BigEndian.Uint64(sum[:]) &^ byKey
+}
+
+// StreamSource is the source of a record in a stream. These come in order, so a partition tells a repeat
+// by the last one it has. The time (Unix ms) counts before the offset, because a log that was lost
+// gives out its offsets again.
+func StreamSource(origin uint64, at, offset int64) Source {
+	return Source{Origin: origin, Seq: inStream | uint64(at/1000)<<streamOffsetBits | uint64(offset)%(1<<streamOffsetBits)}
+}
+
+// InStream reports whether the source is a StreamSource.
+func (s Source) InStream() bool { return !s.HasKey() && s.Seq&inStream != 0 }
+
+// Follows reports whether s is later in its stream than t. Within a second, offsets are compared as serial
+// numbers (RFC 1982).
+func (s Source) Follows(t Source) bool {
+	if s.Seq>>streamOffsetBits != t.Seq>>streamOffsetBits {
+		return s.Seq > t.Seq
+	}
+	return int64((s.Seq-t.Seq)<<(64-streamOffsetBits)) > 0
+}
+
 // HasKey reports whether the source stands for an idempotency key.
 func (s Source) HasKey() bool { return s.Origin&byKey != 0 }
 

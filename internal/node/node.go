@@ -25,6 +25,7 @@ import (
 	"github.com/narad-mq/narad/internal/noderpc"
 	"github.com/narad-mq/narad/internal/peer"
 	"github.com/narad-mq/narad/internal/reclaim"
+	"github.com/narad-mq/narad/internal/remote"
 	"github.com/narad-mq/narad/internal/replica"
 	"github.com/narad-mq/narad/internal/router"
 	"github.com/narad-mq/narad/internal/telemetry"
@@ -35,6 +36,9 @@ import (
 type Secrets struct {
 	Cluster       string // what nodes prove to each other; "" = none given
 	AdminPassword string // root's first; "" = one is made up
+
+	PreviousCluster string // the Cluster before this one: it opens passwords of remotes, and proves nothing
+	madeUp          bool   // Cluster is of this process alone
 }
 
 // Build names the program that runs.
@@ -66,6 +70,7 @@ type Node struct {
 	members  *membership.Membership
 	owners   *router.Table
 	auth     *access.Authenticator
+	remotes  *remote.Registry
 	seeder   *users.Seeder // nil with security off
 	lastLogs lastLogs      // of membership and metastore
 
@@ -99,6 +104,7 @@ func Start(ctx context.Context, cfg config.Config, secrets Secrets, build Build,
 		n.openMetastore,  // everything below asks it who owns what
 		n.openMembership, // as early as it can: others may be waiting for this node's answer
 		n.openAccess,     // users are in the metastore; a first one is made in the background
+		n.openRemotes,    // before whatever sends to them
 		n.openBroker,     // before whatever brings records to it
 		n.openRouter,     // before fan-out and ingress: it knows whom to bring records to
 		n.openIngress,    // it dispatches what the WAL still holds as soon as owners are known
@@ -174,6 +180,7 @@ func (n *Node) Close() error {
 	closePart(&c, "close partitions", n.broker) // acks, then the high watermark of each log
 	closePart(&c, "stop copying", n.copies)
 	closePart(&c, "close ingress", n.ingress) // the last checkpoint: after the commits it stands for
+	closePart(&c, "close remotes", n.remotes)
 	closePart(&c, "stop seeding", n.seeder)
 	closePart(&c, "close access", n.auth)
 	closePart(&c, "stop asking other nodes", n.rpcClient)

@@ -61,7 +61,7 @@ func (n *Node) setClusterSecret() error {
 	if _, err := rand.Read(s); err != nil {
 		return fmt.Errorf("cluster secret: %w", err)
 	}
-	n.secrets.Cluster = string(s)
+	n.secrets.Cluster, n.secrets.madeUp = string(s), true
 	n.log.Info("single node with no cluster secret: generated a per-process secret, so node RPC is closed to other processes")
 	return nil
 }
@@ -109,6 +109,7 @@ func (n *Node) servePeers() {
 	s.ServeCursors(n.fanout)
 	s.ServePurge(n.reclaimer)
 	s.ServeStatus(n.status)
+	s.ServeRemotes(n.remotes.Answer)
 	s.ServeChanges(n.api)
 	n.rpcServer.Ready()
 }

@@ -35,6 +35,8 @@ const (
 	OpAckBatch            Op = 32
 	OpNodeStatus          Op = 33
 	OpForgetServer        Op = 34
+	OpRemoteWrite         Op = 35
+	OpRemoteCheck         Op = 36
 	OpRelease             Op = 37
 	OpCopy                Op = 38
 	OpChangeReplicas      Op = 39
@@ -59,6 +61,7 @@ var opNames = [opCount]string{
 	OpExtendAck: "extend_ack", OpNack: "nack", OpGetTopic: "get_topic", OpJoinCluster: "join_cluster",
 	OpGetAssignment: "get_assignment", OpAppliedIndex: "applied_index", OpTokenRegister: "token_register", OpTokenNotify: "token_notify",
 	OpAckBatch: "ack_batch", OpNodeStatus: "node_status", OpForgetServer: "forget_server",
+	OpRemoteWrite: "remote_write", OpRemoteCheck: "remote_check",
 	OpRelease: "release", OpCopy: "copy", OpChangeReplicas: "change_replicas",
 	OpRebalance: "rebalance", OpDecommission: "decommission", OpFind: "find", OpTakeOn: "take_on",
 }

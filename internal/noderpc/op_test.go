@@ -12,7 +12,7 @@ func TestOpNames(t *testing.T) {
 		"topic_partition_stats", "register_member", "commit_produce", "commit_produce_batch", "create_user",
 		"update_user", "delete_user", "attach_child", "detach_child", "fanout_cursors", "extend_ack", "nack",
 		"get_topic", "join_cluster", 28: "get_assignment", "applied_index", "token_register",
-		"token_notify", "ack_batch", "node_status", "forget_server", 37: "release", "copy", "change_replicas",
+		"token_notify", "ack_batch", "node_status", "forget_server", "remote_write", "remote_check", "release", "copy", "change_replicas",
 		"rebalance", "decommission", "find", "take_on"}
 	if len(want) != opCount {
 		t.Fatalf("%d operations, want %d", opCount-1, len(want)-1)

@@ -23,6 +23,9 @@ const scratchRecordsKeep = 1024
 // life of the topic, the context's error when the caller gave up before its records were
 // taken, ErrRepeated where one has an idempotency key that is known (see Find), and what the log says. An empty batch is a caller's mistake and answers
 // ErrInvalid.
+//
+// Records of a stream come with no others. Those that are stored already are left out, and the offset says
+// nothing then.
 func (p *Partition) Commit(ctx context.Context, recs []model.Record) (first int64, err error) {
 	if len(recs) == 0 {
 		return 0, fmt.Errorf("%w: commit of no records into %s", model.ErrInvalid, p.key)
@@ -30,6 +33,11 @@ func (p *Partition) Commit(ctx context.Context, recs []model.Record) (first int6
 	first, err = p.combiner.do(ctx, recs)
 	for errors.Is(err, errKeysUnread) {
 		if err = p.readKeys(ctx); err == nil {
+			first, err = p.combiner.do(ctx, recs)
+		}
+	}
+	for errors.Is(err, errStreamUnread) {
+		if err = p.readStream(ctx, recs[0].Source.Origin); err == nil {
 			first, err = p.combiner.do(ctx, recs)
 		}
 	}
@@ -43,6 +51,8 @@ func (p *Partition) cycle(run []*batch) {
 	recs := p.scratch[:0]
 	now := p.clk.Now().UnixMilli()
 	var withKey map[model.Source]bool // names of what this run commits; nil = none has one
+	streams := p.streams
+	p.streams = nil // until the run is stored: after a failure only the log knows
 	for _, b := range run {
 		b.err = err
 		if b.err == nil {
@@ -53,6 +63,10 @@ func (p *Partition) cycle(run []*batch) {
 		}
 		if b.err == nil {
 			b.keyed, b.err = p.newKeysOf(b.recs, withKey, now)
+		}
+		if sent := len(b.recs); b.err == nil && b.recs[0].Source.InStream() {
+			b.recs, b.err = streams.admit(b.recs)
+			p.counters.Repeats.Add(float64(sent - len(b.recs)))
 		}
 		if b.err != nil {
 			continue
@@ -66,8 +80,9 @@ func (p *Partition) cycle(run []*batch) {
 			recs = append(recs, commitlog.Record{Key: r.Key, Payload: r.Payload, CommittedAt: now, Source: r.Source})
 		}
 	}
-	if len(recs) > 0 {
-		p.commit(run, recs)
+	stored := len(recs) == 0 || p.commit(run, recs)
+	if stored && streams != nil && len(streams.last) <= streamsMax {
+		p.streams = streams
 	}
 	if withKey != nil {
 		p.noteKeys(run, now)
@@ -80,7 +95,7 @@ func (p *Partition) cycle(run []*batch) {
 }
 
 // commit writes the accepted records as one run and tells each batch its share.
-func (p *Partition) commit(run []*batch, recs []commitlog.Record) {
+func (p *Partition) commit(run []*batch, recs []commitlog.Record) (stored bool) {
 	first, err := p.store(recs)
 	bytes := 0
 	for _, b := range run {
@@ -99,6 +114,7 @@ func (p *Partition) commit(run []*batch, recs []commitlog.Record) {
 		p.counters.MessagesProduced.Add(float64(len(recs)))
 		p.counters.BytesProduced.Add(float64(bytes))
 	}
+	return err == nil
 }
 
 // store commits records where the partition has them: in this log alone, or in enough copies.

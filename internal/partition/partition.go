@@ -63,7 +63,8 @@ type Partition struct {
 	combiner combiner
 	scratch  []commitlog.Record // guarded by produce
 	keys     *keys
-	reading  produceLock // held by who reads keys from the log; taken before produce
+	streams  *streams    // guarded by produce; nil = none is known
+	reading  produceLock // held by who reads keys or streams from the log; taken before produce
 
 	loading sync.Mutex // held by the one Take that reads the position which Open could not
 	queue   atomic.Pointer[queue]

@@ -58,6 +58,7 @@ var changeOps = [...]struct {
 	{noderpc.OpDeleteUser, hasJSON | hasName},
 	{noderpc.OpAttachChild, hasTopic | hasJSON},
 	{noderpc.OpDetachChild, hasTopic | hasChild},
+	{noderpc.OpRemoteWrite, hasJSON},
 	{noderpc.OpRebalance, hasJSON},
 	{noderpc.OpDecommission, hasTopic | hasJSON},
 }

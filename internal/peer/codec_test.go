@@ -131,6 +131,13 @@ func sourceMessages() []message {
 				"00000001"+"00000002"+"00000000"+
 				"8000000000000000"+"0000000000000002"+"0000000000000000"+"0000000000000000"),
 		{
+			name:   "question about a remote",
+			encode: func(e *noderpc.Encoder) error { *e = RemoteQuestion{"r", "t", "s"}.encode(); return nil },
+			decode: func(d *noderpc.Decoder) (any, error) { return decodeRemoteQuestion(d) },
+			want:   RemoteQuestion{"r", "t", "s"},
+			golden: str("r") + str("t") + str("s"),
+		},
+		{
 			name: "find",
 			encode: func(e *noderpc.Encoder) error {
 				return (&findRequest{"t", 3, 1_700_000_000_001, []model.Source{{Origin: 1, Seq: 2}}}).encode(e)

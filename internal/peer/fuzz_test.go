@@ -29,6 +29,10 @@ func requestDecoders(level model.ReleaseLevel) []func(b []byte) (v any, again []
 			return r, encoded(func(e *noderpc.Encoder) { encodeRecords(e, r) }), err
 		},
 		func(b []byte) (any, []byte, error) {
+			q, err := decodeRemoteQuestion(noderpc.NewDecoder(b))
+			return q, q.encode(), err
+		},
+		func(b []byte) (any, []byte, error) {
 			r, err := decodeFind(noderpc.NewDecoder(b))
 			return r, encoded(func(e *noderpc.Encoder) { _ = r.encode(e) }), err
 		},

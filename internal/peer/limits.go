@@ -44,6 +44,7 @@ const (
 	tokenBudget    = 500 * time.Millisecond
 	purgeBudget    = 6 * time.Second // the owner defers after 5 s
 	statusBudget   = 2 * time.Second
+	targetBudget   = 15 * time.Second // the node gives its check of a remote up after 12 s
 )
 
 // olderFor is how long a peer that refused a field is sent the older shape.

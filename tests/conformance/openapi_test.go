@@ -370,6 +370,9 @@ var notHere = []unshown{
 	{`^DELETE /v1/topics/\{topic\} 409$`, "needs remote children"},
 	{`^DELETE \S+/children/\{child\} 409$`, "needs a change under the request"},
 	{`^Status\.degraded`, "needs expired Raft TLS"},
+	{`^(PATCH|DELETE) /v1/remotes/\S+ (409|412)$|/reencrypt-remotes 409$|^Reencrypted\.failed\[`, "needs a change under the request, or of the nodes' secrets"},
+	{`^RemoteList\.(lingering|not_answering)`, "needs a member that is cut off"},
+	{`\.server_cert_not_after$`, "needs a remote with TLS"},
 }
 
 // notAlone are those that a cluster shows, and one node does not.
@@ -518,6 +521,8 @@ func TestOpenAPIAgainstTheCode(t *testing.T) {
 		}
 	}
 	inBodies = append(inBodies, "messages", "receipt_handles") // read by a scanner of their own
+	inBodies = append(inBodies, "origin", "topic_id")          // the same
+	inBodies = append(inBodies, "url", "ca_pem", "limits")     // of remote.Fields
 	for what, sets := range map[string][2][]string{
 		"routes": {routes, inRoutes}, "query parameters": {params, inParams}, "request fields": {requested, inBodies}, "error codes": {codes, errorCodes()},
 	} {

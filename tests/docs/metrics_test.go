@@ -82,6 +82,10 @@ func scraped(t *testing.T, url string) map[string]string {
 // rare are series that only appear once something went wrong, ran for a long time or had
 // another node to talk to; their packages test them.
 var rare = []string{
+	"narad_remote_requests_total", "narad_remote_request_seconds", "narad_remote_errors_total", "narad_remote_destination_refused_total",
+	"narad_remote_inflight_wait_seconds", "narad_remote_body_bytes_total", "narad_remote_wire_bytes_total", "narad_remote_credential_state",
+	"narad_remote_credential_version", "narad_remote_credential_age_seconds", "narad_remote_credential_key_current", "narad_remotes_allowlist_configured",
+	"narad_remotes_plaintext_raft",
 	"narad_raft_tls_cert_not_after_seconds", "narad_http_tls_cert_not_after_seconds", "narad_produce_rejections_total", "narad_produce_rerouted_records_total",
 	"narad_storage_high_watermark_persist_duration_seconds", "narad_storage_retention_bytes_deleted_total", "narad_storage_retention_messages_deleted_total",
 	"narad_storage_retention_run_duration_seconds", "narad_cluster_rpc_requests_total", "narad_cluster_rpc_request_seconds",

@@ -1,0 +1,157 @@
+package client
+
+import (
+	"context"
+	"net/http"
+	"net/url"
+	"strconv"
+	"time"
+)
+
+// Remote is another cluster that this one may send to. Its password is never told. All calls about
+// remotes are for admins.
+type Remote struct {
+	Name              string         `json:"name"`
+	ID                string         `json:"id"`
+	URL               string         `json:"url"`
+	Username          string         `json:"username"`
+	Password          RemotePassword `json:"password"`
+	CredentialVersion int            `json:"credential_version"`
+	CADigest          string         `json:"ca_pem_sha512,omitempty"` // "" = it trusts the system's roots
+	Limits            RemoteLimits   `json:"limits"`
+	Revision          int            `json:"revision"`
+	CreatedAt         time.Time      `json:"created_at"`
+	CreatedBy         string         `json:"created_by"`
+	Links             []string       `json:"links"` // the remote children that use it, as parent/child
+	Nodes             []RemoteOnNode `json:"nodes,omitempty"`
+}
+
+// RemotePassword is what is told of a remote's password.
+type RemotePassword struct {
+	Fingerprint string    `json:"fingerprint"`
+	SetAt       time.Time `json:"set_at"`
+	SetBy       string    `json:"set_by"`
+	KeyVersion  string    `json:"key_version"`
+}
+
+// RemoteOnNode is how one member has a remote.
+type RemoteOnNode struct {
+	Node              string    `json:"node"`
+	State             string    `json:"state"` // "ready" if it can send
+	CredentialVersion int       `json:"credential_version,omitempty"`
+	KeyVersion        string    `json:"key_version,omitempty"`
+	LastOK            time.Time `json:"last_ok_at,omitzero"`
+	LastError         string    `json:"last_error,omitempty"`
+	CertNotAfter      time.Time `json:"server_cert_not_after,omitzero"`
+}
+
+// RemoteLimits bound the traffic of each node to a remote.
+type RemoteLimits struct {
+	MaxInFlight     int           `json:"max_in_flight,omitempty"`
+	RequestTimeout  time.Duration `json:"-"`
+	IdleConnTimeout time.Duration `json:"-"`
+	ConnMaxAge      time.Duration `json:"-"`
+	CheckInterval   time.Duration `json:"-"`
+	Compression     string        `json:"compression,omitempty"` // "none" or "zstd"
+}
+
+// RemoteSettings are what is set of a remote. A zero field keeps its value, or gets the default. URL,
+// Username and CAPEM change only together with Password.
+type RemoteSettings struct {
+	URL      string       `json:"url,omitempty"`
+	Username string       `json:"username,omitempty"`
+	Password string       `json:"password,omitempty"` // 24 to 72 bytes
+	CAPEM    *string      `json:"ca_pem,omitempty"`   // "" = the system's roots
+	Limits   RemoteLimits `json:"limits,omitzero"`
+}
+
+// RemoteList is all remotes, and the members that may still have a deleted one.
+type RemoteList struct {
+	Remotes   []Remote `json:"remotes"`
+	Lingering []struct {
+		Name    string   `json:"name"`
+		Holding []string `json:"holding"`
+	} `json:"lingering,omitempty"`
+	NotAnswering []string `json:"not_answering,omitempty"`
+}
+
+// RemoteVerdict says whether a topic of a remote can take records.
+type RemoteVerdict struct {
+	Result   string        `json:"result"` // "pass" or "fail"
+	Class    string        `json:"class,omitempty"`
+	Advice   string        `json:"advice,omitempty"`
+	Checks   []RemoteCheck `json:"checks"`
+	Warnings []string      `json:"warnings,omitempty"`
+}
+
+// RemoteCheck is what one member found.
+type RemoteCheck struct {
+	Node     string `json:"node"`
+	Result   string `json:"result"`
+	Class    string `json:"class,omitempty"`
+	TargetID string `json:"target_id,omitempty"`
+}
+
+// Reencrypted names the remotes by what ReencryptRemotes did with them.
+type Reencrypted struct {
+	KeyVersion     string   `json:"key_version,omitempty"`
+	Reencrypted    []string `json:"reencrypted"`
+	AlreadyCurrent []string `json:"already_current"`
+	Failed         []struct {
+		Name   string `json:"name"`
+		Reason string `json:"reason"`
+	} `json:"failed"`
+}
+
+// CreateRemote adds a remote; nothing is sent to it. A name that exists is ErrExists.
+func (c *Client) CreateRemote(ctx context.Context, name string, s RemoteSettings) (out Remote, err error) {
+	in := struct {
+		Name string `json:"name"`
+		RemoteSettings
+	}{name, s}
+	err = c.doJSON(ctx, &request{op: opChange, method: http.MethodPost, path: "/v1/remotes", want: http.StatusCreated}, in, &out)
+	return out, err
+}
+
+// UpdateRemote changes a remote on all nodes.
+func (c *Client) UpdateRemote(ctx context.Context, name string, s RemoteSettings) (out Remote, err error) {
+	err = c.doJSON(ctx, &request{op: opChange, method: http.MethodPatch, path: remotePath(name, ""), want: http.StatusOK}, s, &out)
+	return out, err
+}
+
+// DeleteRemote removes a remote. While remote children use it that is ErrConflict; with force they stall.
+func (c *Client) DeleteRemote(ctx context.Context, name string, force bool) error {
+	query := url.Values{"force": {strconv.FormatBool(force)}}
+	return c.doJSON(ctx, &request{op: opChange, method: http.MethodDelete, path: remotePath(name, ""), query: query, want: http.StatusNoContent}, nil, nil)
+}
+
+// Remotes returns all remotes by name, and how each member has them.
+func (c *Client) Remotes(ctx context.Context) (out RemoteList, err error) {
+	err = c.doJSON(ctx, &request{op: opRead, method: http.MethodGet, path: "/v1/remotes", want: http.StatusOK}, nil, &out)
+	return out, err
+}
+
+// DescribeRemote returns one remote.
+func (c *Client) DescribeRemote(ctx context.Context, name string) (out Remote, err error) {
+	err = c.doJSON(ctx, &request{op: opRead, method: http.MethodGet, path: remotePath(name, ""), want: http.StatusOK}, nil, &out)
+	return out, err
+}
+
+// remoteTestWait is how long a node may wait for a remote and the other members.
+const remoteTestWait = 30 * time.Second
+
+// TestRemote checks whether a topic of a remote can take the records of source, which may be "". It
+// stores nothing. A check that fails is a verdict, not an error.
+func (c *Client) TestRemote(ctx context.Context, name, topic, source string) (out RemoteVerdict, err error) {
+	in := map[string]string{"topic": topic, "source": source}
+	err = c.doJSON(ctx, &request{op: opRead, method: http.MethodPost, path: remotePath(name, "/test"), want: http.StatusOK, wait: remoteTestWait}, in, &out)
+	return out, err
+}
+
+// ReencryptRemotes seals the passwords of remotes under the cluster's new secret. It can be repeated.
+func (c *Client) ReencryptRemotes(ctx context.Context) (out Reencrypted, err error) {
+	err = c.doJSON(ctx, &request{op: opChange, method: http.MethodPost, path: "/v1/cluster/reencrypt-remotes", want: http.StatusOK}, nil, &out)
+	return out, err
+}
+
+func remotePath(name, rest string) string { return "/v1/remotes/" + url.PathEscape(name) + rest }

@@ -1,0 +1,116 @@
+package partition
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/narad-mq/narad/internal/commitlog"
+	"github.com/narad-mq/narad/internal/model"
+)
+
+// Bounds of what a partition knows of streams. Past them a repeat is stored again; nothing is lost.
+const (
+	streamsMax         = 1 << 14
+	streamSearchMax    = 1 << 30 // bytes at the end of the log in which the last record of a stream is looked for
+	streamSearchStep   = 1024    // records read at once
+	streamSearchCharge = 128     // bytes that a record counts for besides key and payload
+)
+
+var errStreamUnread = errors.New("the last record of a stream has to be read from the log")
+
+// streams has the last record of each stream (model.StreamSource) that has one from an offset on. The log
+// says what they are: it is read backwards as far as a stream that comes needs it, after the partition
+// was opened or a commit failed. So copies and restarts need nothing but the log. Guarded by the
+// produce lock.
+type streams struct {
+	last     map[uint64]model.Source // by origin
+	from     int64
+	searched int64 // bytes
+	complete bool  // the search has ended: a stream that is not known is new
+}
+
+func (s *streams) knows(origin uint64) bool {
+	if s == nil {
+		return false
+	}
+	_, ok := s.last[origin]
+	return ok || s.complete
+}
+
+// admit answers those records of one stream that follow its last one, and notes them as stored.
+func (s *streams) admit(recs []model.Record) ([]model.Record, error) {
+	origin := recs[0].Source.Origin
+	if !s.knows(origin) {
+		return recs, errStreamUnread
+	}
+	last, known := s.last[origin]
+	for known && len(recs) > 0 && !recs[0].Source.Follows(last) {
+		recs = recs[1:]
+	}
+	if len(recs) > 0 {
+		s.last[origin] = recs[len(recs)-1].Source
+	}
+	return recs, nil
+}
+
+// readStream reads the log backwards until a stream is known, while commits go on. What one caller has
+// read when its time is over the next need not read again.
+func (p *Partition) readStream(ctx context.Context, origin uint64) error {
+	if err := p.reading.LockWithin(ctx); err != nil {
+		return err
+	}
+	defer p.reading.Unlock()
+	var s, earlier *streams
+	for {
+		known := false
+		err := p.settled(ctx, func() error {
+			if p.streams == nil {
+				p.streams = &streams{last: map[uint64]model.Source{}, from: p.log.HighWatermark()}
+			} else if p.streams == s {
+				s.prepend(earlier)
+			}
+			s, known = p.streams, p.streams.knows(origin)
+			return nil
+		})
+		if err != nil || known {
+			return err
+		}
+		if earlier, err = p.streamsBefore(ctx, s, origin); err != nil {
+			return fmt.Errorf("read the origins of %s: %w", p.key, err)
+		}
+	}
+}
+
+// streamsBefore reads a stretch of the log before what s stands for: until it meets a stream, or for a
+// share of the whole search. Only who holds p.reading changes s.from.
+func (p *Partition) streamsBefore(ctx context.Context, s *streams, origin uint64) (*streams, error) {
+	read := &streams{last: map[uint64]model.Source{}, from: s.from}
+	for !read.knows(origin) && read.searched < streamSearchMax/32 {
+		step := &streams{last: map[uint64]model.Source{}, from: max(0, read.from-streamSearchStep)}
+		err := p.log.Walk(ctx, step.from, read.from, func(r *commitlog.Stored) bool {
+			if r.Source.InStream() {
+				step.last[r.Source.Origin] = r.Source
+			}
+			step.searched += int64(streamSearchCharge + len(r.Key) + len(r.Payload))
+			return true
+		})
+		if err != nil {
+			return nil, err
+		}
+		step.complete = step.from <= p.log.OldestOffset()
+		read.prepend(step)
+	}
+	return read, nil
+}
+
+// prepend adds what stands in the log right before s.
+func (s *streams) prepend(earlier *streams) {
+	for origin, last := range earlier.last {
+		if _, later := s.last[origin]; !later {
+			s.last[origin] = last
+		}
+	}
+	s.from, s.searched = earlier.from, s.searched+earlier.searched
+	s.complete = earlier.complete || s.searched >= streamSearchMax || len(s.last) >= streamsMax/4
+}

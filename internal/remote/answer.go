@@ -1,0 +1,95 @@
+package remote
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// retryAfterMax is the longest pause that a remote can ask for, in seconds.
+const retryAfterMax = 60
+
+// answer is what came back from a remote's URL.
+type answer struct {
+	status int
+	header http.Header
+	body   []byte
+}
+
+// decode reports whether the answer is JSON that fits v.
+func (a *answer) decode(v any) bool {
+	return strings.HasPrefix(a.header.Get("Content-Type"), "application/json") && json.Unmarshal(a.body, v) == nil
+}
+
+// refusal is text and code of a refusal by Narad; no text = the answer is none.
+func (a *answer) refusal() (text, code string) {
+	var r struct{ Error, Code string }
+	if !a.decode(&r) {
+		return "", ""
+	}
+	return r.Error, r.Code
+}
+
+// says reports whether Narad refuses a request as malformed, by a text that begins so.
+func (a *answer) says(prefix string) bool {
+	text, _ := a.refusal()
+	return a.status == http.StatusBadRequest && strings.HasPrefix(text, prefix)
+}
+
+// unread reports whether the remote could not read the body.
+func (a *answer) unread() bool {
+	return a.status == http.StatusUnsupportedMediaType || a.says("invalid json")
+}
+
+// noRoute reports whether the server has no such path.
+func (a *answer) noRoute() bool {
+	return a.status == http.StatusNotFound && strings.TrimSpace(string(a.body)) == "404 page not found"
+}
+
+// failure is what an answer means that is not the one wanted. messages is how many were sent.
+func (a *answer) failure(messages int) *Failure {
+	f := failure(a.class())
+	f.Status = a.status
+	if f.Class == RejectedRecord && messages == 0 {
+		f.Class = Edge
+	}
+	text, _ := a.refusal()
+	var i int
+	if _, err := fmt.Sscanf(text, "message %d:", &i); err == nil && i >= 0 && i < messages {
+		f.Index = i
+	}
+	if s, err := strconv.Atoi(a.header.Get("Retry-After")); err == nil && s > 0 {
+		f.RetryAfter = time.Duration(min(s, retryAfterMax)) * time.Second
+	}
+	return f
+}
+
+func (a *answer) class() Class {
+	text, code := a.refusal()
+	switch s := a.status; {
+	case s >= 500, s == http.StatusRequestTimeout, code == "body_unreadable", code == "client_closed_request":
+		return Unavailable
+	case s/100 == 3:
+		return RedirectRefused
+	case s == http.StatusUnauthorized:
+		return AuthFailed
+	case s == http.StatusTooManyRequests:
+		return Throttled
+	case s == http.StatusRequestEntityTooLarge:
+		return RecordTooLarge
+	case text == "", s < 400:
+		return Edge
+	case s == http.StatusForbidden:
+		return Forbidden
+	case s == http.StatusNotFound:
+		return TargetMissing
+	case code == "topic_changed":
+		return TargetReplaced
+	case code == "delayed_child":
+		return TargetIsDelayChild
+	}
+	return RejectedRecord
+}

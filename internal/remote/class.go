@@ -1,0 +1,121 @@
+package remote
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Class says why a remote did not do what was asked, or was not asked. "" is no failure.
+type Class string
+
+// The classes; the table below says what each means.
+const (
+	OldRelease              Class = "old_release"
+	Unreachable             Class = "unreachable"
+	Stale                   Class = "stale"
+	TargetDisagreement      Class = "target_disagreement"
+	RemoteMissing           Class = "remote_missing"
+	CredentialUnreadable    Class = "credential_unreadable"
+	NodeInsecure            Class = "node_insecure"
+	DestinationRefused      Class = "destination_refused"
+	TLSFailed               Class = "tls_failed"
+	RedirectRefused         Class = "redirect_refused"
+	Edge                    Class = "edge"
+	Throttled               Class = "throttled"
+	Unavailable             Class = "unavailable"
+	TargetSecurityOff       Class = "target_security_off"
+	AuthFailed              Class = "auth_failed"
+	AdminCredential         Class = "admin_credential"
+	Forbidden               Class = "forbidden"
+	TargetMissing           Class = "target_missing"
+	NoBatchProduce          Class = "no_batch_produce"
+	TargetIsSource          Class = "target_is_source"
+	TargetIsStub            Class = "target_is_stub"
+	TargetIsDelayChild      Class = "target_is_delay_child"
+	TargetHasRemoteChildren Class = "target_has_remote_children"
+	TargetReplaced          Class = "target_replaced"
+	SchemaMismatch          Class = "schema_mismatch"
+	RejectedRecord          Class = "rejected_record"
+	RecordTooLarge          Class = "record_too_large"
+	Encoding                Class = "encoding"
+)
+
+type classRow struct {
+	class  Class
+	status int
+	advice string
+}
+
+// classes is ordered by what to mend first.
+var classes = [...]classRow{
+	{OldRelease, 412, "a member of this cluster runs a release without remotes; upgrade it"},
+	{Unreachable, 412, "a member of this cluster did not answer; retry when it is back or counts as dead"},
+	{Stale, 412, "a member of this cluster does not have the remote's newest password yet; retry"},
+	{TargetDisagreement, 412, "the members reach different topics; give the remote a URL that leads to one cluster"},
+	{RemoteMissing, 412, "there is no remote of this name; add it"},
+	{CredentialUnreadable, 412, "the remote's password does not open; set NARAD_CLUSTER_SECRET_PREVIOUS to the secret it was sealed under, or set the password again"},
+	{NodeInsecure, 412, "a node may not use passwords of remotes; turn security.enabled on and security.allow_legacy_cluster_auth off"},
+	{DestinationRefused, 409, "the remote's URL leads where this node may not connect; see remotes.allowed_hosts, remotes.allowed_ports and remotes.allow_addresses"},
+	{TLSFailed, 409, "TLS to the remote failed; check the name, dates and CA of its certificate"},
+	{RedirectRefused, 502, "the remote answers with a redirect, which is never followed; set the URL that it leads to"},
+	{Edge, 502, "something other than Narad answers; check the remote's URL and the proxies on the way"},
+	{Throttled, 429, "the remote asks for fewer requests; retry later"},
+	{Unavailable, 503, "the remote does not answer, or cannot serve now; retry"},
+	{TargetSecurityOff, 409, "the remote answers without credentials; turn security.enabled on there"},
+	{AuthFailed, 409, "the remote refuses the username or password; set the right ones"},
+	{AdminCredential, 409, "the remote's user is an admin there; use one that may only produce to the topic"},
+	{Forbidden, 409, "the remote's user may not produce to the topic; give it that grant there"},
+	{TargetMissing, 409, "the remote has no such topic; create it there"},
+	{NoBatchProduce, 409, "the remote's release has no batch produce; upgrade it"},
+	{TargetIsSource, 409, "the target is the source topic itself; name another cluster or topic"},
+	{TargetIsStub, 409, "the target is a remote child and stores nothing; name another topic"},
+	{TargetIsDelayChild, 409, "the target is a delay child and takes no produces; name another topic"},
+	{TargetHasRemoteChildren, 409, "the target has a remote child of its own, which could make a loop; detach that first"},
+	{TargetReplaced, 409, "the target was deleted and created again; resume with accept_target to send to the new one"},
+	{SchemaMismatch, 409, "source and target have different schemas; make them the same"},
+	{RejectedRecord, 409, "the remote refuses a record; change the target so that it fits, or skip it"},
+	{RecordTooLarge, 409, "a record is too large for the remote or a proxy before it; raise the limit there, or skip it"},
+	{Encoding, 409, "the remote does not read compressed requests; set its compression to none"},
+}
+
+// rank is the place of a class in the table; one of a later release counts as OldRelease.
+func (c Class) rank() int {
+	return max(0, slices.IndexFunc(classes[:], func(r classRow) bool { return r.class == c }))
+}
+
+// Status is what a request is answered that fails for this reason.
+func (c Class) Status() int { return classes[c.rank()].status }
+
+// Advice tells a person what is wrong, and the way out.
+func (c Class) Advice() string { return classes[c.rank()].advice }
+
+// Failure is the error of everything that asks a remote.
+type Failure struct {
+	Class      Class
+	Status     int           // of the answer; 0 = there was none
+	Index      int           // of the message of a batch that was refused; -1 = none is named
+	RetryAfter time.Duration // that the remote asks for; 0 = none
+	Timeout    bool          // no whole answer came in time
+}
+
+func failure(c Class) *Failure { return &Failure{Class: c, Index: -1} }
+
+func (f *Failure) Error() string {
+	if f.Status != 0 {
+		return fmt.Sprintf("%s (status %d): %s", f.Class, f.Status, f.Class.Advice())
+	}
+	return fmt.Sprintf("%s: %s", f.Class, f.Class.Advice())
+}
+
+// ClassOf is the class of a Failure; "" for nil, and Unavailable for any other error.
+func ClassOf(err error) Class {
+	if err == nil {
+		return ""
+	}
+	if f, ok := errors.AsType[*Failure](err); ok {
+		return f.Class
+	}
+	return Unavailable
+}

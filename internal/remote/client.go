@@ -1,0 +1,196 @@
+package remote
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"net/url"
+	"strconv"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/narad-mq/narad/internal/model"
+)
+
+// How much of an answer is read, in bytes.
+const (
+	batchAnswerMax = 64 << 10
+	readAnswerMax  = 4 << 20
+)
+
+// Client asks one revision of a remote as its user. Its errors are of type *Failure. When the remote is
+// changed or deleted its requests end as Unavailable. Safe for concurrent use.
+type Client struct {
+	registry      *Registry
+	record        model.Remote
+	authorization string
+	pool          *pool
+	slots         *semaphore.Weighted // of requests with records
+	checking      *semaphore.Weighted // one check at a time
+	probing       *semaphore.Weighted // one search for capabilities at a time
+	life          context.Context
+	end           context.CancelFunc
+
+	mu        sync.Mutex // guards all below
+	can       Capabilities
+	canUntil  time.Time
+	lastOK    time.Time
+	lastError Class
+}
+
+// Remote is the record that the client was made of.
+func (c *Client) Remote() model.Remote { return c.record }
+
+func (c *Client) close() {
+	c.end()
+	c.pool.close()
+}
+
+// Produce sends the body of a batch produce of n messages. nil means that the remote has them all.
+// The body is the caller's again afterwards.
+func (c *Client) Produce(ctx context.Context, topic string, body []byte, n int) error {
+	clk, m := c.registry.opts.Clock, c.registry.metrics
+	began := clk.Now()
+	if err := c.slots.Acquire(ctx, 1); err != nil {
+		return failure(Unavailable)
+	}
+	defer c.slots.Release(1)
+	m.slotWait.WithLabelValues(c.record.Name).Observe(clk.Now().Sub(began).Seconds())
+	a, err := c.sendBatch(ctx, topic, body)
+	if err != nil {
+		return c.note(err)
+	}
+	var taken struct{ Accepted int }
+	if a.status == http.StatusAccepted && a.decode(&taken) && taken.Accepted == n {
+		return c.note(nil)
+	}
+	if a.unread() { // the remote may have gone back to an older release
+		c.remember(Capabilities{}, 0)
+	}
+	return c.note(c.batchFailure(ctx, topic, a, n))
+}
+
+// sendBatch compresses a body where that is wanted, is understood, and spares a tenth.
+func (c *Client) sendBatch(ctx context.Context, topic string, body []byte) (*answer, error) {
+	send := func(wire []byte, zstd bool) (*answer, error) {
+		c.registry.metrics.bodyBytes.WithLabelValues(c.record.Name).Add(float64(len(body)))
+		c.registry.metrics.wireBytes.WithLabelValues(c.record.Name).Add(float64(len(wire)))
+		return c.do(ctx, request{path: batchPath(topic), body: wire, zstd: zstd})
+	}
+	if c.record.Limits.Compression == "zstd" {
+		can, err := c.capabilities(ctx, topic)
+		if err != nil {
+			return nil, err
+		}
+		packed := body
+		if can.Zstd {
+			packed = c.registry.zstd.EncodeAll(body, nil)
+		}
+		if 10*len(packed) <= 9*len(body) {
+			if a, err := send(packed, true); err != nil || !a.unread() {
+				return a, err
+			}
+			_ = c.note(failure(Encoding))
+			can.Zstd = false
+			c.remember(can, millis(c.record.Limits.CheckIntervalMS))
+		}
+	}
+	return send(bytes.Clone(body), false) // net/http may read on after an early answer
+}
+
+// batchFailure is answer.failure that tells a Narad without the route from another server.
+func (c *Client) batchFailure(ctx context.Context, topic string, a *answer, messages int) error {
+	f := a.failure(messages)
+	if a.noRoute() {
+		if _, err := c.children(ctx, topic); err == nil {
+			f.Class = NoBatchProduce
+		}
+	}
+	return f
+}
+
+// note records how an operation ended, and returns err.
+func (c *Client) note(err error) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.lastError = ClassOf(err); err == nil {
+		c.lastOK = c.registry.opts.Clock.Now()
+	} else if c.life.Err() == nil {
+		c.registry.metrics.errors.WithLabelValues(c.record.Name, string(c.lastError)).Inc()
+	}
+	return err
+}
+
+func topicPath(topic string) string { return "/v1/topics/" + url.PathEscape(topic) }
+func batchPath(topic string) string { return topicPath(topic) + "/produce/batch" }
+
+// request is a POST if it has a body, else a GET.
+type request struct {
+	path      string
+	body      []byte
+	zstd      bool
+	anonymous bool
+}
+
+// do makes one request. Whatever its status, an answer is no error.
+func (c *Client) do(ctx context.Context, r request) (*answer, error) {
+	if c.life.Err() != nil {
+		return nil, failure(Unavailable)
+	}
+	ctx, cancel := context.WithTimeout(ctx, millis(c.record.Limits.RequestTimeoutMS))
+	defer cancel()
+	defer context.AfterFunc(c.life, cancel)()
+	clk, m, name := c.registry.opts.Clock, c.registry.metrics, c.record.Name
+	began := clk.Now()
+	a, err := c.roundTrip(ctx, r)
+	if err == nil {
+		m.requests.WithLabelValues(name, strconv.Itoa(a.status)).Inc()
+		m.took.WithLabelValues(name).Observe(clk.Now().Sub(began).Seconds())
+		if a.status/100 == 3 {
+			m.refused.WithLabelValues(name, "redirect").Inc()
+		}
+		return a, nil
+	}
+	if c.life.Err() == nil { // else its series may be gone
+		m.requests.WithLabelValues(name, "error").Inc()
+	}
+	f := failure(ClassOf(err))
+	f.Timeout = errors.Is(ctx.Err(), context.DeadlineExceeded)
+	if refused, ok := errors.AsType[*guardError](err); ok {
+		m.refused.WithLabelValues(name, refused.reason).Inc()
+		f.Class = DestinationRefused
+	}
+	return nil, f
+}
+
+func (c *Client) roundTrip(ctx context.Context, r request) (*answer, error) {
+	method, most := http.MethodGet, int64(readAnswerMax)
+	if r.body != nil {
+		method, most = http.MethodPost, batchAnswerMax
+	}
+	req, err := http.NewRequestWithContext(ctx, method, c.record.URL+r.path, bytes.NewReader(r.body))
+	if err != nil {
+		return nil, err
+	}
+	req.Header = http.Header{
+		"Content-Type": {"application/json"}, "Accept-Encoding": {"identity"},
+		"X-Narad-Client": {"remote-child"}, "User-Agent": {"narad/" + c.registry.opts.Version},
+	}
+	if !r.anonymous {
+		req.Header.Set("Authorization", c.authorization)
+	}
+	if r.zstd {
+		req.Header.Set("Content-Encoding", "zstd")
+	}
+	resp, err := c.pool.transport().RoundTrip(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, most))
+	return &answer{status: resp.StatusCode, header: resp.Header, body: body}, err
+}

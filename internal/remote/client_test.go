@@ -1,0 +1,172 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	promtest "github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/testutil"
+)
+
+func TestREM5Certificates(t *testing.T) {
+	g := newRig(t)
+	g.present(testutil.NewAuthority(t, time.Now().Add(time.Hour)), host, time.Hour)
+	wantClass(t, g.produce(), TLSFailed)
+	g.present(g.ca, "east.narad.test", time.Hour)
+	wantClass(t, g.produce(), TLSFailed)
+	g.present(g.ca, host, -time.Hour)
+	wantClass(t, g.produce(), TLSFailed)
+	g.present(g.ca, host, time.Hour)
+	must(t, g.produce())
+	g.west.CAPEM = new("") // the system does not know it
+	must(t, g.update(g.west))
+	wantClass(t, g.produce(), TLSFailed)
+	if n := g.requests.Load(); n != 1 {
+		t.Errorf("the password went out %d times, want 1", n)
+	}
+}
+
+func TestREM5RedirectsAreNotFollowed(t *testing.T) {
+	g := newRig(t)
+	for _, status := range []int{301, 302, 303, 307, 308} {
+		g.serve(func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/elsewhere", status) })
+		wantClass(t, g.produce(), RedirectRefused)
+		if v, n := g.check(), g.requests.Swap(0); v.Class != RedirectRefused || n != 2 {
+			t.Errorf("%d: %+v after %d requests", status, v, n)
+		}
+	}
+}
+
+func TestREM5Answers(t *testing.T) {
+	g := newRig(t)
+	for _, c := range []struct {
+		status int
+		body   string
+		class  Class
+		index  int
+	}{
+		{202, `{"accepted":2}`, Edge, -1}, {200, `{"accepted":1}`, Edge, -1}, {202, "", Edge, -1},
+		{202, `{"accepted":1` + strings.Repeat(" ", batchAnswerMax) + "}", Edge, -1},
+		{400, `{"error":"message 0: hush"}`, RejectedRecord, 0}, {400, `{"error":"message 1: hush"}`, RejectedRecord, -1},
+		{400, `{"error":"hush","code":"body_unreadable"}`, Unavailable, -1}, {400, "hush", Edge, -1},
+		{401, "", AuthFailed, -1}, {403, `{"error":"hush"}`, Forbidden, -1}, {403, "hush", Edge, -1},
+		{404, `{"error":"hush"}`, TargetMissing, -1}, {404, "404 page not found\n", Edge, -1},
+		{409, `{"error":"hush","code":"topic_changed"}`, TargetReplaced, -1},
+		{413, "hush", RecordTooLarge, -1}, {429, "", Throttled, -1}, {502, "hush", Unavailable, -1},
+	} {
+		g.serve(func(w http.ResponseWriter, _ *http.Request) {
+			w.Header().Set("Retry-After", "61")
+			say(w, c.status, c.body)
+		})
+		f, _ := errors.AsType[*Failure](g.produce())
+		if want := (Failure{Class: c.class, Status: c.status, Index: c.index, RetryAfter: time.Minute}); f == nil || *f != want {
+			t.Errorf("%d %.50s: %#v, want %#v", c.status, c.body, f, want)
+		}
+	}
+}
+
+// Checks pass batches that wait, and a delete ends those.
+func TestMaxInFlight(t *testing.T) {
+	g := newRig(t)
+	must(t, g.update(Fields{Limits: []byte(`{"max_in_flight":2}`)}))
+	arrived, ended := make(chan struct{}, 3), make(chan error)
+	g.serve(func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		arrived <- struct{}{}
+		<-r.Context().Done()
+	})
+	for range 2 {
+		go func() { ended <- g.produce() }()
+		<-arrived
+	}
+	g.serve(olderRelease{}.ServeHTTP)
+	c, err := g.Client("west")
+	must(t, err)
+	must(t, c.Verify(t.Context(), "orders", targetID))
+	brief, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	defer cancel()
+	wantClass(t, c.Produce(brief, "orders", []byte(oneMessage), 1), Unavailable)
+	must(t, g.Delete(t.Context(), g.admin, "west", false))
+	for range 2 {
+		if f, _ := errors.AsType[*Failure](<-ended); f == nil || f.Class != Unavailable || f.Timeout {
+			t.Errorf("a request under way ended with %#v", f)
+		}
+	}
+}
+
+func TestCompressionEndsWhereItIsNotRead(t *testing.T) {
+	g := newRig(t)
+	must(t, g.update(Fields{Limits: []byte(`{"compression":"zstd"}`)}))
+	g.serve(func(w http.ResponseWriter, _ *http.Request) { say(w, 400, `{"error":"message 0: understood"}`) })
+	wantClass(t, g.produce(), RejectedRecord)
+	if sent := promtest.ToFloat64(g.metrics.wireBytes); sent > float64(len(oneMessage))/2 {
+		t.Errorf("%v bytes were sent of %d", sent, len(oneMessage))
+	}
+	g.serve(olderRelease{}.ServeHTTP)
+	for _, want := range []int64{2, 1} {
+		g.requests.Store(0)
+		must(t, g.produce())
+		if n := g.requests.Load(); n != want {
+			t.Errorf("%d requests, want %d", n, want)
+		}
+	}
+}
+
+func TestREM9OlderTargets(t *testing.T) {
+	g := newRig(t)
+	for want, target := range map[Class]olderRelease{
+		TargetSecurityOff: {open: true}, NoBatchProduce: {single: true}, TargetHasRemoteChildren: {children: `[{},{"remote":{"name":"a"}}]`},
+	} {
+		g.serve(target.ServeHTTP)
+		if v := g.check(); v.Class != want || v.Result != "fail" || v.Advice != want.Advice() {
+			t.Errorf("%+v, want %s", v, want)
+		}
+	}
+	g.serve(olderRelease{}.ServeHTTP)
+	if v := g.check(); v.Class != "" || *v.Capabilities != (Capabilities{MaxMessages: olderBatchMax}) || len(v.Warnings) != 2 || v.Checks[0].CertNotAfter.IsZero() {
+		t.Errorf("%+v, want a pass that warns of the release and of the certificate", v)
+	}
+	c, err := g.Client("west")
+	must(t, err)
+	wantClass(t, c.Verify(t.Context(), "orders", "00000000000000bb"), TargetReplaced)
+}
+
+func TestREM9UnfitTargets(t *testing.T) {
+	for want, target := range map[Class]model.Topic{TargetIsSource: {ID: targetID}, TargetIsStub: {Remote: &model.RemoteChild{}}, Edge: {ID: "a page"}} {
+		if got := unfit(described{Topic: model.Topic{ID: targetID}}, described{Topic: target}); got != want {
+			t.Errorf("%q, want %s", got, want)
+		}
+	}
+}
+
+func TestREM9MembersMustAgree(t *testing.T) {
+	good := Report{CredentialVersion: 2, TargetID: "a"}
+	for want, others := range map[Class][]Report{
+		"": {good}, Stale: {{CredentialVersion: 1, TargetID: "a"}}, TargetDisagreement: {{CredentialVersion: 2, TargetID: "b"}},
+		Unreachable: {{Class: AuthFailed}, {Class: Unreachable}, {Class: Edge}},
+	} {
+		v := Verdict{Checks: append([]Report{good}, others...)}
+		if v.fold(model.Remote{CredentialVersion: 2}); v.Class != want {
+			t.Errorf("%+v, want %q", v, want)
+		}
+	}
+}
+
+func TestREM10Blind(t *testing.T) {
+	g := newRig(t)
+	g.restart(func(o *Options) { o.Config.AllowedHosts = nil })
+	g.serve(olderRelease{}.ServeHTTP)
+	if v := g.check(); v.Checks[0] != (Report{Node: "n1", Result: "pass", CredentialVersion: 1}) || v.Warnings != nil || v.Capabilities != nil || v.TargetID != targetID {
+		t.Errorf("%+v", v)
+	}
+	if s := g.states()["west"]; s.Connection != (Connection{}) {
+		t.Errorf("%+v", s)
+	}
+}

@@ -1,0 +1,207 @@
+package remote
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/schema"
+)
+
+// olderBatchMax is how many messages a batch may have at older releases.
+const olderBatchMax = 100
+
+// Capabilities are what the batch produce of a remote takes.
+type Capabilities struct {
+	MaxMessages int  `json:"max_messages"`
+	Zstd        bool `json:"zstd"`
+	Origins     bool `json:"origins"` // it stores nothing twice that comes with an origin
+}
+
+// Capabilities asks the remote once per check interval, by batches that it has to refuse.
+func (c *Client) Capabilities(ctx context.Context, topic string) (Capabilities, error) {
+	can, err := c.capabilities(ctx, topic)
+	if err != nil {
+		return can, c.note(err)
+	}
+	return can, nil
+}
+
+func (c *Client) capabilities(ctx context.Context, topic string) (Capabilities, error) {
+	if err := c.probing.Acquire(ctx, 1); err != nil {
+		return Capabilities{}, failure(Unavailable)
+	}
+	defer c.probing.Release(1)
+	c.mu.Lock()
+	can, until := c.can, c.canUntil
+	c.mu.Unlock()
+	if c.registry.opts.Clock.Now().Before(until) {
+		return can, nil
+	}
+	return c.probe(ctx, topic)
+}
+
+// probe sends messages without payloads: a remote that gets as far as to miss the first payload has
+// understood all else, and its user may produce. This release needs one request.
+func (c *Client) probe(ctx context.Context, topic string) (can Capabilities, err error) {
+	takes := func(fields string, messages int, zstd bool) bool {
+		if err != nil {
+			return false
+		}
+		body := []byte("{" + fields + `"messages":[{}` + strings.Repeat(",{}", messages-1) + "]}")
+		if zstd {
+			body = c.registry.zstd.EncodeAll(body, nil)
+		}
+		var a *answer
+		if a, err = c.do(ctx, request{path: batchPath(topic), body: body, zstd: zstd}); err != nil {
+			return false
+		}
+		understood := a.says("message 0:")
+		if !understood && !a.unread() && !a.says("too many messages") {
+			err = c.batchFailure(ctx, topic, a, 0)
+		}
+		return understood
+	}
+	const origin = `"origin":"probe",`
+	can = Capabilities{MaxMessages: model.BatchMessagesMax, Zstd: true, Origins: true}
+	if !takes(origin, olderBatchMax+1, true) {
+		can.Zstd, can.Origins = takes("", 1, true), takes(origin, 1, false)
+		if !takes("", olderBatchMax+1, false) {
+			can.MaxMessages = olderBatchMax
+		}
+	}
+	if err != nil {
+		return Capabilities{}, err
+	}
+	c.remember(can, millis(c.record.Limits.CheckIntervalMS))
+	return can, nil
+}
+
+func (c *Client) remember(can Capabilities, d time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.can, c.canUntil = can, c.registry.opts.Clock.Now().Add(d)
+}
+
+// described is a topic with its schema, of this cluster or another.
+type described struct {
+	model.Topic
+	Schema json.RawMessage `json:"schema"`
+}
+
+// listing is what matters here of the children of a topic.
+type listing struct {
+	Parent   string
+	ParentID *string `json:"parent_id"` // older releases have none
+	Children []struct{ Remote *struct{} }
+}
+
+// read gets a document about a topic; name is where that says which.
+func (c *Client) read(ctx context.Context, path string, into any, name *string) error {
+	a, err := c.do(ctx, request{path: path})
+	if err == nil && (a.status != http.StatusOK || !a.decode(into) || *name == "") {
+		return a.failure(0)
+	}
+	return err
+}
+
+func (c *Client) describe(ctx context.Context, topic string) (d described, err error) {
+	err = c.read(ctx, topicPath(topic), &d, &d.Name)
+	return d, err
+}
+
+func (c *Client) children(ctx context.Context, topic string) (l listing, err error) {
+	err = c.read(ctx, topicPath(topic)+"/children", &l, &l.Parent)
+	return l, err
+}
+
+// Verify is the check of a link that runs: the topic is still the one with this id, and sends to no
+// remote itself.
+func (c *Client) Verify(ctx context.Context, topic, targetID string) error {
+	return c.note(c.verify(ctx, topic, targetID))
+}
+
+func (c *Client) verify(ctx context.Context, topic, targetID string) error {
+	l, err := c.children(ctx, topic)
+	if err != nil {
+		return err
+	}
+	for _, child := range l.Children {
+		if child.Remote != nil {
+			return failure(TargetHasRemoteChildren)
+		}
+	}
+	if l.ParentID == nil {
+		d, err := c.describe(ctx, topic)
+		if err != nil {
+			return err
+		}
+		l.ParentID = new(string(d.ID))
+	}
+	if *l.ParentID != targetID {
+		return failure(TargetReplaced)
+	}
+	return nil
+}
+
+// inspect is the whole check of a target (REM-9); it stores nothing there. source may be zero.
+func (c *Client) inspect(ctx context.Context, topic string, source described) (target described, can Capabilities, err error) {
+	if err := c.checking.Acquire(ctx, 1); err != nil {
+		return target, can, failure(Unavailable)
+	}
+	defer c.checking.Release(1)
+	// First, so that the password goes to nothing that does not ask for one.
+	if err := c.refuses(ctx, request{path: topicPath(topic), anonymous: true}, AuthFailed, TargetSecurityOff); err != nil {
+		return target, can, err
+	}
+	if target, err = c.describe(ctx, topic); err != nil {
+		return target, can, err
+	}
+	if class := unfit(source, target); class != "" {
+		return target, can, failure(class)
+	}
+	if err := c.verify(ctx, topic, string(target.ID)); err != nil {
+		return target, can, err
+	}
+	if can, err = c.probe(ctx, topic); err != nil {
+		return target, can, err
+	}
+	return target, can, c.refuses(ctx, request{path: "/v1/users"}, Forbidden, AdminCredential)
+}
+
+// refuses makes a request that has to fail as want; served is the failure if it is served.
+func (c *Client) refuses(ctx context.Context, r request, want, served Class) error {
+	a, err := c.do(ctx, r)
+	if err != nil {
+		return err
+	}
+	switch f := a.failure(0); {
+	case f.Class == want, want == Forbidden && (a.status == http.StatusForbidden || a.status == http.StatusNotFound): // or by a proxy
+		return nil
+	case f.Class == TargetMissing, a.status == http.StatusOK && a.decode(new(json.RawMessage)):
+		return failure(served)
+	default:
+		return f
+	}
+}
+
+// unfit says why a topic cannot take the records of another; "" = it can.
+func unfit(source, target described) Class {
+	_, malformed := model.ParseIncarnation(string(target.ID))
+	switch {
+	case target.ID != "" && malformed != nil: // it would be stored here
+		return Edge
+	case target.ID != "" && target.ID == source.ID:
+		return TargetIsSource
+	case target.Remote != nil:
+		return TargetIsStub
+	case target.FanoutDelayMS > 0:
+		return TargetIsDelayChild
+	case source.Schema != nil && target.Schema != nil && !schema.Equivalent(source.Schema, target.Schema):
+		return SchemaMismatch
+	}
+	return ""
+}

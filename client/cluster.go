@@ -141,6 +141,21 @@ func (c *Client) Rebalance(ctx context.Context, dryRun bool) ([]Move, error) {
 	return out.Moves, err
 }
 
+// AbortMove has a partition stay where it is that moves for the sake of balance. It is
+// ErrConflict, with the reason, for any other. Admins only.
+func (c *Client) AbortMove(ctx context.Context, topic string, partition int) error {
+	path := "/v1/cluster/moves/" + url.PathEscape(topic) + "/" + strconv.Itoa(partition) + "/abort"
+	return c.doJSON(ctx, &request{op: opChange, method: http.MethodPost, path: path, want: http.StatusNoContent}, nil, nil)
+}
+
+// RecoverPartition has a partition go on with what the member from has of it, and gives up the
+// messages that this lacks. It is ErrConflict while a copy in sync answers. Admins only.
+func (c *Client) RecoverPartition(ctx context.Context, topic string, partition int, from string) error {
+	path := "/v1/cluster/partitions/" + url.PathEscape(topic) + "/" + strconv.Itoa(partition) + "/recover"
+	q := url.Values{"from": {from}, "accept_loss": {"true"}}
+	return c.doJSON(ctx, &request{op: opChange, method: http.MethodPost, path: path, query: q, want: http.StatusNoContent}, nil, nil)
+}
+
 // Decommission has a member leave the cluster: what it has moves to others, and then it is
 // removed. It is ErrConflict, with the reasons, where that could not end. acceptLoss is for a
 // dead member whose volume is gone: what it took and nobody else has is given up. Admins only.

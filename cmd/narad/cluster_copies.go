@@ -14,12 +14,14 @@ import (
 )
 
 func clusterMoves(r *remote) *cobra.Command {
-	return &cobra.Command{
+	c := &cobra.Command{
 		Use: "moves", Short: "List the copies of partitions on their way", Args: cobra.NoArgs,
 		RunE: r.ask("list moves", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
 			return cl.Moves(ctx, true)
 		}),
 	}
+	c.AddCommand(clusterMoveAbort(r))
+	return c
 }
 
 func clusterRebalance(r *remote) *cobra.Command {
@@ -63,6 +65,7 @@ func clusterPartitions(r *remote) *cobra.Command {
 			return append([]client.Placement{}, all...), err // never null
 		}),
 	}
+	c.AddCommand(clusterPartitionRecover(r))
 	return c
 }
 

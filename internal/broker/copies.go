@@ -110,23 +110,30 @@ func (b *Broker) copyOf(s *peer.CopyStep) (c *replica.Copy, status peer.CopyStat
 	at.touch(b.now())
 	for was := at.named.Load(); was < s.Epoch && !at.named.CompareAndSwap(was, s.Epoch); was = at.named.Load() {
 	}
-	if c = at.copy.Load(); c != nil {
+	if c = at.copy.Load(); c != nil && !c.Outdated(s) {
 		return c, 0, nil
 	}
-	c, err = b.openCopy(t, at, s.Partition)
+	c, err = b.openCopy(t, at, s)
 	return c, peer.CopyUnable, err
 }
 
 // openCopy opens the log of a partition to follow its leader. It does not wait for who opens or
 // closes it: the leader asks again.
-func (b *Broker) openCopy(t *topic, s *slot, p int) (*replica.Copy, error) {
+func (b *Broker) openCopy(t *topic, s *slot, step *peer.CopyStep) (*replica.Copy, error) {
+	p := step.Partition
 	unlock, ok := t.tryLock(s)
 	if !ok {
 		return nil, nil
 	}
 	defer unlock()
-	if c := s.copy.Load(); c != nil {
+	if c := s.copy.Load(); c != nil && !c.Outdated(step) {
 		return c, nil
+	}
+	if step.Epoch < s.named.Load() {
+		return nil, nil // it may be of a history that was given up since
+	}
+	if err := b.closeCopy(t, s); err != nil {
+		return nil, err
 	}
 	if b.closed.Load() {
 		return nil, model.ErrShuttingDown
@@ -151,7 +158,7 @@ func (b *Broker) openCopy(t *topic, s *slot, p int) (*replica.Copy, error) {
 	o := b.logOptions(t, p, dir)
 	o.Copied, o.Reached, o.Changed = true, func() int64 { return 0 }, func() {}
 	o.Retention = func() time.Duration { return 0 } // its leader's
-	c, err := replica.OpenCopy(o)
+	c, err := replica.OpenCopy(o, step.Recovered)
 	if err == nil {
 		s.copy.Store(c)
 		s.absent.Store(false)

@@ -61,6 +61,7 @@ type Cluster struct {
 	SnapshotInterval  time.Duration
 	TrailingLogs      int
 	Zone              string // what fails as one with the node: copies go to different ones; "" = not said
+	CatchUpRate       int64  // bytes a second that it sends to copies which are not in sync; 0 = unlimited
 }
 
 // Storage is what the node keeps on disk. Fields ending in MS are milliseconds.
@@ -190,6 +191,7 @@ func (c *Config) keys() []key {
 		{"cluster.raft_snapshot_interval", "NARAD_CLUSTER_RAFT_SNAPSHOT_INTERVAL", &c.Cluster.SnapshotInterval},
 		{"cluster.raft_trailing_logs", "NARAD_CLUSTER_RAFT_TRAILING_LOGS", &c.Cluster.TrailingLogs},
 		{"cluster.zone", "NARAD_CLUSTER_ZONE", &c.Cluster.Zone},
+		{"cluster.replica_catchup_bytes_per_second", "NARAD_CLUSTER_REPLICA_CATCHUP_BYTES_PER_SECOND", &c.Cluster.CatchUpRate},
 		{"storage.data_dir", "NARAD_DATA_DIR", &c.Storage.DataDir},
 		{"storage.codec", "", &c.Storage.Codec},
 		{"storage.compression_level", "", &c.Storage.CompressionLevel},

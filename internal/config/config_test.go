@@ -220,6 +220,7 @@ func TestValidateReportsEveryProblemWithBothValues(t *testing.T) {
 		{"replicas", func(c *Config) { c.Topic.DefaultReplicas = 6 }, "topic.default_replicas (6) must be 1 to 5"},
 		{"no replicas", func(c *Config) { c.Topic.DefaultReplicas = 0 }, "topic.default_replicas (0) must be 1 to 5"},
 		{"zone", func(c *Config) { c.Cluster.Zone = "a b" }, `cluster.zone "a b": want up to 128`},
+		{"catch-up", func(c *Config) { c.Cluster.CatchUpRate = catchUpRateMin - 1 }, "(1048575) must be >= 1048576"},
 		{"node id", func(c *Config) { c.Cluster.NodeID = "a b" }, `cluster.node_id "a b": want 1 to 128`},
 		{"level", func(c *Config) { c.Log.Level = "loud" }, `log.level "loud": want debug, info, warn or error`},
 		{"format", func(c *Config) { c.Log.Format = "xml" }, `log.format "xml": want json or text`},

@@ -92,6 +92,7 @@ func (c *Config) validateCluster(p *problems) {
 	c.validatePeers(p)
 	p.check(validNodeID(cl.NodeID), "cluster.node_id %q: want 1 to %d of A-Z a-z 0-9 . _ -", cl.NodeID, nodeIDMax)
 	p.check(cl.Zone == "" || validNodeID(cl.Zone), "cluster.zone %q: want up to %d of A-Z a-z 0-9 . _ -", cl.Zone, nodeIDMax)
+	p.check(cl.CatchUpRate == 0 || cl.CatchUpRate >= catchUpRateMin, "cluster.replica_catchup_bytes_per_second (%d) must be >= %d, or 0 for no limit", cl.CatchUpRate, catchUpRateMin)
 	p.check(cl.SnapshotThreshold > 0, "cluster.raft_snapshot_threshold (%d) must be > 0", cl.SnapshotThreshold)
 	p.check(cl.SnapshotInterval >= snapshotIntervalMin, "cluster.raft_snapshot_interval (%v) must be >= %v", cl.SnapshotInterval, snapshotIntervalMin)
 	p.check(cl.TrailingLogs >= 0, "cluster.raft_trailing_logs (%d) must be >= 0", cl.TrailingLogs)
@@ -160,3 +161,6 @@ func (c *Config) validateRemotes(p *problems) {
 	unset := len(r.AllowedHosts)+len(r.AllowAddresses) == 0 && !r.APIHopEncrypted && slices.Equal(ports, Default().Remotes.AllowedPorts)
 	p.check(unset || c.Security.Enabled, "remotes settings require security.enabled")
 }
+
+// catchUpRateMin is one step of a copy a second.
+const catchUpRateMin = 1 << 20

@@ -151,13 +151,11 @@ func (p *planner) of(c *part, h int) *int { return &p.share[c.topic*len(p.hosts)
 func (p *planner) answers(h int) bool  { return p.hosts[h].condition == well }
 func (p *planner) receives(h int) bool { return p.hosts[h].receives() }
 
-func (p *planner) allAnswer(hosts []int) bool {
+func (p *planner) answering(hosts []int) (n int) {
 	for _, h := range hosts {
-		if !p.answers(h) {
-			return false
-		}
+		n += one(p.answers(h))
 	}
-	return true
+	return n
 }
 
 // moves reports whether a partition is on its way: not when all that is missing is dead.
@@ -179,7 +177,7 @@ func (p *planner) moves(c *part) bool {
 
 // free reports whether a partition may move for the sake of balance.
 func (p *planner) free(c *part) bool {
-	return !c.planned && c.led && p.allAnswer(c.on) && (c.set == nil || c.set.Settled())
+	return !c.planned && c.led && p.answering(c.on) == len(c.on) && (c.set == nil || c.set.Settled() && !c.set.Pinned)
 }
 
 // short reports whether the partition can commit nothing.
@@ -255,7 +253,8 @@ func (p *planner) mended(c *part) (on []int, reason model.MoveReason) {
 	urgent := c.short() || c.led && !slices.Contains(on, c.leader) || slices.ContainsFunc(holders, func(h int) bool { return !slices.Contains(on, h) })
 	replace, sick := p.sick[model.PartitionKey{Topic: c.view.Name, Partition: c.index}]
 	for i, h := range on {
-		if p.stays(h, urgent) && !(replace && c.lacks(p.hosts[h].id)) {
+		needed := c.short() && !p.answers(h) && p.answering(on) < c.view.MinCopiesOf(c.set) // RS-13: at once
+		if p.stays(h, urgent) && !needed && !(replace && c.lacks(p.hosts[h].id)) {
 			continue
 		}
 		if to := p.best(c, on, holders); to >= 0 {

@@ -132,7 +132,7 @@ func TestPlanReplacesDeadMembers(t *testing.T) {
 	for _, step := range []struct {
 		condition              condition
 		single, double, triple bool // c is meant to have a copy
-	}{{silent, true, true, true}, {dead, true, false, true}, {lost, true, false, false}} {
+	}{{silent, true, false, true}, {dead, true, false, true}, {lost, true, false, false}} {
 		w.host("c").condition = step.condition
 		w.run()
 		if has(single) != step.single || has(double) != step.double || has(triple) != step.triple {

@@ -107,24 +107,27 @@ func epochOf(v *model.TopicView, p int) uint64 {
 	return 0
 }
 
-// wished is a partition's set with its new wish. One without a record has its owner's copy.
-func (c *Controller) wished(w *wish) model.ReplicaSet {
-	set := model.ReplicaSet{Leader: w.view.Owners[w.index]}
-	if s := w.view.SetOf(w.index); s != nil {
-		set = *s
-	} else {
-		v := model.Volume{Node: set.Leader}
-		for _, m := range c.store.Members() {
-			if m.ID == v.Node {
-				v.Instance = m.Instance
-			}
-		}
-		set.InSync = []model.Volume{v}
+// setOf is a partition's set. One without a record has its owner's copy.
+func (c *Controller) setOf(v *model.TopicView, p int) model.ReplicaSet {
+	if s := v.SetOf(p); s != nil {
+		return *s
 	}
+	owner := model.Volume{Node: v.Owners[p]}
+	for _, m := range c.store.Members() {
+		if m.ID == owner.Node {
+			owner.Instance = m.Instance
+		}
+	}
+	return model.ReplicaSet{Leader: owner.Node, Replicas: []string{owner.Node}, InSync: []model.Volume{owner}}
+}
+
+// wished is a partition's set with its new wish.
+func (c *Controller) wished(w *wish) model.ReplicaSet {
+	set := c.setOf(w.view, w.index)
 	if had := w.view.MinCopiesOf(w.view.SetOf(w.index)); had < w.view.MinCopies() {
 		set.MinInSync = had
 	}
-	set.Replicas, set.Reason, set.Since = w.replicas, w.reason, c.clock.Now().UnixMilli()
+	set.Replicas, set.Reason, set.Since, set.Pinned = w.replicas, w.reason, c.clock.Now().UnixMilli(), false
 	return set
 }
 
@@ -132,17 +135,11 @@ func (c *Controller) wished(w *wish) model.ReplicaSet {
 // as much as may be on its way at once. Without changing anything, as a dry run, it returns all
 // that is to move in the end, up to dryRunMax partitions.
 func (c *Controller) Rebalance(ctx context.Context, dryRun bool) ([]Move, error) {
-	if err := c.turn.Acquire(ctx, 1); err != nil {
-		return nil, fmt.Errorf("%w: waiting for the leader's duties: %w", model.ErrUnavailable, err)
-	}
-	release := sync.OnceFunc(func() { c.turn.Release(1) })
-	defer release()
-	if c.term == nil || c.store.LeaderTerm() != c.term.term {
-		return nil, fmt.Errorf("%w: it has not begun its duties", model.ErrNotLeader)
-	}
-	if err := c.store.Barrier(ctx); err != nil {
+	release, err := c.takeTurn(ctx)
+	if err != nil {
 		return nil, err
 	}
+	defer release()
 	if dryRun {
 		hosts, topics, sick := c.hosts(), c.topics(), maps.Clone(c.term.watched.sick)
 		release() // of very many partitions the plan takes a second, and takeovers do not wait
@@ -156,4 +153,21 @@ func (c *Controller) Rebalance(ctx context.Context, dryRun bool) ([]Move, error)
 		return nil, fmt.Errorf("%w: %w", model.ErrUnavailable, err)
 	}
 	return moves, err
+}
+
+// takeTurn gives the term to a caller other than the loop, behind a barrier. release may be called twice.
+func (c *Controller) takeTurn(ctx context.Context) (release func(), err error) {
+	if err := c.turn.Acquire(ctx, 1); err != nil {
+		return nil, fmt.Errorf("%w: waiting for the leader's duties: %w", model.ErrUnavailable, err)
+	}
+	release = sync.OnceFunc(func() { c.turn.Release(1) })
+	if c.term == nil || c.store.LeaderTerm() != c.term.term {
+		err = fmt.Errorf("%w: it has not begun its duties", model.ErrNotLeader)
+	} else {
+		err = c.store.Barrier(ctx)
+	}
+	if err != nil {
+		release()
+	}
+	return release, err
 }

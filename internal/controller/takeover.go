@@ -47,9 +47,16 @@ func (p present) count(ids []string) (n int) {
 	return n
 }
 
-// noneLeft reports whether every volume that has a partition's messages is gone for good.
+// noneLeft reports whether every volume that has a partition's messages is gone for good. A copy
+// that fell behind has some: whether to go on from it is for an operator to say (RS-15).
 func (p present) noneLeft(s *model.ReplicaSet) bool {
-	for _, v := range slices.Concat(s.InSync, s.Eligible) {
+	whole := slices.Concat(s.InSync, s.Eligible)
+	for _, id := range s.Replicas {
+		if _, ok := model.VolumeOf(whole, id); !ok {
+			return false
+		}
+	}
+	for _, v := range whole {
 		if !p.exchanged(v) {
 			return false
 		}

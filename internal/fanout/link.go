@@ -42,9 +42,10 @@ func linkOf(parent, child *model.TopicView) (*link, bool) {
 	}, true
 }
 
-// source is that of the copy of the record at an offset of the parent, whoever makes it.
-func (l *link) source(partition int, offset int64) model.Source {
-	return model.NumberSource(l.origin+uint64(partition), uint64(offset))
+// source is that of the copy of a record of the parent, whoever makes it. The time of its commit is
+// part of it, for a partition that lost its volumes gives offsets out again.
+func (l *link) source(partition int, offset, committedAt int64) model.Source {
+	return model.NumberSource(l.origin+uint64(committedAt)<<16+uint64(partition), uint64(offset))
 }
 
 // same reports whether a link is still the one in the views.

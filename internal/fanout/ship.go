@@ -28,7 +28,7 @@ func (c *cursor) ship(ctx context.Context, buf *slabBuffer, stored []commitlog.S
 		}
 		size += len(s.Payload)
 		// No AcceptedAt: nobody was promised a copy, so its owner may refuse it for want of room.
-		buf.recs = append(buf.recs, model.Record{Key: s.Key, Payload: s.Payload, Incarnation: c.link.childID, Source: c.link.source(c.at.partition, s.Offset)})
+		buf.recs = append(buf.recs, model.Record{Key: s.Key, Payload: s.Payload, Incarnation: c.link.childID, Source: c.link.source(c.at.partition, s.Offset, s.CommittedAt)})
 		buf.offsets = append(buf.offsets, s.Offset)
 	}
 	if len(buf.recs) == 0 {

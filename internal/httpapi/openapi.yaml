@@ -1155,6 +1155,88 @@ paths:
           $ref: "#/components/responses/Failed"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /v1/cluster/moves/{topic}/{partition}/abort:
+    post:
+      operationId: abortMove
+      summary: Have a partition stay where it is
+      description: For a move that is made for the sake of balance. Other partitions may move in its place.
+      parameters:
+        - $ref: "#/components/parameters/topic"
+        - name: partition
+          in: path
+          required: true
+          schema:
+            type: integer
+      responses:
+        "204":
+          description: Done.
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "415":
+          $ref: "#/components/responses/MediaType"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "501":
+          $ref: "#/components/responses/TooOld"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /v1/cluster/partitions/{topic}/{partition}/recover:
+    post:
+      operationId: recoverPartition
+      summary: Go on from a copy that is not in sync
+      description: Refused while a member answers that has every committed message.
+      parameters:
+        - $ref: "#/components/parameters/topic"
+        - name: partition
+          in: path
+          required: true
+          schema:
+            type: integer
+        - name: from
+          in: query
+          required: true
+          description: the member whose copy is to lead
+          schema:
+            type: string
+        - name: accept_loss
+          in: query
+          required: true
+          description: must be true; the messages that the copy lacks are given up
+          schema:
+            type: boolean
+      responses:
+        "204":
+          description: Done.
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "415":
+          $ref: "#/components/responses/MediaType"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "501":
+          $ref: "#/components/responses/TooOld"
+        "503":
+          $ref: "#/components/responses/Unavailable"
   /v1/cluster/rebalance:
     post:
       operationId: rebalance

@@ -21,6 +21,10 @@ type Duties interface {
 	// Rebalance has copies set out now that should be elsewhere, and returns them; as a dry run
 	// it returns all that are to move in the end, and changes nothing.
 	Rebalance(ctx context.Context, caller access.Identity, dryRun bool) ([]controller.Move, error)
+	// AbortMove has a partition stay where it is.
+	AbortMove(ctx context.Context, caller access.Identity, key model.PartitionKey) error
+	// RecoverPartition has it go on from a member's copy that is not in sync.
+	RecoverPartition(ctx context.Context, caller access.Identity, key model.PartitionKey, from string) error
 	// Decommission has a member leave the cluster; lost gives up what only a dead one has.
 	Decommission(ctx context.Context, caller access.Identity, id string, lost bool) error
 	// Keep ends a decommission.

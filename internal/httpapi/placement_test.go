@@ -15,8 +15,9 @@ import (
 
 // duties notes what it is asked for.
 type duties struct {
-	err   error
-	asked []string
+	Duties // what no test here asks for
+	err    error
+	asked  []string
 }
 
 func (d *duties) Rebalance(_ context.Context, caller access.Identity, dryRun bool) ([]controller.Move, error) {

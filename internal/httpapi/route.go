@@ -59,6 +59,8 @@ var routes = [...]route{
 	{method: "DELETE", path: "/v1/cluster/members/{id}/decommission", op: "abort decommission", handle: (*API).abortDecommission, change: noderpc.OpDecommission},
 	{method: "GET", path: "/v1/cluster/moves", op: "list moves", handle: (*API).listMoves},
 	{method: "GET", path: "/v1/cluster/partitions", op: "list partitions", handle: (*API).listPartitions},
+	{method: "POST", path: "/v1/cluster/partitions/{topic}/{partition}/recover", op: "change partition", handle: (*API).recoverPartition, change: noderpc.OpChangePartition},
+	{method: "POST", path: "/v1/cluster/moves/{topic}/{partition}/abort", op: "change partition", handle: (*API).abortMove, change: noderpc.OpChangePartition},
 	{method: "POST", path: "/v1/cluster/rebalance", op: "rebalance", handle: (*API).rebalance, change: noderpc.OpRebalance},
 	{method: "GET", path: "/v1/openapi.yaml", op: "api description", handle: (*API).describeAPI},
 

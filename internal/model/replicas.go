@@ -30,6 +30,9 @@ type ReplicaSet struct {
 	// MinInSync is less than the topic's while the partition is given copies that it never had, so
 	// that commits need not wait for them (RS-13); 0 = the topic's.
 	MinInSync int `json:"min_in_sync,omitempty"`
+
+	Recovered uint64 `json:"recovered,omitempty"` // epoch at which it last went on from a copy out of sync (RS-15)
+	Pinned    bool   `json:"pinned,omitempty"`    // its move was aborted: it does not move for balance (MV-4)
 }
 
 // MoveReason is why copies are on their way.

@@ -55,3 +55,19 @@ func (d duties) Rebalance(ctx context.Context, caller access.Identity, dryRun bo
 	}
 	return d.copies.Rebalance(ctx, dryRun)
 }
+
+// AbortMove implements httpapi.Duties.
+func (d duties) AbortMove(ctx context.Context, caller access.Identity, key model.PartitionKey) error {
+	if err := d.MayAdminister(ctx, caller); err != nil {
+		return err
+	}
+	return d.copies.AbortMove(ctx, key)
+}
+
+// RecoverPartition implements httpapi.Duties.
+func (d duties) RecoverPartition(ctx context.Context, caller access.Identity, key model.PartitionKey, from string) error {
+	if err := d.MayAdminister(ctx, caller); err != nil {
+		return err
+	}
+	return d.copies.Recover(ctx, key, from)
+}

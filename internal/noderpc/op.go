@@ -44,10 +44,11 @@ const (
 	OpDecommission        Op = 41
 	OpFind                Op = 42
 	OpTakeOn              Op = 43
+	OpChangePartition     Op = 44
 )
 
 // opCount is one past the highest operation.
-const opCount = 44
+const opCount = 45
 
 // opNames are the metric labels, by operation.
 var opNames = [opCount]string{
@@ -64,6 +65,7 @@ var opNames = [opCount]string{
 	OpRemoteWrite: "remote_write", OpRemoteCheck: "remote_check",
 	OpRelease: "release", OpCopy: "copy", OpChangeReplicas: "change_replicas",
 	OpRebalance: "rebalance", OpDecommission: "decommission", OpFind: "find", OpTakeOn: "take_on",
+	OpChangePartition: "change_partition",
 }
 
 // known reports whether o is an operation of this release.

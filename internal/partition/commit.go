@@ -30,6 +30,9 @@ func (p *Partition) Commit(ctx context.Context, recs []model.Record) (first int6
 	if len(recs) == 0 {
 		return 0, fmt.Errorf("%w: commit of no records into %s", model.ErrInvalid, p.key)
 	}
+	if err := p.short(); err != nil {
+		return 0, err
+	}
 	first, err = p.combiner.do(ctx, recs)
 	for errors.Is(err, errKeysUnread) {
 		if err = p.readKeys(ctx); err == nil {
@@ -42,6 +45,14 @@ func (p *Partition) Commit(ctx context.Context, recs []model.Record) (first int6
 		}
 	}
 	return first, err
+}
+
+// short refuses what would queue behind a commit that stays open until enough copies are back (RS-6).
+func (p *Partition) short() error {
+	if l := p.leader.Load(); l != nil {
+		return l.Short()
+	}
+	return nil
 }
 
 // cycle checks and commits the batches of one run. The combiner calls it under the
@@ -155,6 +166,9 @@ func (p *Partition) Find(ctx context.Context, sources []model.Source, since int6
 
 // settled calls f between two commits, once none is under way whose outcome is open.
 func (p *Partition) settled(ctx context.Context, f func() error) error {
+	if err := p.short(); err != nil {
+		return err
+	}
 	if err := p.produce.LockWithin(ctx); err != nil {
 		return err
 	}

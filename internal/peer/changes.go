@@ -61,6 +61,7 @@ var changeOps = [...]struct {
 	{noderpc.OpRemoteWrite, hasJSON},
 	{noderpc.OpRebalance, hasJSON},
 	{noderpc.OpDecommission, hasTopic | hasJSON},
+	{noderpc.OpChangePartition, hasTopic | hasJSON},
 }
 
 func fieldsOf(op noderpc.Op) (fields, error) {

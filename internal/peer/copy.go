@@ -29,6 +29,7 @@ type CopyStep struct {
 	Incarnation model.Incarnation
 	Partition   int
 	Epoch       uint64   // of the record that the leader leads by
+	Recovered   uint64   // of that record: a copy from before it begins anew
 	Volume      model.ID // the data directory that is meant
 
 	At    commitlog.Place
@@ -97,6 +98,7 @@ func (s *CopyStep) encode(e *noderpc.Encoder) {
 	e.AppendBytes(s.Chunk.Frames)
 	e.AppendI64(s.Committed)
 	e.AppendI64(s.Oldest)
+	e.AppendU64(s.Recovered)
 	e.AppendU32(uint32(len(s.Files)))
 	for _, f := range s.Files {
 		e.AppendStr(f.Name)
@@ -105,7 +107,7 @@ func (s *CopyStep) encode(e *noderpc.Encoder) {
 }
 
 // copyStepMin is what a step takes at least.
-const copyStepMin = 4 + 4 + 4 + 8 + 16 + 16 + 1 + 16 + len(commitlog.Chunk{}.Header) + 8 + 1 + 4 + 8 + 8 + 4
+const copyStepMin = 4 + 4 + 4 + 8 + 16 + 16 + 1 + 16 + len(commitlog.Chunk{}.Header) + 8 + 1 + 4 + 8 + 8 + 8 + 4
 
 func decodeCopySteps(d *noderpc.Decoder) ([]CopyStep, error) {
 	n := d.Count(copyStepMin)
@@ -132,7 +134,7 @@ func (s *CopyStep) decode(d *noderpc.Decoder) error {
 	s.At, s.Cut, s.To = readPlace(d), d.Bool(), readPlace(d)
 	copy(s.Chunk.Header[:], d.Raw(len(s.Chunk.Header)))
 	s.Chunk.Next, s.Packed, s.Chunk.Frames = d.I64(), d.Bool(), d.Bytes()
-	s.Committed, s.Oldest = d.I64(), d.I64()
+	s.Committed, s.Oldest, s.Recovered = d.I64(), d.I64(), d.U64()
 	n := d.Count(4 + 4)
 	for range n {
 		if f := (CopyFile{Name: d.Str(), Data: d.Bytes()}); len(s.Files) < copyFilesMax {

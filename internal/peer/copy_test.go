@@ -19,7 +19,7 @@ func copyMessages() []message {
 	steps := []CopyStep{{
 		Topic: "t", Incarnation: life1, Partition: 2, Epoch: 3, Volume: model.ID{4},
 		At: commitlog.Place{Salt: 5, End: 6}, Cut: true, To: commitlog.Place{Salt: 7, End: 1},
-		Chunk: commitlog.Chunk{Header: [36]byte{0xab}, Frames: []byte("ff"), Next: 8}, Committed: 9, Oldest: 10,
+		Chunk: commitlog.Chunk{Header: [36]byte{0xab}, Frames: []byte("ff"), Next: 8}, Committed: 9, Oldest: 10, Recovered: 2,
 		Files: []CopyFile{{Name: "a.offset", Data: []byte("x")}},
 	}}
 	answers := []CopyAnswer{
@@ -35,7 +35,7 @@ func copyMessages() []message {
 			golden: "00000001" + str("t") + str(string(life1)) + "00000002" + "0000000000000003" + "04000000000000000000000000000000" +
 				"0000000000000005" + "0000000000000006" + "01" + "0000000000000007" + "0000000000000001" +
 				"ab" + strings.Repeat("00", 35) + "0000000000000008" + "00" + str("ff") + "0000000000000009" + "000000000000000a" +
-				"00000001" + str("a.offset") + str("x"),
+				"0000000000000002" + "00000001" + str("a.offset") + str("x"),
 		},
 		{
 			name:   "copied",

@@ -22,6 +22,8 @@ type Copy struct {
 	fs     disk.FS
 	logger *slog.Logger
 
+	recovered uint64 // epoch of the recovery whose history it holds; 0 = there was none
+
 	mu     sync.Mutex // one step at a time; guards what follows
 	log    *commitlog.Log
 	epoch  uint64      // the newest that a leader named
@@ -29,15 +31,26 @@ type Copy struct {
 	closed bool
 }
 
-// OpenCopy opens the copy whose log is opened with o.
-func OpenCopy(o commitlog.Options) (*Copy, error) {
+// OpenCopy opens the copy whose log is opened with o. One from before the recovery at epoch
+// recovered begins anew.
+func OpenCopy(o commitlog.Options, recovered uint64) (*Copy, error) {
+	left, err := leaveOldHistory(o.FS, o.Dir, recovered, o.Clock.Now())
+	if left {
+		o.Logger.Warn("a partition was recovered without this copy, which is given up and made anew", "topic", o.Topic, "partition", o.Partition)
+	}
+	if err != nil {
+		return nil, err
+	}
 	log, err := commitlog.Open(o)
 	if err != nil {
 		return nil, err
 	}
 	key := model.PartitionKey{Topic: o.Topic, Partition: o.Partition}
-	return &Copy{key: key, dir: o.Dir, fs: o.FS, logger: o.Logger, log: log}, nil
+	return &Copy{key: key, dir: o.Dir, fs: o.FS, logger: o.Logger, log: log, recovered: recovered}, nil
 }
+
+// Outdated reports whether a step is of a history that began after the copy was opened.
+func (c *Copy) Outdated(s *peer.CopyStep) bool { return s.Recovered > c.recovered }
 
 // Take makes one step of the leader. One that comes while another is being made is refused: the
 // disk may hang.

@@ -78,7 +78,7 @@ func (f *follower) step() (s peer.CopyStep, ok bool, err error) {
 	}
 	s = peer.CopyStep{
 		Topic: l.key.Topic, Partition: l.key.Partition, Incarnation: l.id, Epoch: l.lead.Set.Epoch, Volume: f.volume.Instance,
-		At: f.place, Committed: l.lead.Committed, Oldest: l.trimmed,
+		At: f.place, Committed: l.lead.Committed, Oldest: l.trimmed, Recovered: l.lead.Set.Recovered,
 	}
 	if f.placed && f.place.End < oldest {
 		s.Oldest = oldest // nothing is left here that it could go on from
@@ -88,6 +88,9 @@ func (f *follower) step() (s peer.CopyStep, ok bool, err error) {
 		most = liveMax
 	}
 	l.mu.Unlock()
+	if err := l.markRecovered(s.Recovered); err != nil {
+		return s, false, err
+	}
 	switch {
 	case !placed:
 		s.At = commitlog.Place{End: -1} // nowhere: it answers where it is

@@ -28,6 +28,9 @@ type Leader struct {
 	soon    atomic.Bool  // there will be news in a moment
 	appends atomic.Int64 // since when a commit is on its way to this node's disk, Unix ms; 0 = none is
 
+	marking sync.Mutex    // held while the directory is marked as recovered
+	marked  atomic.Uint64 // with which epoch it was
+
 	mu      sync.Mutex // guards what follows; never held while a disk or a node is waited for
 	moved   sync.Cond  // the high watermark, the record, or ended
 	lead    Lead
@@ -212,96 +215,6 @@ func (l *Leader) decide() {
 func (l *Leader) propose(next *model.ReplicaSet) {
 	l.asked = next
 	l.n.changes.add(l.n, l)
-}
-
-// Ready is nil when a commit may begin: all before is committed, and enough copies are in
-// sync (RS-6). It waits while that is being found out. One commit at a time asks.
-func (l *Leader) Ready() error {
-	epoch, fresh, err := l.ready()
-	if err == nil {
-		l.appends.Store(l.now().UnixMilli())
-		l.log.Begin(epoch, fresh)
-	}
-	return err
-}
-
-func (l *Leader) ready() (epoch uint64, fresh bool, err error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if err := l.settled(); err != nil {
-		return 0, false, err
-	}
-	fresh, l.fresh = l.fresh, false
-	return l.lead.Set.Epoch, fresh, nil
-}
-
-// Settled is Ready for who only wants to know that all there is is committed.
-func (l *Leader) Settled() error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.settled()
-}
-
-// settled is Settled. Caller holds mu.
-func (l *Leader) settled() error {
-	for {
-		switch {
-		case l.ended != nil:
-			return l.ended
-		case len(l.lead.Set.InSync) < l.lead.MinInSync && !l.lead.Undecided:
-			return fmt.Errorf("%w: %s has %d copies in sync, a commit needs %d",
-				model.ErrNotEnoughReplicas, l.key, len(l.lead.Set.InSync), l.lead.MinInSync)
-		case l.lead.Commits() && l.lead.Committed >= l.log.End():
-			return nil
-		}
-		l.moved.Wait()
-	}
-}
-
-// Confirm has what was appended sent, and waits until it is committed. An error leaves open
-// whether it ever will be.
-func (l *Leader) Confirm(end int64) error {
-	l.appends.Store(0)
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.lead.End = l.log.End()
-	for _, f := range l.copies {
-		f.kick()
-	}
-	l.decide()
-	for l.lead.Committed < end {
-		if l.ended != nil {
-			return l.ended
-		}
-		l.moved.Wait()
-	}
-	return nil
-}
-
-// Abandon ends a commit that Ready began and that failed here: there is nothing to confirm.
-func (l *Leader) Abandon() { l.appends.Store(0) }
-
-// hungAfter is how long a commit may take to get to this node's disk.
-const hungAfter = 10 * time.Second
-
-// YieldIfHung gives the lead to another copy in sync where this node's disk does not answer. It is as
-// if the node had died: nothing is handed over, for nothing here can be waited for.
-func (l *Leader) YieldIfHung() {
-	since := l.appends.Load()
-	if since == 0 || l.now().UnixMilli()-since < hungAfter.Milliseconds() {
-		return
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	to, ok := Successor(l.lead.Set, func(string) bool { return true })
-	if l.ended != nil || l.lead.Undecided || !ok {
-		return
-	}
-	l.n.opts.Logger.Error("a disk does not answer; another copy takes the partition over", "topic", l.key.Topic, "partition", l.key.Partition, "to", to)
-	next := *l.lead.Set
-	next.Leader, l.lead.Undecided = to, true
-	l.certain.Store(false)
-	l.propose(&next)
 }
 
 // Lag is how many records the copy lacks that is furthest behind.

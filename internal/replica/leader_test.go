@@ -295,3 +295,22 @@ func TestRS9HandOverWaitsForACommitAtRest(t *testing.T) {
 		}
 	})
 }
+
+// Two new copies of 4 MiB each share the node's 1 MiB a second.
+func TestRS12CatchingUpKeepsToItsRate(t *testing.T) {
+	inBubble(t, []string{"a", "b", "c"}, []string{"a"}, func(p *pair) {
+		p.node.opts.CatchUpRate = 1 << 20
+		p.lead()
+		for range 40 {
+			p.commit(1000)
+		}
+		p.join("b", disktest.NewSim(2), 0)
+		p.join("c", disktest.NewSim(3), 0)
+		if pass(5 * time.Second); len(p.set().InSync) != 1 {
+			p.t.Errorf("in sync after 5 s: %v", p.set().InSync)
+		}
+		if pass(6 * time.Second); len(p.set().InSync) != 3 {
+			p.t.Errorf("in sync after 11 s: %v", p.set().InSync)
+		}
+	})
+}

@@ -74,9 +74,9 @@ func (k *link) take(q *queue) []*follower {
 func (k *link) run(q *queue) {
 	for batch := k.take(q); batch != nil; batch = k.take(q) {
 		began := k.n.opts.Clock.Now()
-		k.send(batch, q)
-		if q == &k.late && k.n.working() {
-			clock.Sleep(k.n.ctx, k.n.opts.Clock, min(lateRest*k.n.opts.Clock.Now().Sub(began), retryMax))
+		if sent := k.send(batch, q); q == &k.late {
+			k.n.moved.Add(float64(sent))
+			clock.Sleep(k.n.ctx, k.n.opts.Clock, k.n.restAfter(began, sent))
 		}
 	}
 }
@@ -84,6 +84,24 @@ func (k *link) run(q *queue) {
 // lateRest is for how many times as long as it worked the bringing up to date of copies rests while there
 // are commits, so that it slows them by a quarter at most (RS-12).
 const lateRest = 2
+
+// restAfter is how long the bringing up to date of copies rests after a request that sent so many bytes.
+func (n *Node) restAfter(began time.Time, bytes int) (rest time.Duration) {
+	now := n.opts.Clock.Now()
+	if n.working() {
+		rest = min(lateRest*now.Sub(began), retryMax)
+	}
+	if n.opts.CatchUpRate == 0 {
+		return rest
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.paid.Before(began) {
+		n.paid = began
+	}
+	n.paid = n.paid.Add(time.Duration(bytes) * time.Second / time.Duration(n.opts.CatchUpRate))
+	return max(rest, n.paid.Sub(now))
+}
 
 // readMax is how long the copies behind one that is brought up to date wait for its leader's disk.
 const readMax = time.Second
@@ -124,8 +142,9 @@ func (k *link) step(f *follower, q *queue) (s peer.CopyStep, ok bool, err error)
 	}
 }
 
-// send makes one request of the next steps of some followers, and lets each go on.
-func (k *link) send(batch []*follower, q *queue) {
+// send makes one request of the next steps of some followers, and lets each go on. It returns
+// how many bytes arrived.
+func (k *link) send(batch []*follower, q *queue) int {
 	var (
 		steps []peer.CopyStep
 		whose []*follower
@@ -152,12 +171,12 @@ func (k *link) send(batch []*follower, q *queue) {
 		}
 	}
 	if len(steps) == 0 {
-		return
+		return 0
 	}
 	answers, err := k.ask(steps)
 	if err != nil {
 		k.failed(whose, err)
-		return
+		return 0
 	}
 	well := true
 	for i, f := range whose {
@@ -173,6 +192,7 @@ func (k *link) send(batch []*follower, q *queue) {
 		k.pause = 0
 		k.mu.Unlock()
 	}
+	return bytes
 }
 
 var errNoMember = errors.New("no such member is on record")

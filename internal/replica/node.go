@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/disk"
@@ -46,6 +48,9 @@ type Options struct {
 	InTouch  func() bool // has this node heard from the Raft leader lately, or leads itself; asked for each lease
 	Clock    clock.Clock
 	Logger   *slog.Logger
+	Registry prometheus.Registerer // nil = unregistered
+
+	CatchUpRate int64 // bytes a second to all copies that are not in sync; 0 = unlimited (RS-12)
 }
 
 // Node is what the partitions that this node leads share: a link to each other node, and the
@@ -54,11 +59,13 @@ type Node struct {
 	opts    Options
 	warn    *telemetry.Limiter
 	changes changes
+	moved   prometheus.Counter
 
 	worked atomic.Int64 // when Working was called last, Unix ms
 
-	mu    sync.Mutex // guards links
+	mu    sync.Mutex // guards what follows
 	links map[string]*link
+	paid  time.Time // when what was sent so far is within CatchUpRate
 
 	ctx     context.Context // done from Close on
 	stop    context.CancelFunc
@@ -68,6 +75,9 @@ type Node struct {
 // New makes a node. It starts nothing: what runs, runs while there is something to send.
 func New(o Options) *Node {
 	n := &Node{opts: o, warn: telemetry.NewLimiter(o.Clock, time.Minute), links: map[string]*link{}}
+	n.moved = telemetry.Register(o.Registry, prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "narad_move_bytes_total", Help: "Bytes that this node sent to copies that were not in sync: moves and repairs.",
+	}))
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	return n
 }

@@ -100,7 +100,7 @@ func (p *pair) lead() {
 
 // join gives a node a copy.
 func (p *pair) join(id string, fsys disk.FS, segmentBytes int64) *Copy {
-	c, err := OpenCopy(logOn(fsys, segmentBytes))
+	c, err := OpenCopy(logOn(fsys, segmentBytes), 0)
 	p.must(err)
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -96,3 +96,23 @@ func TestRS7AnyOneNodeMayBeLost(t *testing.T) {
 		c.whole("orders")
 	})
 }
+
+// Two of five nodes are killed at once, so that some partitions are left with one copy of three,
+// and one of them loses its volume. O1 O2 O3 O5 (RS-6, RS-7a).
+func TestRS7aTwoOfFiveAreKilledAtOnce(t *testing.T) {
+	c := formCopied(t, 5)
+	l := c.newLoad("orders", 10)
+	l.run(c.initial...)
+	l.step("no fault", func() { l.through("no fault") })
+	l.step("two killed", func() {
+		two := []*node{c.leader(), c.followers()[c.rng.IntN(4)]}
+		over := c.kill(two...)
+		c.wipe(two[1])
+		for _, n := range two {
+			c.ledByOthers("orders", n)
+		}
+		l.through("two killed")
+		c.revive(over, two...)
+		c.whole("orders")
+	})
+}

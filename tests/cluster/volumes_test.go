@@ -105,3 +105,66 @@ func TestRS3bMovedPartitionOutlivesItsVolume(t *testing.T) {
 		return err == nil && !slices.ContainsFunc(ms, func(m client.Member) bool { return m.ID == n.ID })
 	}, "the member to leave")
 }
+
+// The only copy in sync is gone, and an operator goes on from one that fell behind. The lost node
+// comes back after all, with more messages than that: it follows the new history.
+func TestRS15RecoverFromACopyThatFellBehind(t *testing.T) {
+	c := form(t, 3)
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	_, err := c.leader().client().CreateTopic(t.Context(), client.CreateTopic{Name: "orders", Partitions: 3, Replicas: 2, MinInSync: 1})
+	check(err)
+	third := c.leader().client() // has no copy, and is never harmed
+	testutil.Eventually(t, patience, func() bool {
+		planned, err := third.Rebalance(t.Context(), true)
+		moving, err2 := third.Moves(t.Context(), false)
+		return err == nil && err2 == nil && len(planned)+len(moving) == 0
+	}, "each node to have two of the six copies")
+	all, err := third.Placements(t.Context())
+	check(err)
+	at := all[slices.IndexFunc(all, func(p client.Placement) bool { return !slices.Contains(p.Replicas, c.leader().ID) })]
+	lost, behind := c.followers()[0], c.followers()[1]
+	if lost.ID != at.Leader {
+		lost, behind = behind, lost
+	}
+	put := func(texts ...string) {
+		t.Helper()
+		for _, text := range texts {
+			_, err := third.ProduceCommitted(t.Context(), "orders", client.Message{Payload: []byte(text), Pin: client.Partition(at.Partition)})
+			check(err)
+		}
+	}
+	inSync := func(n int) {
+		t.Helper()
+		testutil.Eventually(t, patience, func() bool {
+			all, err := third.Placements(t.Context())
+			return err == nil && all[at.Partition].Leader == lost.ID && len(all[at.Partition].InSync) == n
+		}, "the preferred node to lead")
+	}
+	put("kept")
+	c.stop(behind)
+	put("lost", "lost", "lost")
+	inSync(1)
+	c.kill(lost)
+	c.start(behind)
+	testutil.Eventually(t, patience, func() bool {
+		return third.RecoverPartition(t.Context(), "orders", at.Partition, behind.ID) == nil
+	}, "the lost node to count as silent")
+	put("new")
+	c.start(lost)
+	inSync(2)
+	put("newer")
+	for offset, want := range []string{"kept", "new", "newer"} {
+		got, _, err := third.Read(t.Context(), "orders", at.Partition, int64(offset))
+		if check(err); string(got.Payload) != want {
+			t.Errorf("offset %d has %q, want %q", offset, got.Payload, want)
+		}
+	}
+	if behind.Logged("given up and made anew") || !lost.Logged("given up and made anew") {
+		t.Errorf("%s alone was to give its copy up", lost.ID)
+	}
+}

@@ -301,6 +301,22 @@ var accessChecks = map[string]check{
 		}
 		p.ask(s, "POST /v1/cluster/rebalance?dry_run=1", "").is(400, "invalid argument: dry_run must be true or false")
 	},
+	"MV-4": func(p *probe) {
+		s := p.secured()
+		p.ask(s, "POST /v1/topics", `{"name":"stays","partitions":3}`).is(201, "…")
+		p.ask(s, "POST /v1/cluster/moves/stays/0/abort", "").is(409, "…nothing is being copied or handed over…")
+		p.ask(s, "POST /v1/cluster/moves/stays/3/abort", "").is(400, "…has 0 to 2")
+		p.ask(s, "POST /v1/cluster/moves/stays/x/abort", "").is(400, `invalid argument: partition "x" is no number`)
+		p.ask(s, "POST /v1/cluster/moves/none/0/abort", "").is(404, "…")
+		p.ask(p.newUser(s), "POST /v1/cluster/moves/stays/0/abort", "").is(403, "…")
+	},
+	"MV-5": func(p *probe) {
+		s, path := p.secured(), "POST /v1/cluster/partitions/whole/0/recover?from="+leaderID(p)
+		p.ask(s, "POST /v1/topics", `{"name":"whole"}`).is(201, "…")
+		p.ask(s, path, "").is(400, "…accept_loss=true…")
+		p.ask(s, path+"&accept_loss=true", "").is(409, "…has every committed message and answers…")
+		p.ask(p.newUser(s), path+"&accept_loss=true", "").is(403, "…")
+	},
 	"DM-2": func(p *probe) {
 		s, path := p.secured(), "POST /v1/cluster/members/"+leaderID(p)+"/decommission"
 		p.ask(s, path, "").is(409, "…voters would be left, and 3 are the least…")

@@ -2,6 +2,7 @@ package nodes
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"strings"
 	"sync"
@@ -228,5 +229,25 @@ func TestHungLeaderYields(t *testing.T) {
 		if v, _ := w.Topic("bad"); !v.Sets[0].Settled() {
 			t.Errorf("%+v once the disk answers", v.Sets[0])
 		}
+	})
+}
+
+// A commit that stays open for want of copies keeps no later one waiting: that goes elsewhere.
+func TestRS6NothingQueuesBehindAnOpenCommit(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.late = rand.New(rand.NewPCG(1, 1))
+		w.createCopied("t", 1)
+		must(t, w.nodes[0].store(1))
+		w.nodes[1].kill(1)
+		w.nodes[2].kill(2)
+		open := make(chan error)
+		go func() { open <- w.nodes[0].store(1) }()
+		pass(10 * time.Second)
+		if err := w.nodes[0].store(1); !errors.Is(err, model.ErrNotEnoughReplicas) {
+			t.Errorf("the next commit: %v", err)
+		}
+		w.nodes[1].start()
+		w.nodes[1].hear()
+		must(t, <-open)
 	})
 }

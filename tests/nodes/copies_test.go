@@ -106,7 +106,6 @@ func (w *world) changeReplicas(changes []catalog.ReplicaChange) {
 		v := *old
 		v.Sets, v.Owners = slices.Clone(old.Sets), slices.Clone(old.Owners)
 		set := c.Set
-		set.Epoch++
 		set.Epoch = c.Epoch + 1
 		v.Sets[c.Partition], v.Owners[c.Partition] = &set, set.Leader
 		w.views[c.Topic] = &v
@@ -207,6 +206,8 @@ func (l wire) Copy(ctx context.Context, to string, steps []peer.CopyStep) (answe
 
 // committed is what producers were told: which payload is at which offset.
 type committed struct {
+	pause time.Duration // between two commits of a producer, at most
+
 	mu  sync.Mutex
 	at  map[model.PartitionKey]map[int64]string
 	all int
@@ -222,7 +223,7 @@ func (c *committed) produce(ctx context.Context, w *world, key model.PartitionKe
 			first, err = b.Commit(ctx, key.Topic, key.Partition, []model.Record{{Payload: []byte(payload), Incarnation: v.ID, AcceptedAt: 1}})
 		}
 		if err != nil {
-			clock.Sleep(ctx, clock.Real(), 20*time.Millisecond)
+			clock.Sleep(ctx, clock.Real(), max(20*time.Millisecond, c.pause/2))
 			continue
 		}
 		c.mu.Lock()
@@ -235,7 +236,7 @@ func (c *committed) produce(ctx context.Context, w *world, key model.PartitionKe
 		c.at[key][first] = payload
 		c.all++
 		c.mu.Unlock()
-		clock.Sleep(ctx, clock.Real(), time.Duration(rand.IntN(5))*time.Millisecond)
+		clock.Sleep(ctx, clock.Real(), rand.N(c.pause).Truncate(time.Millisecond))
 	}
 }
 
@@ -308,11 +309,11 @@ func TestRS2CommittedMessagesSurviveRandomFaults(t *testing.T) {
 		seeds = testutil.Rounds(6)
 	}
 	for seed := range seeds {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { copiesUnderFaults(t, uint64(seed)) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { copiesUnderFaults(t, uint64(seed), 5*time.Millisecond) })
 	}
 }
 
-func copiesUnderFaults(t *testing.T, seed uint64) {
+func copiesUnderFaults(t *testing.T, seed uint64, pause time.Duration) {
 	bubble(t, 3, func(t *testing.T, w *world) {
 		w.late = rand.New(rand.NewPCG(seed, 1))
 		r := rand.New(rand.NewPCG(seed, 2))
@@ -320,7 +321,7 @@ func copiesUnderFaults(t *testing.T, seed uint64) {
 		ctx, stop := context.WithCancel(t.Context())
 		var all sync.WaitGroup
 		all.Go(func() { w.watch(ctx, func(n *node) bool { return n.running() == nil || w.isDead(n.id) }) })
-		c := &committed{at: map[model.PartitionKey]map[int64]string{}}
+		c := &committed{pause: pause, at: map[model.PartitionKey]map[int64]string{}}
 		for p := range 3 {
 			for i := range 2 {
 				all.Go(func() { c.produce(ctx, w, model.PartitionKey{Topic: "t", Partition: p}, fmt.Sprint(p, i)) })

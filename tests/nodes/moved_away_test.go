@@ -88,7 +88,7 @@ func TestINV11RecreatedInTheMiddleOfAMove(t *testing.T) {
 		for life := range 300 {
 			r.Shuffle(3, func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
 			w.createOn("t", ids[:2]...)
-			c := &committed{at: map[model.PartitionKey]map[int64]string{}}
+			c := &committed{pause: 5 * time.Millisecond, at: map[model.PartitionKey]map[int64]string{}}
 			ctx, stop := context.WithCancel(t.Context())
 			var all sync.WaitGroup
 			all.Go(func() { c.produce(ctx, w, model.PartitionKey{Topic: "t"}, fmt.Sprint("life", life)) })

@@ -6,6 +6,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/broker"
 	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/rawjson"
 )
 
 var ackParams = [...]string{"receipt_handle", "extend"}
@@ -107,16 +108,16 @@ type listedHandle struct {
 // decodeHandles reads {"receipt_handles":[...]} one handle at a time and stops
 // at the 101st.
 func decodeHandles(body []byte) ([]listedHandle, error) {
-	s := scanner{b: body}
+	s := rawjson.NewScanner(body)
 	var list []listedHandle
 	elem := func() error {
 		if len(list) == model.ScanMessagesMax {
 			return errTooManyHandles
 		}
-		if s.peek() != '"' {
-			return s.mistyped("receipt_handles", "string")
+		if s.Peek() != '"' {
+			return s.Mistyped("receipt_handles", "string")
 		}
-		text, _, err := s.text()
+		text, _, err := s.Text()
 		if err != nil {
 			return err
 		}
@@ -124,22 +125,22 @@ func decodeHandles(body []byte) ([]listedHandle, error) {
 		list = append(list, listedHandle{handle: h, err: err})
 		return nil
 	}
-	err := s.object("body", func(name []byte) error {
+	err := s.Object("body", func(name []byte) error {
 		if string(name) != "receipt_handles" {
-			return unknownField(name)
+			return rawjson.UnknownField(name)
 		}
-		if null, err := s.null(); null {
+		if null, err := s.Null(); null {
 			return err
 		}
 		if list != nil {
 			return invalidJSON(`json: field "receipt_handles" appears twice`)
 		}
-		return s.array("receipt_handles", elem)
+		return s.Array("receipt_handles", elem)
 	})
 	if err != nil {
 		return nil, err
 	}
-	return list, s.end()
+	return list, s.End()
 }
 
 func appendResults(dst []byte, results []*refusal) []byte {
@@ -155,9 +156,9 @@ func appendResults(dst []byte, results []*refusal) []byte {
 		dst = append(dst, `{"status":`...)
 		dst = strconv.AppendInt(dst, int64(r.status), 10)
 		dst = append(dst, `,"error":`...)
-		dst = appendString(dst, strings.ToValidUTF8(r.text, "\ufffd"))
+		dst = rawjson.AppendString(dst, strings.ToValidUTF8(r.text, "\ufffd"))
 		dst = append(dst, `,"code":`...)
-		dst = appendString(dst, r.code)
+		dst = rawjson.AppendString(dst, r.code)
 		dst = append(dst, '}')
 	}
 	return append(dst, "]}\n"...)

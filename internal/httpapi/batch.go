@@ -4,11 +4,10 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/base64"
-	"fmt"
-	"strconv"
 
 	"github.com/narad-mq/narad/internal/ingress"
 	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/rawjson"
 )
 
 // encoding is a payload_encoding or key_encoding as sent.
@@ -66,10 +65,10 @@ func decodeBatch(body []byte) ([]ingress.Message, *ingress.Stream, error) {
 const elementsHint = 128
 
 func scanBatch(body []byte) ([]batchElement, *ingress.Stream, error) {
-	s := scanner{b: body}
+	s := rawjson.NewScanner(body)
 	var elements []batchElement
 	var element batchElement
-	field := func(name []byte) error { return s.batchField(name, &element) }
+	field := func(name []byte) error { return batchField(s, name, &element) }
 	elem := func() error {
 		if len(elements) == model.BatchMessagesMax {
 			return errTooMany
@@ -78,41 +77,41 @@ func scanBatch(body []byte) ([]batchElement, *ingress.Stream, error) {
 			elements = make([]batchElement, 0, elementsHint)
 		}
 		element = batchElement{source: noSource()}
-		if err := s.object("messages", field); err != nil {
+		if err := s.Object("messages", field); err != nil {
 			return err
 		}
 		elements = append(elements, element)
 		return nil
 	}
 	var stream *ingress.Stream
-	err := s.object("body", func(name []byte) error {
+	err := s.Object("body", func(name []byte) error {
 		if string(name) != "messages" {
 			stream = cmp.Or(stream, &ingress.Stream{})
-			return s.streamField(name, stream)
+			return streamField(s, name, stream)
 		}
-		if null, err := s.null(); null {
+		if null, err := s.Null(); null {
 			return err
 		}
 		if elements != nil {
 			return invalidJSON(`json: field "messages" appears twice`)
 		}
-		return s.array("messages", elem)
+		return s.Array("messages", elem)
 	})
 	if err != nil {
 		return nil, nil, err
 	}
-	return elements, stream, s.end()
+	return elements, stream, s.End()
 }
 
 // streamField takes a member of the body other than its messages.
-func (s *scanner) streamField(name []byte, stream *ingress.Stream) error {
+func streamField(s *rawjson.Scanner, name []byte, stream *ingress.Stream) error {
 	into := &stream.Origin
 	if string(name) == "topic_id" {
 		into = (*string)(&stream.TopicID)
 	} else if string(name) != "origin" {
-		return unknownField(name)
+		return rawjson.UnknownField(name)
 	}
-	text, ok, err := s.optionalText(string(name))
+	text, ok, err := s.OptionalText(string(name))
 	if err == nil && !ok {
 		return invalid(string(name) + " is not valid UTF-8")
 	}
@@ -121,8 +120,8 @@ func (s *scanner) streamField(name []byte, stream *ingress.Stream) error {
 }
 
 // sourceField takes a part of a source position; null is -1.
-func (s *scanner) sourceField(field string) (int64, error) {
-	v, set, err := s.optionalInt(field)
+func sourceField(s *rawjson.Scanner, field string) (int64, error) {
+	v, set, err := s.OptionalInt(field)
 	if !set {
 		return -1, err
 	}
@@ -130,65 +129,34 @@ func (s *scanner) sourceField(field string) (int64, error) {
 }
 
 // batchField takes one member of an element. A repeated name overrides.
-func (s *scanner) batchField(name []byte, e *batchElement) (err error) {
+func batchField(s *rawjson.Scanner, name []byte, e *batchElement) (err error) {
 	switch string(name) {
 	case "payload":
-		s.ws()
-		from := s.i
-		err = s.value()
-		e.payload = s.b[from:s.i:s.i]
+		e.payload, err = s.Raw()
 	case "payload_encoding":
-		e.payloadEncoding, err = s.encoding("payload_encoding")
+		e.payloadEncoding, err = encodingField(s, "payload_encoding")
 	case "key_encoding":
-		e.keyEncoding, err = s.encoding("key_encoding")
+		e.keyEncoding, err = encodingField(s, "key_encoding")
 	case "key":
 		var ok bool
-		e.key, ok, err = s.optionalText("key")
+		e.key, ok, err = s.OptionalText("key")
 		e.keyBad = !ok
 	case "partition":
-		e.partition, e.pinned, err = s.optionalInt("partition")
+		e.partition, e.pinned, err = s.OptionalInt("partition")
 	case "source_offset":
-		e.source.Offset, err = s.sourceField("source_offset")
+		e.source.Offset, err = sourceField(s, "source_offset")
 	case "source_time_ms":
-		e.source.TimeMS, err = s.sourceField("source_time_ms")
+		e.source.TimeMS, err = sourceField(s, "source_time_ms")
 	case "idempotency_key":
-		e.idempotencyKey, _, err = s.optionalText("idempotency_key")
+		e.idempotencyKey, _, err = s.OptionalText("idempotency_key")
 	default:
-		return unknownField(name)
+		return rawjson.UnknownField(name)
 	}
 	return err
 }
 
-// optionalText takes a string or null, which counts as absent.
-func (s *scanner) optionalText(field string) (v []byte, ok bool, err error) {
-	switch s.peek() {
-	case '"':
-		return s.text()
-	case 'n':
-		return nil, true, s.literal("null")
-	}
-	return nil, false, s.mistyped(field, "string")
-}
-
-// optionalInt takes an integer that fits 64 bits, or null.
-func (s *scanner) optionalInt(field string) (v int64, set bool, err error) {
-	c := s.peek()
-	if c == 'n' {
-		return 0, false, s.literal("null")
-	}
-	from := s.i
-	if err := s.value(); err != nil {
-		return 0, false, err
-	}
-	v, err = strconv.ParseInt(string(s.b[from:s.i]), 10, 64)
-	if err != nil {
-		return 0, false, invalidJSON(fmt.Sprintf("json: field %s: want integer", field))
-	}
-	return v, true, nil
-}
-
-func (s *scanner) encoding(field string) (encoding, error) {
-	v, ok, err := s.optionalText(field)
+func encodingField(s *rawjson.Scanner, field string) (encoding, error) {
+	v, ok, err := s.OptionalText(field)
 	switch {
 	case err != nil:
 		return encodingNone, err
@@ -213,11 +181,11 @@ func (e *batchElement) message() (ingress.Message, error) {
 	case encodingUnknown:
 		return m, &refusal{status: 400, code: "unknown_encoding", text: "unknown payload_encoding: want base64 or json"}
 	case encodingBase64:
-		s := scanner{b: e.payload}
-		if s.peek() != '"' {
+		s := rawjson.NewScanner(e.payload)
+		if s.Peek() != '"' {
 			return m, errPayloadBase64
 		}
-		text, _, err := s.text()
+		text, _, err := s.Text()
 		if err != nil {
 			return m, errPayloadBase64
 		}

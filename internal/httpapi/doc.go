@@ -6,6 +6,5 @@
 // public form of both).
 //
 // Reading order: route.go (the table of routes), api.go (assembly, phases, pipeline), then
-// one file per route family. jsonscan.go and jsonwalk.go are the JSON scanner that hot bodies
-// go through.
+// one file per route family. Hot bodies go through package rawjson.
 package httpapi

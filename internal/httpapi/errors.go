@@ -9,6 +9,7 @@ import (
 	"github.com/narad-mq/narad/internal/ingress"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
+	"github.com/narad-mq/narad/internal/rawjson"
 )
 
 // translate turns any error of a handler into the answer. op is the operation's
@@ -16,6 +17,10 @@ import (
 func translate(op string, err error) *refusal {
 	if r, ok := err.(*refusal); ok {
 		return r
+	}
+	var malformed rawjson.Error
+	if errors.As(err, &malformed) {
+		return invalidJSON(malformed.Error())
 	}
 	var in *ingress.MessageError
 	if errors.As(err, &in) {

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/rawjson"
 )
 
 // TestAppendDelivery is the golden form of a message object: field order, the
@@ -149,4 +150,26 @@ func BenchmarkAppendDelivery(b *testing.B) {
 			}
 		})
 	}
+}
+
+func BenchmarkValidJSON1KiB(b *testing.B) {
+	doc := []byte(sampleJSON(1 << 10))
+	b.SetBytes(int64(len(doc)))
+	b.ReportAllocs()
+	for b.Loop() {
+		if !rawjson.Valid(doc) {
+			b.Fatal("not valid")
+		}
+	}
+}
+
+// sampleJSON is a plausible event of about n bytes.
+func sampleJSON(n int) string {
+	var s strings.Builder
+	s.WriteString(`{"id":104729,"kind":"order.created","customer":{"name":"Ada Lovelace","vip":true},"lines":[`)
+	for s.Len() < n-60 {
+		s.WriteString(`{"sku":"ab-1234","qty":3,"price":12.50},`)
+	}
+	s.WriteString(`{"sku":"end","qty":1,"price":0}]}`)
+	return s.String()
 }

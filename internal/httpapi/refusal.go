@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/rawjson"
 )
 
 // refusal is an answer other than success: what the client reads. It is the only
@@ -30,9 +31,9 @@ func (r *refusal) body() []byte {
 	text := strings.ToValidUTF8(r.text, "\ufffd")
 	dst := make([]byte, 0, len(text)+len(r.code)+32)
 	dst = append(dst, `{"error":`...)
-	dst = appendString(dst, text)
+	dst = rawjson.AppendString(dst, text)
 	dst = append(dst, `,"code":`...)
-	dst = appendString(dst, r.code)
+	dst = rawjson.AppendString(dst, r.code)
 	return append(dst, '}', '\n')
 }
 

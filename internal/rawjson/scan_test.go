@@ -1,4 +1,4 @@
-package httpapi
+package rawjson
 
 import (
 	"encoding/json"
@@ -15,8 +15,8 @@ func TestValidJSON(t *testing.T) {
 		"{}", "{ }", `{"a":1}`, `{"a":1,}`, `{"a" 1}`, `{"a"}`, `{a:1}`, `{"a":1 "b":2}`, `{"a":1,"b":[{"c":{}}]}`, "{", "}", "{]", `{"a":1]`, `{1:2}`,
 		"\ufeff{}", "\v1", "1\x00", `{"a":tru}`, "[nul]", "[-]", "\"\x7f\"", "\"\x1f\"", "NaN",
 	} {
-		if got, want := validJSON([]byte(s)), json.Valid([]byte(s)); got != want {
-			t.Errorf("validJSON(%q) = %v, encoding/json says %v", s, got, want)
+		if got, want := Valid([]byte(s)), json.Valid([]byte(s)); got != want {
+			t.Errorf("Valid(%q) = %v, encoding/json says %v", s, got, want)
 		}
 	}
 }
@@ -32,11 +32,11 @@ func TestJSONDepth(t *testing.T) {
 				k = max(n/2, 1)
 			}
 			s := []byte(strings.Repeat(open, k) + "1" + strings.Repeat(closers[open], k))
-			if got, want := validJSON(s), json.Valid(s); got != want {
+			if got, want := Valid(s), json.Valid(s); got != want {
 				t.Errorf("%d x %s: %v, encoding/json says %v", k, open, got, want)
 			}
 			s[len(s)-1] = '1'
-			if validJSON(s) {
+			if Valid(s) {
 				t.Errorf("%d x %s: accepted without its last closer", k, open)
 			}
 		}
@@ -49,30 +49,8 @@ func FuzzValidJSON(f *testing.F) {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
-		if got, want := validJSON(b), json.Valid(b); got != want {
-			t.Fatalf("validJSON(%q) = %v, encoding/json says %v", b, got, want)
+		if got, want := Valid(b), json.Valid(b); got != want {
+			t.Fatalf("Valid(%q) = %v, encoding/json says %v", b, got, want)
 		}
 	})
-}
-
-func BenchmarkValidJSON1KiB(b *testing.B) {
-	doc := []byte(sampleJSON(1 << 10))
-	b.SetBytes(int64(len(doc)))
-	b.ReportAllocs()
-	for b.Loop() {
-		if !validJSON(doc) {
-			b.Fatal("not valid")
-		}
-	}
-}
-
-// sampleJSON is a plausible event of about n bytes.
-func sampleJSON(n int) string {
-	var s strings.Builder
-	s.WriteString(`{"id":104729,"kind":"order.created","customer":{"name":"Ada Lovelace","vip":true},"lines":[`)
-	for s.Len() < n-60 {
-		s.WriteString(`{"sku":"ab-1234","qty":3,"price":12.50},`)
-	}
-	s.WriteString(`{"sku":"end","qty":1,"price":0}]}`)
-	return s.String()
 }

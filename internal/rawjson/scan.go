@@ -1,4 +1,7 @@
-package httpapi
+// Package rawjson reads and writes JSON as text, for the bodies that carry messages: payloads pass
+// through as they are written, without a copy and without reflection. It is held to encoding/json
+// by fuzzing, in what it accepts and in the strings it writes.
+package rawjson
 
 import (
 	"encoding/binary"
@@ -8,35 +11,42 @@ import (
 	"strconv"
 )
 
-// jsonDepthMax bounds nesting, in a request and in what is served as JSON.
-const jsonDepthMax = 10_000
+// depthMax bounds nesting, in a request and in what is served as JSON.
+const depthMax = 10_000
 
 var errNotJSON = errors.New("not JSON")
 
-// scanner walks JSON text without copying or building values. It accepts exactly
-// what encoding/json accepts: strings may hold invalid UTF-8. Errors are the
-// detail part of an "invalid json" refusal.
-type scanner struct {
+// Error says what is wrong with a text, in the words of encoding/json.
+type Error string
+
+func (e Error) Error() string { return string(e) }
+
+// Scanner walks JSON text without copying or building values. It accepts exactly
+// what encoding/json accepts: strings may hold invalid UTF-8.
+type Scanner struct {
 	b     []byte
 	i     int
 	quiet bool // errors need no detail: nobody will read them
 }
 
-// validJSON reports whether b is exactly one JSON value within the depth bound.
-func validJSON(b []byte) bool {
-	s := scanner{b: b, quiet: true}
-	return s.value() == nil && s.end() == nil
+// NewScanner begins at the start of a text, which what it returns may share memory with.
+func NewScanner(text []byte) *Scanner { return &Scanner{b: text} }
+
+// Valid reports whether b is exactly one JSON value within the depth bound.
+func Valid(b []byte) bool {
+	s := Scanner{b: b, quiet: true}
+	return s.value() == nil && s.End() == nil
 }
 
-// end refuses anything but white space up to the end of the text.
-func (s *scanner) end() error {
+// End refuses anything but white space up to the end of the text.
+func (s *Scanner) End() error {
 	if s.ws(); s.i < len(s.b) {
 		return s.bad("after top-level value")
 	}
 	return nil
 }
 
-func (s *scanner) ws() {
+func (s *Scanner) ws() {
 	for s.i < len(s.b) {
 		switch s.b[s.i] {
 		case ' ', '\t', '\r', '\n':
@@ -47,8 +57,8 @@ func (s *scanner) ws() {
 	}
 }
 
-// peek skips white space and returns the byte that follows, 0 at the end.
-func (s *scanner) peek() byte {
+// Peek skips white space and returns the byte that follows, 0 at the end.
+func (s *Scanner) Peek() byte {
 	s.ws()
 	if s.i < len(s.b) {
 		return s.b[s.i]
@@ -57,8 +67,8 @@ func (s *scanner) peek() byte {
 }
 
 // expect takes one byte.
-func (s *scanner) expect(c byte, where string) error {
-	if s.peek() != c {
+func (s *Scanner) expect(c byte, where string) error {
+	if s.Peek() != c {
 		return s.bad(where)
 	}
 	s.i++
@@ -66,14 +76,14 @@ func (s *scanner) expect(c byte, where string) error {
 }
 
 // bad reports the byte at the cursor as out of place.
-func (s *scanner) bad(where string) error {
+func (s *Scanner) bad(where string) error {
 	if s.quiet {
 		return errNotJSON
 	}
 	if s.i >= len(s.b) {
-		return invalidJSON("unexpected end of JSON input")
+		return Error("unexpected end of JSON input")
 	}
-	return invalidJSON(fmt.Sprintf("invalid character %s %s", strconv.QuoteRuneToASCII(rune(s.b[s.i])), where))
+	return Error(fmt.Sprintf("invalid character %s %s", strconv.QuoteRuneToASCII(rune(s.b[s.i])), where))
 }
 
 // nesting is the stack of open containers: one bit each, 1 = object.
@@ -94,7 +104,7 @@ func (n *nesting) word(d int) *uint64 {
 }
 
 func (n *nesting) push(object bool) bool {
-	if n.depth == jsonDepthMax {
+	if n.depth == depthMax {
 		return false
 	}
 	w := n.word(n.depth)
@@ -111,7 +121,7 @@ func (n *nesting) inObject() bool {
 }
 
 // value skips one JSON value, checking all of it.
-func (s *scanner) value() error {
+func (s *Scanner) value() error {
 	var n nesting
 	for {
 		opened, err := s.open(&n)
@@ -138,17 +148,17 @@ func (s *scanner) value() error {
 
 // open takes a scalar, an empty container (both: opened is false), or the start
 // of a container up to where its first value begins.
-func (s *scanner) open(n *nesting) (opened bool, err error) {
-	switch c := s.peek(); {
+func (s *Scanner) open(n *nesting) (opened bool, err error) {
+	switch c := s.Peek(); {
 	case c == '"':
 		_, _, err = s.str()
 		return false, err
 	case c == '{' || c == '[':
 		if !n.push(c == '{') {
-			return false, invalidJSON("exceeded max depth")
+			return false, Error("exceeded max depth")
 		}
 		s.i++
-		if s.peek() == c+2 { // '}' and ']' follow two after their openers
+		if s.Peek() == c+2 { // '}' and ']' follow two after their openers
 			s.i++
 			n.depth--
 			return false, nil
@@ -171,9 +181,9 @@ func (s *scanner) open(n *nesting) (opened bool, err error) {
 
 // next takes what follows a value in a container: a comma, up to where the next
 // value begins (more), or the end of the container.
-func (s *scanner) next(n *nesting) (more bool, err error) {
+func (s *Scanner) next(n *nesting) (more bool, err error) {
 	object := n.inObject()
-	switch c := s.peek(); {
+	switch c := s.Peek(); {
 	case c == ',':
 		s.i++
 		if object {
@@ -192,8 +202,8 @@ func (s *scanner) next(n *nesting) (more bool, err error) {
 }
 
 // name takes a member name and its colon.
-func (s *scanner) name() error {
-	if s.peek() != '"' {
+func (s *Scanner) name() error {
+	if s.Peek() != '"' {
 		return s.bad("looking for beginning of object key string")
 	}
 	if _, _, err := s.str(); err != nil {
@@ -202,7 +212,7 @@ func (s *scanner) name() error {
 	return s.expect(':', "after object key")
 }
 
-func (s *scanner) literal(word string) error {
+func (s *Scanner) literal(word string) error {
 	for j := range len(word) {
 		if s.i >= len(s.b) || s.b[s.i] != word[j] {
 			return s.bad("in literal")
@@ -212,7 +222,7 @@ func (s *scanner) literal(word string) error {
 	return nil
 }
 
-func (s *scanner) number() error {
+func (s *Scanner) number() error {
 	if s.b[s.i] == '-' {
 		s.i++
 	}
@@ -237,7 +247,7 @@ func (s *scanner) number() error {
 	return nil
 }
 
-func (s *scanner) digits() error {
+func (s *Scanner) digits() error {
 	from := s.i
 	for s.i < len(s.b) && s.b[s.i] >= '0' && s.b[s.i] <= '9' {
 		s.i++
@@ -249,7 +259,7 @@ func (s *scanner) digits() error {
 }
 
 // str takes a string and returns what stands between its quotes, as written.
-func (s *scanner) str() (raw []byte, escaped bool, err error) {
+func (s *Scanner) str() (raw []byte, escaped bool, err error) {
 	s.i++ // the opening quote
 	from := s.i
 	for {
@@ -277,7 +287,7 @@ func (s *scanner) str() (raw []byte, escaped bool, err error) {
 // backslash or a control byte. Eight at a time: a byte below the bound, or equal
 // after the xor, leaves its top bit set, and false marks can only stand above a
 // true one, so the lowest mark is always right.
-func (s *scanner) plain() {
+func (s *Scanner) plain() {
 	const (
 		ones = 0x0101010101010101
 		tops = 0x8080808080808080
@@ -299,7 +309,7 @@ func (s *scanner) plain() {
 	s.i = i
 }
 
-func (s *scanner) escape() error {
+func (s *Scanner) escape() error {
 	s.i++ // the backslash
 	if s.i >= len(s.b) {
 		return s.bad("")

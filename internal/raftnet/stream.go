@@ -41,7 +41,7 @@ func newStream(o Options) (*stream, error) {
 	}
 	l, err := net.Listen("tcp", o.BindAddr)
 	if err != nil {
-		return nil, fmt.Errorf("raft listener: %w", err)
+		return nil, fmt.Errorf("raft listener (cluster.addr, NARAD_CLUSTER_ADDR): %w", err)
 	}
 	advertise := o.Advertise
 	if advertise == "" {

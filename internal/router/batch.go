@@ -16,6 +16,10 @@ const (
 	fillLeaseMin = 2 * time.Second
 )
 
+// fillPause is how long no batch is filled after all owners together could not fill one. Consumers
+// keep up then, and asking everybody each time would cost round trips for next to nothing.
+const fillPause = 100 * time.Millisecond
+
 // room is how many more messages a batch takes, if they are as large as those it has (CB-3).
 func room(got []model.Delivery, most int) int {
 	if len(got) == 0 || len(got) == most {

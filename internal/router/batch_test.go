@@ -81,3 +81,16 @@ func TestINV10_ClientThatLeavesWhileItsBatchIsFilled(t *testing.T) {
 		}
 	})
 }
+
+func TestCB6_ConsumersThatKeepUpSeldomAskTheOthers(t *testing.T) {
+	inCluster(t, 2, func(t *testing.T, c *cluster) {
+		c.create("t", "n0", "n1")
+		for i, asked := range []int{1, 1, 2, 2, 3} {
+			c.commit(0, "t", 0, "a")
+			if a := c.consume(t.Context(), 0, batchOf(10)); len(a.got) != 1 || c.calls("consume") != asked {
+				t.Errorf("batch %d: %v; the other owner was asked %d times, want %d", i, a, c.calls("consume"), asked)
+			}
+			pause(fillPause / 2)
+		}
+	})
+}

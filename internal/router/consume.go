@@ -149,7 +149,7 @@ func (r *Router) askOthers(ctx context.Context, req broker.ConsumeRequest, got [
 		return got
 	}
 	to, had := r.Table.route(view), len(got)
-	fills := view.VisibilityTimeoutMS >= fillLeaseMin.Milliseconds()
+	fills := view.VisibilityTimeoutMS >= fillLeaseMin.Milliseconds() && r.now() >= to.fillDue.Load()
 	if len(to.others) == 0 || had > 0 && (!fills || room(got, req.Max) == 0) {
 		return got // the others keep their turn
 	}
@@ -163,7 +163,11 @@ func (r *Router) askOthers(ctx context.Context, req broker.ConsumeRequest, got [
 			got = r.join(ctx, req.Topic, got, r.ask(ctx, o, peer.ConsumeRequest{Topic: req.Topic, Partition: -1, Max: want}))
 		}
 	}
-	switch now := r.now(); {
+	now := r.now()
+	if fills && len(got) > 0 && room(got, req.Max) > 0 {
+		to.fillDue.Store(now + int64(fillPause))
+	}
+	switch {
 	case ctx.Err() != nil:
 		r.Release(ctx, req.Topic, got)
 		return nil

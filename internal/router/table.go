@@ -60,6 +60,7 @@ type route struct {
 	others []Target         // the other owners with an address, each once, ascending by id
 
 	othersDue atomic.Int64 // on Router.now: from when on the other owners are asked first
+	fillDue   atomic.Int64 // and from when on for a batch that has messages already
 }
 
 // NewTable makes a table for the member node.

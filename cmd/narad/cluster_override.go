@@ -36,7 +36,8 @@ func clusterPartitionRecover(r *remote) *cobra.Command {
 	c := &cobra.Command{
 		Use: "recover <topic> <partition> --from <member> --accept-loss", Short: "Go on from a copy that is not in sync", Args: cobra.ExactArgs(2),
 		Long: "For a partition whose copies in sync are all gone for good. It goes on with what the member has,\n" +
-			"which may be nothing. What that lacks is lost, also if the other nodes come back.",
+			"which may be nothing. What that lacks is lost, also if the other nodes come back.\n" +
+			"Make sure first that they are switched off, and not only out of reach.",
 		RunE: r.ask("recover partition", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			if from == "" || !acceptLoss {
 				return nil, errors.New("say with --from whose copy is to lead, and with --accept-loss that the messages it lacks are given up")

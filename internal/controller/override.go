@@ -16,11 +16,13 @@ import (
 // gone, and gives up what only they had (RS-15).
 func (c *Controller) Recover(ctx context.Context, key model.PartitionKey, from string) error {
 	err := c.override(ctx, key, func(s model.ReplicaSet) (model.ReplicaSet, error) {
-		s, err := recovered(s, from, c.listen())
-		if err == nil && len(c.strangers(ctx, []takeover{{change: catalog.ReplicaChange{Set: s}}})) > 0 {
-			err = fmt.Errorf("%q does not answer with the volume that it is known by: try again once it is ready", from)
+		now := c.volumesOf(ctx, func(id string) bool { return id == from || s.Names(id) })
+		for id, volume := range c.listen() { // who answered Raft a moment ago is not gone either
+			if _, said := now[id]; !said && id != from {
+				now[id] = volume
+			}
 		}
-		return s, err
+		return recovered(s, from, now)
 	})
 	if err == nil {
 		c.log.Warn("controller: a partition goes on from a copy that was not in sync", "topic", key.Topic, "partition", key.Partition, "member", from)
@@ -35,19 +37,17 @@ func recovered(s model.ReplicaSet, from string, now present) (model.ReplicaSet, 
 			return s, fmt.Errorf("%q has every committed message and answers, so nothing has to be given up", v.Node)
 		}
 	}
-	volume, ok := now[from]
-	if !ok {
+	if _, ok := now[from]; !ok {
 		return s, fmt.Errorf("%q is no member that answers; copies were meant to be on %q", from, s.Replicas)
 	}
 	if !slices.Contains(s.Replicas, from) {
-		if now.count(s.Replicas) > 0 {
+		if now.count(s.Replicas) > 0 && s.Reason == "" { // else it may have been replaced by one that has less
 			return s, fmt.Errorf("%q has no copy: choose one of %q that answers", from, s.Replicas)
 		}
 		s.Replicas = slices.Concat([]string{from}, s.Replicas[1:])
 	}
-	s.Leader, s.InSync, s.Eligible = from, []model.Volume{{Node: from, Instance: volume}}, nil
-	s.Recovered = s.Epoch + 1
-	return s, nil
+	s.Leader = from
+	return now.empty(s), nil
 }
 
 // AbortMove has a partition stay where it is, and has balance be sought with others (MV-4).
@@ -72,12 +72,15 @@ func aborted(s model.ReplicaSet) (model.ReplicaSet, error) {
 		return s, errors.New(why)
 	}
 	wish := []string{s.Leader}
-	for _, v := range s.InSync {
-		if v.Node != s.Leader {
+	for _, v := range slices.Concat(s.InSync, s.Eligible) {
+		if !slices.Contains(wish, v.Node) {
 			wish = append(wish, v.Node)
 		}
 	}
-	s.Replicas, s.Pinned = wish[:min(len(wish), len(s.Replicas))], true
+	if len(wish) < len(s.Replicas) {
+		return s, fmt.Errorf("only %q have every message, and it is to have %d copies: the move makes one that is missing", wish, len(s.Replicas))
+	}
+	s.Replicas, s.Pinned = wish[:len(s.Replicas)], true
 	return s, nil
 }
 

@@ -76,3 +76,68 @@ func TestMV4AbortedMoveIsNotPlannedAgain(t *testing.T) {
 		t.Errorf("off a member that leaves: %v", err)
 	}
 }
+
+func onFirstDisks(ids ...string) (out []model.Volume) {
+	for _, id := range ids {
+		out = append(out, model.Volume{Node: id, Instance: model.ID{1}})
+	}
+	return out
+}
+
+func TestMV4AbortKeepsWhatACommitNeeds(t *testing.T) {
+	w := &world{hosts: hostsOf("a", "b", "c")}
+	v := w.topic(2, "a")
+	w.host("b").condition = silent // it restarts while its copy moves to c
+	w.put(v, 0, model.ReplicaSet{Leader: "a", Replicas: []string{"a", "c"}, InSync: onFirstDisks("a"), Eligible: onFirstDisks("b"), Reason: model.MoveRebalance})
+	w.apply(plan(w.hosts, w.topics, nil, movesMax))
+	s, err := aborted(w.set(v, 0))
+	must(t, err)
+	w.put(v, 0, s)
+	w.settle()
+	if s = w.set(v, 0); v.MinCopiesOf(&s) != 2 || !s.Names("b") {
+		t.Errorf("a commit needs %d copies, want 2: %+v", v.MinCopiesOf(&s), s)
+	}
+}
+
+func TestRS15ReplacedCopyCanBeRecoveredFrom(t *testing.T) {
+	w := &world{hosts: hostsOf("a", "b", "c", "d", "e")}
+	v := w.topic(3, "a")
+	w.put(v, 0, model.ReplicaSet{Leader: "a", Replicas: []string{"a", "b", "c"}, InSync: onFirstDisks("a", "b", "c")})
+	for _, id := range []string{"b", "c"} {
+		w.host(id).condition = silent
+		w.settle()
+	}
+	w.apply(plan(w.hosts, w.topics, nil, movesMax))
+	w.host("b").condition = well
+	w.apply(plan(w.hosts, w.topics, nil, movesMax))
+	s := w.set(v, 0)
+	if !s.Names("b") {
+		t.Errorf("b is back and its copy is reclaimed while one is in sync: %+v", s)
+	}
+	if _, err := recovered(s, "b", present{"b": {1}, "d": {1}, "e": {1}}); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestRS3bSeveralLostVolumesWaitForTheOperator(t *testing.T) {
+	s := model.ReplicaSet{Epoch: 4, Leader: "a", Replicas: []string{"a", "b"}, InSync: onFirstDisks("a", "b")}
+	now := present{"a": {2}, "b": {2}}
+	if now.noneLeft(&s) {
+		t.Error("begins anew, though b may have the better backup")
+	}
+}
+
+func TestRS15RefusedWhileAWholeCopyIsComingBack(t *testing.T) {
+	r, leader, whole, stale := ofThree(t)
+	r.copied("t", 1, 1, model.ReplicaSet{Leader: whole, Replicas: []string{whole, stale}, InSync: volumes(whole)})
+	r.govern()
+	r.hush(whole)
+	r.pass(45*time.Second, leader.id, stale)
+	r.wantStatus(model.MemberDead, whole)
+	r.wake() // it answers Raft and says which volume it has; its heartbeat is not on record yet
+	r.pass(time.Second)
+	leader.seam.set(func(s *seam) { s.applies = nil })
+	if err := leader.duties.Recover(t.Context(), model.PartitionKey{Topic: "t"}, stale); err == nil || !slices.Equal(r.set("t", 0).InSync, volumes(whole)) {
+		t.Error("the whole copy answers, and is given up")
+	}
+}

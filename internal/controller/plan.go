@@ -253,8 +253,7 @@ func (p *planner) mended(c *part) (on []int, reason model.MoveReason) {
 	urgent := c.short() || c.led && !slices.Contains(on, c.leader) || slices.ContainsFunc(holders, func(h int) bool { return !slices.Contains(on, h) })
 	replace, sick := p.sick[model.PartitionKey{Topic: c.view.Name, Partition: c.index}]
 	for i, h := range on {
-		needed := c.short() && !p.answers(h) && p.answering(on) < c.view.MinCopiesOf(c.set) // RS-13: at once
-		if p.stays(h, urgent) && !needed && !(replace && c.lacks(p.hosts[h].id)) {
+		if p.stays(h, urgent) && !p.holdsUp(c, on, h) && !(replace && c.lacks(p.hosts[h].id)) {
 			continue
 		}
 		if to := p.best(c, on, holders); to >= 0 {
@@ -283,6 +282,16 @@ func (p *planner) mended(c *part) (on []int, reason model.MoveReason) {
 		preferred(on, slices.MinFunc(on, p.leadsLess))
 	}
 	return on, reason
+}
+
+// holdsUp reports whether commits wait for a silent member, which is replaced at once then (RS-13).
+// Only an eligible one is: it stays on record, and keeps its copy, until the set is back.
+func (p *planner) holdsUp(c *part, on []int, h int) bool {
+	if !c.short() || p.answers(h) {
+		return false
+	}
+	_, eligible := model.VolumeOf(c.set.Eligible, p.hosts[h].id)
+	return eligible && p.answering(on) < c.view.MinCopiesOf(c.set)
 }
 
 // holders are the members that receive and have every committed message of a partition.

@@ -47,29 +47,15 @@ func (p present) count(ids []string) (n int) {
 	return n
 }
 
-// noneLeft reports whether every volume that has a partition's messages is gone for good. A copy
-// that fell behind has some: whether to go on from it is for an operator to say (RS-15).
+// noneLeft reports whether a partition's only volume is gone for good. Of several some may have been
+// put back from backups, or have fallen behind: which to go on from is for an operator to say (RS-15).
 func (p present) noneLeft(s *model.ReplicaSet) bool {
-	whole := slices.Concat(s.InSync, s.Eligible)
-	for _, id := range s.Replicas {
-		if _, ok := model.VolumeOf(whole, id); !ok {
-			return false
-		}
-	}
-	for _, v := range whole {
-		if !p.exchanged(v) {
-			return false
-		}
-	}
-	return len(s.InSync) > 0
+	return len(s.Replicas) == 1 && s.Settled() && len(s.Eligible) == 0 && p.exchanged(s.InSync[0])
 }
 
 // empty is a set that begins anew on the volume that its leader has now, with whatever is there.
 func (p present) empty(s model.ReplicaSet) model.ReplicaSet {
-	if _, ok := p[s.Leader]; !ok {
-		s.Leader = s.InSync[0].Node
-	}
-	s.InSync, s.Eligible = []model.Volume{{Node: s.Leader, Instance: p[s.Leader]}}, nil
+	s.InSync, s.Eligible, s.Recovered = []model.Volume{{Node: s.Leader, Instance: p[s.Leader]}}, nil, s.Epoch+1
 	return s
 }
 
@@ -208,8 +194,6 @@ func (c *Controller) findHeirs(ctx context.Context) (found []takeover, waiting m
 
 // strangers are those who are to lead and do not answer with the volume that they are known by.
 func (c *Controller) strangers(ctx context.Context, found []takeover) (ids []string) {
-	ctx, cancel := context.WithTimeout(ctx, heirTimeout)
-	defer cancel()
 	heirs := map[string]model.ID{}
 	for i := range found {
 		if set := &found[i].change.Set; set.Leader != c.self && !found[i].stays {
@@ -217,23 +201,40 @@ func (c *Controller) strangers(ctx context.Context, found []takeover) (ids []str
 			heirs[set.Leader] = v.Instance
 		}
 	}
-	var mu sync.Mutex // guards ids
+	said := c.volumesOf(ctx, func(id string) bool { _, ok := heirs[id]; return ok })
+	for id, volume := range heirs {
+		if !said.answers(model.Volume{Node: id, Instance: volume}) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// volumesOf asks some members which volume they have.
+func (c *Controller) volumesOf(ctx context.Context, whom func(id string) bool) present {
+	ctx, cancel := context.WithTimeout(ctx, heirTimeout)
+	defer cancel()
+	var mu sync.Mutex // guards said
 	var asked sync.WaitGroup
+	said := present{}
 	for _, m := range c.store.Members() {
-		volume, ok := heirs[m.ID]
-		if !ok {
+		if !whom(m.ID) {
 			continue
 		}
 		asked.Go(func() {
-			if has, err := c.volumeOf(ctx, m.Addr); err != nil || has != volume {
-				mu.Lock()
-				defer mu.Unlock()
-				ids = append(ids, m.ID)
+			has, err := m.Instance, error(nil)
+			if m.ID != c.self {
+				has, err = c.volumeOf(ctx, m.Addr)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			if err == nil {
+				said[m.ID] = has
 			}
 		})
 	}
 	asked.Wait()
-	return ids
+	return said
 }
 
 // findLost are the partitions whose leader has to be replaced and can be, up to takeoversMax;

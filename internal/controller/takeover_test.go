@@ -289,7 +289,7 @@ func TestRS3bPartitionOutlivesItsVolumes(t *testing.T) {
 	r.volumes[a] = model.ID{7}
 	r.beat(a)
 	r.pass(time.Second)
-	want := model.ReplicaSet{Epoch: 2, Leader: a, Replicas: []string{a}, InSync: []model.Volume{{Node: a, Instance: model.ID{7}}}}
+	want := model.ReplicaSet{Epoch: 2, Recovered: 2, Leader: a, Replicas: []string{a}, InSync: []model.Volume{{Node: a, Instance: model.ID{7}}}}
 	if got := r.set("t", 0); !reflect.DeepEqual(*got, want) {
 		t.Errorf("%+v, want %+v", got, want)
 	}

@@ -68,6 +68,8 @@ func TestBadSectorsCostTheChildNoMore(t *testing.T) {
 	must(t, r.fs.Refuse(parentLog, 1<<20, 2<<20)) // about 500 messages
 	r.open()
 	r.link("p", "c", 0, []int64{0})
+	copied := r.e.metrics.committed.WithLabelValues("p", "c")
+	r.pump(func() bool { return int(promtest.ToFloat64(copied))+r.dropped() >= n }, "all is copied or given up") // far cheaper than the next
 	r.pump(func() bool { return slices.Contains(r.keys("c"), keys[n-1]) }, "the last message arrives")
 	if got := len(r.keys("c")); got < n-510 {
 		t.Errorf("%d of %d arrived, %d counted as lost; about 500 are in bad sectors", got, n, r.dropped())

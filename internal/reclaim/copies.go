@@ -51,6 +51,9 @@ func (r *Reclaimer) giveUp(ctx context.Context, v *model.TopicView, p int) (left
 	if set := v.SetOf(p); a.Set == nil || a.Set.Epoch < set.Epoch || a.Set.Names(r.node) {
 		return "", nil // another life, or meant to be here again
 	}
+	if len(a.Set.InSync) < v.MinCopiesOf(a.Set) {
+		return "", nil // it may yet be the best that is left (RS-15)
+	}
 	return r.copies.RetireCopy(v.Name, v.ID, p, a.Set.Epoch)
 }
 

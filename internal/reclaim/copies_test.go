@@ -39,7 +39,7 @@ func (p *placed) RetireCopy(topic string, _ model.Incarnation, i int, _ uint64) 
 }
 
 func setOf(epoch uint64, nodes ...string) *model.ReplicaSet {
-	return &model.ReplicaSet{Epoch: epoch, Leader: nodes[0], Replicas: nodes}
+	return &model.ReplicaSet{Epoch: epoch, Leader: nodes[0], Replicas: nodes, InSync: []model.Volume{{Node: nodes[0]}}}
 }
 
 // A copy goes when the leader's record does not name this node, and only then.
@@ -47,19 +47,21 @@ func TestRS11OnlyCopiesThatTheLeaderDoesNotNameGo(t *testing.T) {
 	for name, tc := range map[string]struct {
 		here, leader *model.ReplicaSet
 		mute, kept   bool
+		copies       int
 	}{
 		"moved away":                      {here: setOf(3, "n2"), leader: setOf(3, "n2")},
 		"and on since":                    {here: setOf(3, "n2"), leader: setOf(5, "n3", "n2")},
 		"still named here":                {here: setOf(3, "n2", "n1"), leader: setOf(5, "n2"), kept: true},
 		"meant to be here again":          {here: setOf(3, "n2"), leader: setOf(4, "n2", "n1"), kept: true},
 		"an older record than this one's": {here: setOf(3, "n2"), leader: setOf(2, "n2"), kept: true},
+		"too few are in sync":             {here: setOf(3, "n2", "n3"), leader: setOf(3, "n2", "n3"), copies: 2, kept: true},
 		"no leader":                       {here: setOf(3, "n2"), mute: true, kept: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			sim := disktest.NewSim(1)
 			p := &placed{
 				fs: sim, root: "data/topics", mute: tc.mute, leader: []*model.ReplicaSet{setOf(1, "n1"), tc.leader},
-				view: &model.TopicView{Topic: model.Topic{Name: "orders", ID: idOld}, Sets: []*model.ReplicaSet{setOf(1, "n1"), tc.here}},
+				view: &model.TopicView{Topic: model.Topic{Name: "orders", ID: idOld, Replicas: tc.copies}, Sets: []*model.ReplicaSet{setOf(1, "n1"), tc.here}},
 			}
 			g := newRig(t, sim, "data", nil, func(o *Options) { o.Topics, o.Copies, o.Node = p, p, "n1" })
 			dir := path.Join(g.root, "orders")
@@ -86,7 +88,7 @@ func TestRS11OnlyCopiesThatTheLeaderDoesNotNameGo(t *testing.T) {
 func TestRS11LeftCopyIsRemoved(t *testing.T) {
 	sim := disktest.NewSim(1)
 	p := &placed{fs: sim, root: "data/topics", view: &model.TopicView{
-		Topic: model.Topic{Name: "orders", ID: idOld}, Sets: []*model.ReplicaSet{setOf(1, "n1"), setOf(1, "n1")},
+		Topic: model.Topic{Name: "orders", ID: idOld, Replicas: tc.copies}, Sets: []*model.ReplicaSet{setOf(1, "n1"), setOf(1, "n1")},
 	}}
 	g := newRig(t, sim, "data", nil, func(o *Options) { o.Topics, o.Copies, o.Node = p, p, "n1" })
 	dir := path.Join(g.root, "orders")

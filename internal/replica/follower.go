@@ -35,6 +35,8 @@ type follower struct {
 	place     commitlog.Place
 	cut       *commitlog.Place  // where it has to go back to first
 	confirmed int64             // -1 = nothing in this stint
+	aim       int64             // where the leader's log ended when the step under way was made
+	near      bool              // its last step got there, see awaited
 	owes      time.Time         // since when it owes a confirmation; zero = it owes none
 	told      int               // which of the leader's news it has, see Leader.news
 	telling   int               // which it has when the step under way is made
@@ -53,7 +55,7 @@ func (f *follower) kick() {
 	f.link.push(f)
 }
 
-// inSync reports whether commits wait for it. Caller holds the leader's lock.
+// inSync reports whether the record has it so. Caller holds the leader's lock.
 func (f *follower) inSync() bool {
 	for _, v := range f.l.lead.Set.InSync {
 		if v == f.volume {
@@ -62,6 +64,10 @@ func (f *follower) inSync() bool {
 	}
 	return false
 }
+
+// awaited reports whether commits wait for it: it is in sync, or about to be. Else one that is a
+// round trip behind would stay so for as long as there are commits. Caller holds the leader's lock.
+func (f *follower) awaited() bool { return f.near && !f.l.silent(f.volume) || f.inSync() }
 
 // step is the next one towards the copy; false when there is none now. Only the link that has
 // the follower calls it.
@@ -72,6 +78,9 @@ func (f *follower) step() (s peer.CopyStep, ok bool, err error) {
 	behind := f.place.End < end
 	if l.ended != nil || f.gone || f.placed && f.cut == nil && f.told == news && !behind {
 		f.busy, f.owes = false, time.Time{}
+		if !f.inSync() {
+			l.decide() // it owes nothing any more
+		}
 		l.moved.Broadcast()
 		l.mu.Unlock()
 		return s, false, nil
@@ -84,7 +93,7 @@ func (f *follower) step() (s peer.CopyStep, ok bool, err error) {
 		s.Oldest = oldest // nothing is left here that it could go on from
 	}
 	placed, cut, most := f.placed, f.cut, chunkMax
-	if f.inSync() {
+	if f.aim = end; f.awaited() {
 		most = liveMax
 	}
 	l.mu.Unlock()
@@ -105,14 +114,16 @@ func (f *follower) step() (s peer.CopyStep, ok bool, err error) {
 		}
 		f.telling = news
 	}
+	committed := l.log.HighWatermark()   // no file stands for more
 	if behind && f.place.End >= oldest { // else it has to drop what it has first
 		s.Chunk, err = l.log.Frames(nil, s.At.End, most)
 		if err == nil && s.Chunk.Lost && l.giveWay(f) {
 			err = errGivesWay
 		}
 	}
-	if err != nil {
-		f.sums = nil // the files do not leave either
+	if err != nil || max(s.At.End, s.Chunk.Next) < committed {
+		// A position past the end of a copy would hide new records, should that ever lead (RS-15).
+		s.Files, f.sums, f.telling = nil, nil, f.told
 	}
 	return s, err == nil, err
 }
@@ -135,6 +146,7 @@ func (f *follower) answered(s *peer.CopyStep, a *peer.CopyAnswer) (rest bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	defer l.decide()
+	f.near = a.Status == peer.CopyDone && a.Place.End >= f.aim
 	if a.Status != peer.CopyDone {
 		f.sums = nil // it did not take the files
 	}

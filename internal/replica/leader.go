@@ -179,7 +179,13 @@ func (l *Leader) decide() {
 		return
 	}
 	l.certain.Store(!l.lead.Undecided)
-	if to := l.lead.CommitTo(); to > l.lead.Committed {
+	to := l.lead.CommitTo()
+	for _, f := range l.copies {
+		if f.awaited() {
+			to = min(to, f.confirmed)
+		}
+	}
+	if to > l.lead.Committed {
 		l.lead.Committed = to
 		l.log.Advance(to)
 		l.moved.Broadcast()

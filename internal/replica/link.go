@@ -25,7 +25,7 @@ type link struct {
 	node string
 
 	mu      sync.Mutex // guards what follows; taken after a leader's
-	live    queue      // of copies in sync
+	live    queue      // of copies that commits wait for
 	late    queue      // of the others
 	resting []*follower
 	pause   time.Duration // after the last failure; 0 = the last request did all it was for
@@ -40,7 +40,7 @@ type queue struct {
 // push queues a follower. Caller holds its leader's lock.
 func (k *link) push(f *follower) {
 	q, most := &k.late, lateRequestsMax
-	if f.inSync() {
+	if f.awaited() {
 		q, most = &k.live, liveRequestsMax
 	}
 	k.mu.Lock()
@@ -222,7 +222,7 @@ func (k *link) failed(fs []*follower, err error) {
 	}
 	for _, f := range fs {
 		f.l.mu.Lock()
-		f.placed, f.sums = false, nil // what it has now, only it knows
+		f.placed, f.near, f.sums = false, false, nil // what it has now, only it knows
 		f.l.mu.Unlock()
 		k.rest(f)
 	}

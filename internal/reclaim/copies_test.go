@@ -88,7 +88,7 @@ func TestRS11OnlyCopiesThatTheLeaderDoesNotNameGo(t *testing.T) {
 func TestRS11LeftCopyIsRemoved(t *testing.T) {
 	sim := disktest.NewSim(1)
 	p := &placed{fs: sim, root: "data/topics", view: &model.TopicView{
-		Topic: model.Topic{Name: "orders", ID: idOld, Replicas: tc.copies}, Sets: []*model.ReplicaSet{setOf(1, "n1"), setOf(1, "n1")},
+		Topic: model.Topic{Name: "orders", ID: idOld}, Sets: []*model.ReplicaSet{setOf(1, "n1"), setOf(1, "n1")},
 	}}
 	g := newRig(t, sim, "data", nil, func(o *Options) { o.Topics, o.Copies, o.Node = p, p, "n1" })
 	dir := path.Join(g.root, "orders")

@@ -91,7 +91,7 @@ func (d *direct) commit(ctx context.Context, view *model.TopicView, records []re
 			timer.Reset(0) // nor do the others wait
 		case <-ctx.Done():
 		}
-		first, err := d.outcome(model.PartitionKey{Topic: view.Name, Partition: int(p)}, c)
+		first, err := d.outcome(ctx, model.PartitionKey{Topic: view.Name, Partition: int(p)}, c)
 		for n, i := range sent[p] {
 			if err != nil {
 				records[i].tried = !errors.Is(err, errNotTried)
@@ -105,7 +105,7 @@ func (d *direct) commit(ctx context.Context, view *model.TopicView, records []re
 }
 
 // outcome is what became of a parcel. One that is not under way yet is taken back.
-func (d *direct) outcome(key model.PartitionKey, c *parcel) (first int64, err error) {
+func (d *direct) outcome(ctx context.Context, key model.PartitionKey, c *parcel) (first int64, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	select {
@@ -114,7 +114,9 @@ func (d *direct) outcome(key model.PartitionKey, c *parcel) (first int64, err er
 	default:
 	}
 	l := d.lanes[key]
-	l.rest = d.in.clock.Now().Add(directRest)
+	if ctx.Err() == nil { // else its producer left, which says nothing of the partition
+		l.rest = d.in.clock.Now().Add(directRest)
+	}
 	if i := slices.Index(l.waiting, c); i >= 0 {
 		l.waiting = slices.Delete(l.waiting, i, i+1)
 		return 0, errNotTried

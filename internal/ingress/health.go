@@ -113,7 +113,8 @@ func (s *scheduler) tick(now time.Time) {
 func (s *scheduler) hang(f *flight, now time.Time) {
 	f.hung = true
 	f.at.hangs(f.launched)
-	f.at.lacking = f.at.lacking || f.urgent
+	// Behind records that may be stored wait others of that commit: elsewhere they would be stored twice.
+	f.at.lacking = f.at.lacking || f.urgent && f.since == 0
 	f.owner.hung++
 	f.owner.inFlight--
 	s.load.slots--

@@ -163,6 +163,20 @@ func pause(ctx context.Context, d time.Duration) bool {
 // send makes one attempt. Its error is an *Error or a *ConnError, unless the request
 // cannot be built.
 func (c *Client) send(ctx context.Context, base string, r *request) (reply, error) {
+	resp, err := c.open(ctx, base, r)
+	if err != nil {
+		return reply{}, err
+	}
+	defer resp.Body.Close()
+	b, err := readBody(resp)
+	if err != nil {
+		return reply{}, &ConnError{Node: base, Sent: true, Err: fmt.Errorf("read answer: %w", err)}
+	}
+	return reply{status: resp.StatusCode, body: b}, nil
+}
+
+// open is send up to the body of a success, which the caller closes.
+func (c *Client) open(ctx context.Context, base string, r *request) (*http.Response, error) {
 	target := base + r.path
 	if len(r.query) > 0 {
 		target += "?" + r.query.Encode()
@@ -173,7 +187,7 @@ func (c *Client) send(ctx context.Context, base string, r *request) (reply, erro
 	}
 	req, err := http.NewRequestWithContext(ctx, r.method, target, body)
 	if err != nil {
-		return reply{}, fmt.Errorf("narad client: %w", err)
+		return nil, fmt.Errorf("narad client: %w", err)
 	}
 	req.Header["X-Narad-Client"] = []string{c.opt.name}
 	if r.contentType != "" {
@@ -191,17 +205,13 @@ func (c *Client) send(ctx context.Context, base string, r *request) (reply, erro
 		if errors.As(err, &u) {
 			err = u.Err
 		}
-		return reply{}, &ConnError{Node: base, Sent: !unsent(err), Err: err}
+		return nil, &ConnError{Node: base, Sent: !unsent(err), Err: err}
 	}
-	defer resp.Body.Close()
 	if resp.StatusCode != r.want && (!r.orEmpty || resp.StatusCode != http.StatusNoContent) {
-		return reply{}, refusal(resp, base)
+		defer resp.Body.Close()
+		return nil, refusal(resp, base)
 	}
-	b, err := readBody(resp)
-	if err != nil {
-		return reply{}, &ConnError{Node: base, Sent: true, Err: fmt.Errorf("read answer: %w", err)}
-	}
-	return reply{status: resp.StatusCode, body: b}, nil
+	return resp, nil
 }
 
 // unsent reports whether err came before a connection stood.

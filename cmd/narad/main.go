@@ -85,6 +85,7 @@ func newRoot(io stdio) *cobra.Command {
 		serveCommand(io), serverCommand(rem), versionCommand(rem), contextCommand(rem),
 		topicCommand(rem), produceCommand(rem), consumeCommand(rem), subscribeCommand(rem), replayCommand(rem),
 		ackCommand(rem), userCommand(rem), remoteCommand(rem), clusterCommand(rem), benchCommand(rem),
+		backupCommand(rem), restoreCommand(rem),
 	)
 	strict(root)
 	return root

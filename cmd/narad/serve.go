@@ -33,8 +33,7 @@ func serve(ctx context.Context, cfg config.Config, io stdio) error {
 	// What libraries print through package log (quic-go, of small socket buffers) is a line
 	// of the node's log like any other.
 	slog.SetDefault(log)
-	others := append(environment[:], clusterSecretEnv, previousSecretEnv, adminPasswordEnv, configDirEnv)
-	if unknown := config.UnknownVariables(os.Environ(), others...); len(unknown) > 0 {
+	if unknown := unknownVariables(); len(unknown) > 0 {
 		log.Warn("there are no such settings: these variables have no effect", "variables", unknown)
 	}
 	for _, why := range cfg.MisplacedSelf() {
@@ -54,6 +53,12 @@ func serve(ctx context.Context, cfg config.Config, io stdio) error {
 		exitOnSecondSignal()
 	}
 	return errors.Join(err, n.Close())
+}
+
+// unknownVariables are the NARAD_* ones that nothing reads.
+func unknownVariables() []string {
+	others := append(environment[:], clusterSecretEnv, previousSecretEnv, adminPasswordEnv, configDirEnv)
+	return config.UnknownVariables(os.Environ(), others...)
 }
 
 // exitOnSecondSignal ends the process at once when the graceful stop is not wanted

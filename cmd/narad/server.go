@@ -34,31 +34,27 @@ func serveFlags() []serveFlag {
 }
 
 func serveCommand(io stdio) *cobra.Command {
-	var file string
-	var port, clusterPort int
 	c := &cobra.Command{
 		Use: "serve", Short: "Run a node", Args: cobra.NoArgs,
 		Long: "Run a node in the foreground until SIGTERM or SIGINT.\n\n" +
 			"Settings: built-in default, then the JSON file of --config, then NARAD_* variables, then flags.",
 		Example: "  narad serve --data-dir /var/lib/narad",
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			fl := cmd.Flags()
-			if fl.Changed("addr") && fl.Changed("port") {
-				return usageError{errors.New("--addr and --port exclude each other")}
-			}
-			cfg, err := settings(cmd, file)
-			if err != nil {
-				return err
-			}
-			if fl.Changed("port") {
-				cfg.HTTP.Addr = ":" + strconv.Itoa(port)
-			}
-			if fl.Changed("cluster-port") {
-				cfg.Cluster.Addr = ":" + strconv.Itoa(clusterPort)
-			}
-			return serve(cmd.Context(), cfg, io)
-		},
 	}
+	settings := nodeFlags(c)
+	c.RunE = func(cmd *cobra.Command, _ []string) error {
+		cfg, err := settings()
+		if err != nil {
+			return err
+		}
+		return serve(cmd.Context(), cfg, io)
+	}
+	return c
+}
+
+// nodeFlags gives a command the flags of serve, and returns what reads the settings with them.
+func nodeFlags(c *cobra.Command) func() (config.Config, error) {
+	var file string
+	var port, clusterPort int
 	fl := c.Flags()
 	fl.StringVar(&file, "config", "", "JSON file to read")
 	fl.IntVar(&port, "port", 0, "API port on every address; excludes --addr")
@@ -66,7 +62,19 @@ func serveCommand(io stdio) *cobra.Command {
 	for _, f := range serveFlags() {
 		fl.String(f.name, "", f.help)
 	}
-	return c
+	return func() (config.Config, error) {
+		if fl.Changed("addr") && fl.Changed("port") {
+			return config.Config{}, usageError{errors.New("--addr and --port exclude each other")}
+		}
+		cfg, err := settings(c, file)
+		if fl.Changed("port") {
+			cfg.HTTP.Addr = ":" + strconv.Itoa(port)
+		}
+		if fl.Changed("cluster-port") {
+			cfg.Cluster.Addr = ":" + strconv.Itoa(clusterPort)
+		}
+		return cfg, err
+	}
 }
 
 // settings are those of the file, the environment, and the flags of serveFlags that a command
@@ -143,7 +151,7 @@ func serverCommand(r *remote) *cobra.Command {
 	start.Flags().BoolVar(&dev, "dev", false, "local playground: loopback only, authentication off")
 	start.Flags().IntVar(&port, "port", 7942, "API port")
 	start.Flags().StringVar(&dataDir, "data-dir", "", "where everything durable is kept")
-	return group("server", "Run a node, or look at what one holds", start, serverReport(r))
+	return group("server", "Run a node, or look at what one holds", start, serverCheck(r), serverReport(r))
 }
 
 // devConfig turns cfg into the playground (CLI-3).

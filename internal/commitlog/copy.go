@@ -121,15 +121,20 @@ func Common(a, b []SegmentID) (Place, bool) {
 // Errors: ErrPastEnd when from is the end, *model.AgedOutError, model.ErrLogClosed,
 // model.ErrInvalid when no frame begins at from, and those of the disk.
 func (l *Log) Frames(buf []byte, from int64, most int) (Chunk, error) {
+	return l.FramesBefore(buf, from, offsetMax, most)
+}
+
+// FramesBefore is Frames of the log as it was when it ended at until.
+func (l *Log) FramesBefore(buf []byte, from, until int64, most int) (Chunk, error) {
 	for at := from; ; {
-		end := l.next.Load()
-		if at > from && at == end {
-			return Chunk{Next: at, Lost: true}, nil
+		end := min(l.next.Load(), until)
+		if at > from && (at == end || at > until) {
+			return Chunk{Next: end, Lost: true}, nil
 		}
 		if err := l.readable(at, end); err != nil {
 			return Chunk{}, err
 		}
-		c, err := l.frames(buf, at, most)
+		c, err := l.frames(buf, at, until, most)
 		var lost *DamageError
 		var refused *ReadError
 		switch {
@@ -146,7 +151,7 @@ func (l *Log) Frames(buf []byte, from int64, most int) (Chunk, error) {
 	}
 }
 
-func (l *Log) frames(buf []byte, from int64, most int) (Chunk, error) {
+func (l *Log) frames(buf []byte, from, until int64, most int) (Chunk, error) {
 	p, err := l.plan(from)
 	if err != nil {
 		return Chunk{}, err
@@ -163,7 +168,7 @@ func (l *Log) frames(buf []byte, from int64, most int) (Chunk, error) {
 	}
 	last := first
 	for {
-		next, ok, err := k.follow(last, p.end, math.MaxInt64, math.MaxInt64)
+		next, ok, err := k.follow(last, min(p.end, until), math.MaxInt64, math.MaxInt64)
 		if err != nil {
 			return Chunk{}, err
 		}

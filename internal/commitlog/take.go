@@ -30,12 +30,12 @@ func (l *Log) take(at Place, c Chunk) error {
 	if len(c.Frames) == 0 {
 		return l.takeGap(at.End, c.Next)
 	}
-	h, version := parseSegmentHeader(c.Header[:])
-	if version != segmentVersion || h.salt == 0 || h.incarnation.Differs(l.opt.Incarnation) || h.partition != l.opt.Partition {
-		return fmt.Errorf("%w: chunk for %s is of partition %d of topic incarnation %q, version %q", model.ErrInvalid, l.opt.Dir, h.partition, h.incarnation, version)
+	h, err := c.segment(l.opt.Incarnation, l.opt.Partition)
+	if err != nil {
+		return fmt.Errorf("chunk for %s: %w", l.opt.Dir, err)
 	}
 	id := h.identity()
-	first, err := checkFrames(c, id, max(at.End, h.base))
+	first, _, err := checkFrames(c, id, max(at.End, h.base))
 	if err != nil {
 		return fmt.Errorf("chunk for %s: %w", l.opt.Dir, err)
 	}
@@ -108,29 +108,51 @@ func (l *Log) takeGap(end, next int64) error {
 	return nil
 }
 
+// Check counts the records of a chunk that is to follow offset from in a partition, and refuses
+// what Take would of any log.
+func (c Chunk) Check(life model.Incarnation, partition int, from int64) (records int64, err error) {
+	if len(c.Frames) == 0 {
+		return 0, nil
+	}
+	h, err := c.segment(life, partition)
+	if err == nil {
+		_, records, err = checkFrames(c, h.identity(), max(from, h.base))
+	}
+	return records, err
+}
+
+// segment is the chunk's header, if that is of the partition.
+func (c Chunk) segment(life model.Incarnation, partition int) (segmentHeader, error) {
+	h, version := parseSegmentHeader(c.Header[:])
+	if version != segmentVersion || h.salt == 0 || h.incarnation.Differs(life) || h.partition != partition {
+		return h, fmt.Errorf("%w: frames of partition %d of topic incarnation %q, version %q", model.ErrInvalid, h.partition, h.incarnation, version)
+	}
+	return h, nil
+}
+
 // checkFrames holds the frames of a chunk to all that recovery would ask of them, and answers
-// the first. None may begin below offset from.
-func checkFrames(c Chunk, id identity, from int64) (first frameHeader, err error) {
+// the first, and the records of all. None may begin below offset from.
+func checkFrames(c Chunk, id identity, from int64) (first frameHeader, records int64, err error) {
 	last := frameHeader{base: from}
 	for b := c.Frames; len(b) > 0; {
 		h, ok := parseFrameHeader(b, id)
 		switch {
 		case !ok:
-			return first, fmt.Errorf("%w: no frame of segment %016x behind offset %d", model.ErrInvalid, id.salt, last.end())
+			return first, 0, fmt.Errorf("%w: no frame of segment %016x behind offset %d", model.ErrInvalid, id.salt, last.end())
 		case h.size() > int64(len(b)):
-			return first, fmt.Errorf("%w: frame at offset %d takes %d bytes, %d are left", model.ErrInvalid, h.base, h.size(), len(b))
+			return first, 0, fmt.Errorf("%w: frame at offset %d takes %d bytes, %d are left", model.ErrInvalid, h.base, h.size(), len(b))
 		case h.codec > codecZstd || disk.CRC32C(0, b[frameHeaderSize:h.size()]) != h.sum:
-			return first, fmt.Errorf("%w: frame at offset %d is damaged", model.ErrInvalid, h.base)
+			return first, 0, fmt.Errorf("%w: frame at offset %d is damaged", model.ErrInvalid, h.base)
 		case h.base < last.end() || h.end() > offsetMax || h.epoch < last.epoch:
-			return first, fmt.Errorf("%w: frame at offset %d of epoch %d behind offset %d of epoch %d", model.ErrInvalid, h.base, h.epoch, last.end(), last.epoch)
+			return first, 0, fmt.Errorf("%w: frame at offset %d of epoch %d behind offset %d of epoch %d", model.ErrInvalid, h.base, h.epoch, last.end(), last.epoch)
 		}
 		if first.count == 0 {
 			first = h
 		}
-		last, b = h, b[h.size():]
+		last, b, records = h, b[h.size():], records+int64(h.count)
 	}
 	if c.Next != last.end() {
-		return first, fmt.Errorf("%w: chunk says it ends at offset %d, its frames at %d", model.ErrInvalid, c.Next, last.end())
+		return first, 0, fmt.Errorf("%w: chunk says it ends at offset %d, its frames at %d", model.ErrInvalid, c.Next, last.end())
 	}
-	return first, nil
+	return first, records, nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io"
 	"slices"
 	"sync"
 	"time"
@@ -32,6 +33,8 @@ type Nodes interface {
 	// member, on behalf of caller. Its errors are as those of Forward.Change, and a
 	// refusal is one too.
 	Forget(ctx context.Context, id string, caller access.Identity) (voter bool, err error)
+	// Backup writes what all nodes hold; see backup.Service.Take.
+	Backup(ctx context.Context, to io.Writer, without []string) (digest string, err error)
 }
 
 // statusWait is what all members together get to tell their status (FG-10).

@@ -60,6 +60,8 @@ func (r *roster) ListTopics(after string, _ int) ([]*model.TopicView, bool) {
 
 // nodes answers NodeStatus by address, and Forget.
 type nodes struct {
+	Nodes // backups are taken of real ones
+
 	status map[string]func(ctx context.Context) (peer.NodeStatus, error)
 	forget func(id string, caller access.Identity) (bool, error)
 }

@@ -1089,6 +1089,40 @@ paths:
           $ref: "#/components/responses/TooOld"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /v1/cluster/backup:
+    post:
+      operationId: backup
+      summary: Take a backup of the whole cluster
+      parameters:
+        - name: without
+          in: query
+          description: Members, with commas between them, of which what they have accepted and not handed on is left out.
+          schema:
+            type: string
+      responses:
+        "200":
+          description: The archive, as it is read. If the backup fails on its way, the connection ends before the answer does.
+          content:
+            application/octet-stream:
+              schema:
+                type: string
+                format: binary
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "415":
+          $ref: "#/components/responses/MediaType"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
   /v1/cluster/moves:
     get:
       operationId: listMoves

@@ -57,6 +57,7 @@ var routes = [...]route{
 	{method: "POST", path: "/v1/cluster/members/{id}/forget", op: "forget server", handle: (*API).forgetServer},
 	{method: "POST", path: "/v1/cluster/members/{id}/decommission", op: "decommission", handle: (*API).decommission, change: noderpc.OpDecommission},
 	{method: "DELETE", path: "/v1/cluster/members/{id}/decommission", op: "abort decommission", handle: (*API).abortDecommission, change: noderpc.OpDecommission},
+	{method: "POST", path: "/v1/cluster/backup", op: "backup", handle: (*API).backup},
 	{method: "GET", path: "/v1/cluster/moves", op: "list moves", handle: (*API).listMoves},
 	{method: "GET", path: "/v1/cluster/partitions", op: "list partitions", handle: (*API).listPartitions},
 	{method: "POST", path: "/v1/cluster/partitions/{topic}/{partition}/recover", op: "change partition", handle: (*API).recoverPartition, change: noderpc.OpChangePartition},

@@ -47,12 +47,18 @@ type Identity struct {
 // Open reads the identity of a data directory, or gives it one if it has none. A directory
 // of another node is refused, and no byte of it written.
 func Open(fsys disk.FS, dir, node string) (Identity, error) {
-	name := path.Join(dir, fileName)
-	b, err := disk.ReadFile(fsys, name, int64(fileMax))
+	id, err := Read(fsys, dir, node)
 	if errors.Is(err, fs.ErrNotExist) {
-		id := Identity{Instance: model.NewID(), Node: node}
+		id = Identity{Instance: model.NewID(), Node: node}
 		return id, id.Save(fsys, dir)
 	}
+	return id, err
+}
+
+// Read is Open for who only looks: a directory without identity is fs.ErrNotExist.
+func Read(fsys disk.FS, dir, node string) (Identity, error) {
+	name := path.Join(dir, fileName)
+	b, err := disk.ReadFile(fsys, name, int64(fileMax))
 	if err != nil {
 		return Identity{}, err
 	}

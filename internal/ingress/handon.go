@@ -38,11 +38,11 @@ func (in *Ingress) TakeOn(ctx context.Context, records [][]byte) error {
 	}
 	entries := make([]wal.Entry, len(records))
 	for i, body := range records {
-		f, err := decodeFields(body)
+		entry, err := ParseRecord(body)
 		if err != nil {
 			return fmt.Errorf("%w: record %d: %w", model.ErrInvalid, i, err)
 		}
-		entries[i] = f.record(string(f.topic), model.Incarnation(f.incarnation))
+		entries[i] = entry
 	}
 	return in.log.AppendMany(ctx, entries)
 }

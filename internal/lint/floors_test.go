@@ -22,7 +22,8 @@ var floors = map[string]floor{
 
 	"internal/node": {level: 7},
 
-	"internal/httpapi": {level: 6},
+	"internal/preflight": {level: 6},
+	"internal/httpapi":   {level: 6},
 
 	"internal/router":     {level: 5},
 	"internal/topics":     {level: 5},
@@ -30,6 +31,7 @@ var floors = map[string]floor{
 	"internal/controller": {level: 5},
 	"internal/membership": {level: 5},
 	"internal/fanout":     {level: 5},
+	"internal/backup":     {level: 5},
 	"internal/reclaim":    {level: 5},
 
 	"internal/broker":  {level: 4},

@@ -13,7 +13,6 @@ import (
 
 // rebase makes a Raft snapshot of fsm.db as of an index, when the one the log follows
 // is gone: Raft starts from a snapshot or from the first entry, and from nothing else.
-// The file is not open yet, so it is copied as it is.
 func (rd raftDisk) rebase(o Options, index uint64) error {
 	term, err := rd.termAt(index)
 	if err != nil {
@@ -23,6 +22,15 @@ func (rd raftDisk) rebase(o Options, index uint64) error {
 	if err != nil {
 		return err
 	}
+	if err := rd.snapshot(o, index, term, conf, confIndex); err != nil {
+		return err
+	}
+	o.Logger.Warn("metastore: the raft log has lost its snapshot; made one of fsm.db", "index", index)
+	return nil
+}
+
+// snapshot makes fsm.db, which is not open, the snapshot as of an entry.
+func (rd raftDisk) snapshot(o Options, index, term uint64, conf raft.Configuration, confIndex uint64) error {
 	_, names := raft.NewInmemTransport("") // addresses are written as they are
 	sink, err := rd.snaps.Create(raft.SnapshotVersionMax, index, term, conf, confIndex, names)
 	if err != nil {
@@ -31,7 +39,6 @@ func (rd raftDisk) rebase(o Options, index uint64) error {
 	if _, err := catalog.Stream(sink, filepath.Join(o.Dir, catalog.File)); err != nil {
 		return errors.Join(fmt.Errorf("snapshot of fsm.db at index %d: %w", index, err), sink.Cancel())
 	}
-	o.Logger.Warn("metastore: the raft log has lost its snapshot; made one of fsm.db", "index", index)
 	return sink.Close()
 }
 

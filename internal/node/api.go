@@ -95,6 +95,7 @@ func (n *Node) openRoutes(context.Context) error {
 		Defaults: n.cfg.Topic,
 	})
 	n.poller = n.startPoller()
+	n.backups = n.newBackups()
 	authority := users.NewAuthority(n.store, n.cfg.Security.Enabled, n.clk)
 	n.api.Begin(httpapi.Backends{
 		Auth: n.auth, Directory: n.store, Topics: manager, Schemas: n.store, Remotes: n.remotes,

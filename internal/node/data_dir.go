@@ -29,6 +29,9 @@ func (n *Node) takeDataDir(context.Context) (err error) {
 		return err
 	}
 	n.log.Info("narad serve starting", "version", n.build.Version, "commit", n.build.Commit, "node", n.cfg.Cluster.NodeID)
+	if err := n.checkRestored(); err != nil {
+		return err
+	}
 	return n.checkMetadata()
 }
 

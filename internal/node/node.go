@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/narad-mq/narad/internal/access"
+	"github.com/narad-mq/narad/internal/backup"
 	"github.com/narad-mq/narad/internal/broker"
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/config"
@@ -82,6 +83,7 @@ type Node struct {
 	controller *controller.Controller
 	purges     *reclaim.Broadcast // of deletes, to the other nodes
 	router     *router.Router
+	backups    *backup.Service
 	poller     *telemetry.Poller // reads what a sick volume may hang on
 
 	recovered    atomic.Bool // this node serves the partitions it owns

@@ -101,6 +101,7 @@ func (n *Node) servePeers() {
 	s, queue := peer.Server{RPC: n.rpcServer, Leader: n.members.Hint}, n.router.Inbound()
 	s.ServeCommits(n.broker)
 	s.ServeCopies(n.broker)
+	s.ServeBackups(backupSource{n.broker, n})
 	s.ServeHeir(n.ingress)
 	s.ServeReplicaChanges(n.store.Propose)
 	s.ServeQueue(queue)

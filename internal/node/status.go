@@ -10,7 +10,7 @@ func (n *Node) status() peer.NodeStatus {
 	draining := n.members.Draining() // first: after it no message is taken that the numbers lack
 	taking := n.ingress.InFlight()   // and these before those they become
 	s := peer.NodeStatus{
-		Node: n.self.ID, Instance: who.Instance, Process: who.Process, Cluster: n.store.Cluster(),
+		Node: n.self.ID, Instance: who.Instance, Process: who.Process, Cluster: n.store.Cluster(), Time: n.clk.Now().UTC(),
 		Draining: draining, ProduceInFlight: taking, DispatchBacklog: int64(n.ingress.Backlog()),
 		Quarantine: peer.Quarantine{List: []peer.QuarantineCopy{}},
 	}

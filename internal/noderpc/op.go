@@ -45,10 +45,13 @@ const (
 	OpFind                Op = 42
 	OpTakeOn              Op = 43
 	OpChangePartition     Op = 44
+	OpReadBacklog         Op = 52
+	OpReadExtent          Op = 53
+	OpReadFrames          Op = 54
 )
 
 // opCount is one past the highest operation.
-const opCount = 45
+const opCount = 55
 
 // opNames are the metric labels, by operation.
 var opNames = [opCount]string{
@@ -66,6 +69,7 @@ var opNames = [opCount]string{
 	OpRelease: "release", OpCopy: "copy", OpChangeReplicas: "change_replicas",
 	OpRebalance: "rebalance", OpDecommission: "decommission", OpFind: "find", OpTakeOn: "take_on",
 	OpChangePartition: "change_partition",
+	OpReadBacklog:     "read_backlog", OpReadExtent: "read_extent", OpReadFrames: "read_frames",
 }
 
 // known reports whether o is an operation of this release.
@@ -107,7 +111,7 @@ var laneStreams = [laneCount]int{laneProduce: 16, laneConsume: 16, laneAck: 16, 
 
 func laneOf(o Op) lane {
 	switch o {
-	case OpCommitProduce, OpCommitProduceBatch, OpCopy:
+	case OpCommitProduce, OpCommitProduceBatch, OpCopy, OpReadBacklog, OpReadFrames:
 		return laneProduce
 	case OpConsume:
 		return laneConsume

@@ -99,11 +99,28 @@ func (s *CopyStep) encode(e *noderpc.Encoder) {
 	e.AppendI64(s.Committed)
 	e.AppendI64(s.Oldest)
 	e.AppendU64(s.Recovered)
-	e.AppendU32(uint32(len(s.Files)))
-	for _, f := range s.Files {
+	appendFiles(e, s.Files)
+}
+
+func appendFiles(e *noderpc.Encoder, files []CopyFile) {
+	e.AppendU32(uint32(len(files)))
+	for _, f := range files {
 		e.AppendStr(f.Name)
 		e.AppendBytes(f.Data)
 	}
+}
+
+func readFiles(d *noderpc.Decoder) (files []CopyFile, err error) {
+	n := d.Count(4 + 4)
+	for range n {
+		if f := (CopyFile{Name: d.Str(), Data: d.Bytes()}); len(files) < copyFilesMax {
+			files = append(files, f)
+		}
+	}
+	if n > copyFilesMax {
+		return nil, fmt.Errorf("%w: %d files beside a copy, at most %d", model.ErrInvalid, n, copyFilesMax)
+	}
+	return files, nil
 }
 
 // copyStepMin is what a step takes at least.
@@ -135,14 +152,9 @@ func (s *CopyStep) decode(d *noderpc.Decoder) error {
 	copy(s.Chunk.Header[:], d.Raw(len(s.Chunk.Header)))
 	s.Chunk.Next, s.Packed, s.Chunk.Frames = d.I64(), d.Bool(), d.Bytes()
 	s.Committed, s.Oldest, s.Recovered = d.I64(), d.I64(), d.U64()
-	n := d.Count(4 + 4)
-	for range n {
-		if f := (CopyFile{Name: d.Str(), Data: d.Bytes()}); len(s.Files) < copyFilesMax {
-			s.Files = append(s.Files, f)
-		}
-	}
-	if n > copyFilesMax {
-		return fmt.Errorf("%w: %d files beside a copy, at most %d", model.ErrInvalid, n, copyFilesMax)
+	var tooMany error
+	if s.Files, tooMany = readFiles(d); tooMany != nil {
+		return tooMany
 	}
 	if err == nil && d.Err() == nil {
 		err = topicName(s.Topic)

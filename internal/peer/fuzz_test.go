@@ -123,6 +123,9 @@ func FuzzRequests(f *testing.F) {
 		f.Add(raw)
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
+		if r, err := decodeLogRange(noderpc.NewDecoder(b)); err == nil && string(r.encode()) != string(b) {
+			t.Fatalf("range %+v", r)
+		}
 		for _, r := range releases {
 			for i, decode := range requestDecoders(r.level) {
 				v, again, err := decode(b)
@@ -158,6 +161,9 @@ func FuzzAnswers(f *testing.F) {
 	f.Fuzz(func(t *testing.T, b []byte, status uint16) {
 		if ds, err := decodeDeliveries(noderpc.NewDecoder(b), "t"); err == nil && len(ds) > repliesMax {
 			t.Fatalf("%d deliveries", len(ds))
+		}
+		if page, err := decodeBacklog(noderpc.NewDecoder(b)); err == nil && len(page.encode()) != len(b) {
+			t.Fatalf("backlog %+v", page)
 		}
 		for want := range 3 {
 			if errs, err := decodeResults(noderpc.NewDecoder(b), want); err == nil && len(errs) != want {

@@ -15,6 +15,7 @@ type NodeStatus struct {
 	Process         model.ID   `json:"process,omitzero"`          // made at its start
 	Cluster         model.ID   `json:"cluster,omitzero"`          // that its metadata is of
 	FormerClusters  []model.ID `json:"former_clusters,omitempty"` // its ids before it was recovered
+	Time            time.Time  `json:"time,omitzero"`             // by its clock
 	Draining        bool       `json:"draining"`                  // its own view
 	ProduceInFlight int        `json:"produce_in_flight"`
 	DispatchBacklog int64      `json:"dispatch_backlog"` // records

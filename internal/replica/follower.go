@@ -202,8 +202,22 @@ func meet(mine []commitlog.SegmentID, copy *peer.CopyAnswer, oldest int64) commi
 
 // files are the small files beside the log that the copy does not have as they are.
 func (f *follower) files() (out []peer.CopyFile, err error) {
-	fsys := f.l.n.opts.FS
-	infos, err := fsys.List(f.l.dir)
+	files, err := ReadBeside(f.l.n.opts.FS, f.l.dir)
+	for _, file := range files {
+		if sum := crc32.ChecksumIEEE(file.Data); f.sums[file.Name] != sum {
+			if f.sums == nil {
+				f.sums = map[string]uint32{}
+			}
+			f.sums[file.Name] = sum
+			out = append(out, file)
+		}
+	}
+	return out, err
+}
+
+// ReadBeside reads the small files beside the log in a directory.
+func ReadBeside(fsys disk.FS, dir string) (out []peer.CopyFile, err error) {
+	infos, err := fsys.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil // a log without a record
 	}
@@ -214,20 +228,14 @@ func (f *follower) files() (out []peer.CopyFile, err error) {
 		if !IsBeside(i.Name) || i.Size > fileMax || len(out) == filesMax {
 			continue
 		}
-		b, err := disk.ReadFile(fsys, path.Join(f.l.dir, i.Name), fileMax)
+		b, err := disk.ReadFile(fsys, path.Join(dir, i.Name), fileMax)
 		if errors.Is(err, fs.ErrNotExist) || disk.IsMediumError(err) {
 			continue // whoever keeps its place there starts over as well
 		}
 		if err != nil {
 			return nil, err
 		}
-		if sum := crc32.ChecksumIEEE(b); f.sums[i.Name] != sum {
-			if f.sums == nil {
-				f.sums = map[string]uint32{}
-			}
-			f.sums[i.Name] = sum
-			out = append(out, peer.CopyFile{Name: i.Name, Data: b})
-		}
+		out = append(out, peer.CopyFile{Name: i.Name, Data: b})
 	}
 	return out, nil
 }

@@ -317,6 +317,16 @@ var accessChecks = map[string]check{
 		p.ask(s, path+"&accept_loss=true", "").is(409, "…has every committed message and answers…")
 		p.ask(p.newUser(s), path+"&accept_loss=true", "").is(403, "…")
 	},
+	"BK-1": func(p *probe) {
+		p.ask(p.newUser(p.secured()), "POST /v1/cluster/backup", "").is(403, "…admin…")
+		p.oursOnly()
+		s := p.shared("backup") // on the others, checks delete parents and damage files
+		p.newTopic(s)
+		p.ask(s, "POST /v1/cluster/backup?without=nobody", "").is(400, `invalid argument: without: there is no member "nobody"`)
+		if a := p.ask(s, "POST /v1/cluster/backup", "").has("Content-Type", "application/octet-stream"); !strings.HasPrefix(a.body, "NARADBK1") {
+			a.fatalf("want an archive")
+		}
+	},
 	"DM-2": func(p *probe) {
 		s, path := p.secured(), "POST /v1/cluster/members/"+leaderID(p)+"/decommission"
 		p.ask(s, path, "").is(409, "…voters would be left, and 3 are the least…")

@@ -369,6 +369,7 @@ var notHere = []unshown{
 	{`^POST \S+/decommission 204$|^Member\.decommission_blocked`, "takes a node out of the cluster"},
 	{`^DELETE /v1/topics/\{topic\} 409$`, "needs remote children"},
 	{`^DELETE \S+/children/\{child\} 409$`, "needs a change under the request"},
+	{`/backup 409$`, "needs a dead member, or a backup that lasts"},
 	{`^Status\.degraded`, "needs expired Raft TLS"},
 	{`^(PATCH|DELETE) /v1/remotes/\S+ (409|412)$|/reencrypt-remotes 409$|^Reencrypted\.failed\[`, "needs a change under the request, or of the nodes' secrets"},
 	{`^RemoteList\.(lingering|not_answering)`, "needs a member that is cut off"},

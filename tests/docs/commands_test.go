@@ -65,6 +65,7 @@ func TestCommandsInTheDocuments(t *testing.T) {
 	needs(t, "bash", "curl", "timeout")
 	for _, name := range []string{
 		"README.md", "docs/quickstart.md", "docs/producing.md", "docs/consuming.md", "docs/retries.md", "docs/replay.md", "docs/fan-out.md", "docs/schemas.md",
+		"docs/backup.md",
 	} {
 		t.Run(name, func(t *testing.T) {
 			node := testutil.NewNode(t, t.TempDir())

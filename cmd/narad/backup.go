@@ -1,0 +1,169 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/narad-mq/narad/client"
+	"github.com/narad-mq/narad/internal/backup"
+	"github.com/narad-mq/narad/internal/disk"
+	"github.com/narad-mq/narad/internal/node"
+)
+
+// archiveLineEvery is the least time between two lines that say how far an archive is read.
+const archiveLineEvery = 2 * time.Second
+
+func backupCommand(r *remote) *cobra.Command {
+	var without []string
+	c := &cobra.Command{
+		Use: "backup FILE", Short: "Write all that a running cluster holds into one file", Args: cobra.ExactArgs(1),
+		Long: "Write the topics, messages, consumer positions, schemas and users of a running node or cluster\n" +
+			"into FILE, or with - to standard output. Every message that was accepted before is in it.\n" +
+			"FILE appears only once it is whole and checked. For admins; 'narad restore' reads it.",
+		Example: "  narad backup monday.narad\n  narad backup - | zstd > monday.narad.zst",
+		RunE: r.ask("backup", func(ctx context.Context, cl *client.Client, args []string) (_ any, err error) {
+			var s backup.Summary
+			take := func(to io.Writer) error {
+				archive, err := cl.Backup(ctx, without...)
+				if err != nil {
+					return err
+				}
+				defer archive.Close()
+				s, err = backup.Verify(ctx, io.TeeReader(archive, to), archiveProgress(r.err, "backing up"))
+				return err
+			}
+			if args[0] == "-" {
+				err = take(r.out)
+				r.out = r.err // for the summary
+			} else {
+				err = createWhole(args[0], take)
+			}
+			if err != nil {
+				return nil, err
+			}
+			return nil, showAs(r, s, printArchive)
+		}),
+	}
+	c.Flags().StringSliceVar(&without, "without", nil, "members that are down: leave out what they have accepted and not handed on")
+	return c
+}
+
+// createWhole makes a file that only its owner reads, and that has its name once it is whole and durable.
+func createWhole(name string, write func(io.Writer) error) error {
+	if _, err := os.Lstat(name); err == nil {
+		return errors.New("the file exists, and a backup overwrites nothing: choose another name")
+	}
+	f, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".*.partial")
+	if err != nil {
+		return err
+	}
+	if err = cmp.Or(write(f), f.Sync(), f.Close()); err == nil {
+		err = os.Rename(f.Name(), name)
+	}
+	if err != nil {
+		return errors.Join(err, os.Remove(f.Name()))
+	}
+	return disk.SyncDir(disk.OS{}, filepath.Dir(name))
+}
+
+func restoreCommand(r *remote) *cobra.Command {
+	var verify bool
+	t := backup.Target{Logger: slog.New(slog.NewTextHandler(r.err, &slog.HandlerOptions{Level: slog.LevelWarn}))}
+	c := &cobra.Command{
+		Use: "restore FILE", Short: "Make the data directory of a new node from a backup", Args: cobra.ExactArgs(1),
+		Long: "Fill the empty data directory of a node from FILE, or with - from standard input. Run it with the\n" +
+			"settings and as the user that the node will be served with. For a cluster run it on every initial\n" +
+			"member, with the same FILE and --token, before any of them starts. It is a new cluster, of any\n" +
+			"size: its nodes and those of the original refuse each other.",
+		Example: "  narad restore monday.narad --data-dir /var/lib/narad\n  narad restore monday.narad --verify-only",
+	}
+	settings := nodeFlags(c)
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		archive := r.in
+		if args[0] != "-" {
+			f, err := os.Open(args[0])
+			if err != nil {
+				return err
+			}
+			defer f.Close()
+			archive = f
+		}
+		if verify {
+			s, err := backup.Verify(cmd.Context(), archive, archiveProgress(r.err, "checking"))
+			if err != nil {
+				return err
+			}
+			return showAs(r, s, printArchive)
+		}
+		cfg, err := settings()
+		if err = cmp.Or(err, cfg.Validate()); err != nil {
+			return err
+		}
+		if t, err = node.RestoreTarget(cmd.Context(), &cfg, t); err != nil {
+			return err
+		}
+		return restore(cmd.Context(), r, archive, t)
+	}
+	fl := c.Flags()
+	fl.BoolVar(&verify, "verify-only", false, "check the archive and say what it holds; write nothing")
+	fl.StringVar(&t.Token, "token", "", "for a cluster: any word, the same on all its nodes and another for each restore; no secret")
+	fl.BoolVar(&t.FewerReplicas, "fewer-replicas", false, "give topics that had more copies as many as there are nodes")
+	fl.StringVar(&t.By, "by", operator(), "who restores, for the record")
+	return c
+}
+
+func restore(ctx context.Context, r *remote, archive io.Reader, t backup.Target) error {
+	if f, ok := archive.(*os.File); ok { // what can be read twice is refused before anything is written
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+			s, err := backup.Verify(ctx, io.NewSectionReader(f, 0, info.Size()), archiveProgress(r.err, "checking"))
+			if err := cmp.Or(err, t.CheckReplicas(s.Replicas)); err != nil {
+				return fmt.Errorf("%w; nothing was written", err)
+			}
+		}
+	}
+	t.Progress = archiveProgress(r.err, "restoring")
+	s, receipt, err := node.Restore(ctx, archive, t)
+	if err != nil {
+		return err
+	}
+	return r.show(map[string]any{"archive": s, "node": t.Node, "cluster": receipt.Cluster}, func(w io.Writer) {
+		printArchive(w, s)
+		fmt.Fprintf(w, "restored as\tnode %s of the new cluster %s, in %s\n", t.Node, receipt.Cluster, t.Dir)
+		if len(t.Peers) > 0 {
+			fmt.Fprintf(w, "next\tonce all %d initial members have named this cluster, start them\n", len(t.Peers))
+		}
+	})
+}
+
+func archiveProgress(w io.Writer, doing string) backup.Progress {
+	last := time.Now()
+	return func(done, of, bytes int64) {
+		if done == of || time.Since(last) >= archiveLineEvery {
+			last = time.Now()
+			fmt.Fprintf(w, "%s: %d%%, %d of %d messages, %s\n", doing, 100*done/max(of, 1), done, of, sizeText(bytes))
+		}
+	}
+}
+
+func printArchive(w io.Writer, s backup.Summary) {
+	fmt.Fprintf(w, "backup of\tcluster %s at %s\ntopics\t%d\nusers\t%d\n", s.Cluster, s.Began.Format(time.RFC3339), s.Topics, s.Users)
+	fmt.Fprintf(w, "messages\t%d in partitions, %d on their way there\nsize\t%s\ndigest\t%s\n", s.Messages, s.Accepted, sizeText(s.Bytes), s.Digest)
+	if s.Unreadable > 0 {
+		fmt.Fprintf(w, "LEFT OUT\t%d messages that are damaged on the original's disks\n", s.Unreadable)
+	}
+	if len(s.Without) > 0 {
+		fmt.Fprintf(w, "LEFT OUT\twhat the members %q had accepted and not handed on\n", s.Without)
+	}
+	if len(s.RemoteChildren) > 0 {
+		fmt.Fprintf(w, "LEFT OUT\tthe remote children %q\n", s.RemoteChildren)
+	}
+}

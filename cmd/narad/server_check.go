@@ -1,0 +1,49 @@
+package main
+
+import (
+	"fmt"
+	"io"
+	"os"
+
+	"github.com/spf13/cobra"
+
+	"github.com/narad-mq/narad/internal/clock"
+	"github.com/narad-mq/narad/internal/disk"
+	"github.com/narad-mq/narad/internal/preflight"
+)
+
+func serverCheck(r *remote) *cobra.Command {
+	c := &cobra.Command{
+		Use: "check", Short: "Say what would go wrong if a node started here", Args: cobra.NoArgs,
+		Long: "Try what a start needs: settings, ports, volume, limits, certificates, peers and clock. Run it as\n" +
+			"the user and with the settings of 'narad serve'. It changes nothing. Exit code 1 if a check\n" +
+			"fails; a warning, as of a peer that does not run yet, leaves it 0.",
+		Example: "  narad server check --data-dir /var/lib/narad",
+	}
+	settings := nodeFlags(c)
+	c.RunE = func(cmd *cobra.Command, _ []string) error {
+		cfg, err := settings()
+		if err != nil {
+			return err
+		}
+		findings := preflight.Check(cmd.Context(), preflight.Options{
+			Config: cfg, Secret: os.Getenv(clusterSecretEnv), Unknown: unknownVariables(), FS: disk.OS{}, Clock: clock.Real(),
+		})
+		err = r.show(findings, func(w io.Writer) {
+			for _, f := range findings {
+				fmt.Fprintf(w, "%s\t%s\t%s\n", f.Status, f.Area, f.Text)
+			}
+		})
+		failed := 0
+		for _, f := range findings {
+			if f.Status == preflight.Fail {
+				failed++
+			}
+		}
+		if failed > 0 {
+			return fmt.Errorf("%d of %d checks failed", failed, len(findings))
+		}
+		return err
+	}
+	return c
+}

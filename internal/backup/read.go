@@ -1,0 +1,201 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/narad-mq/narad/internal/catalog"
+	"github.com/narad-mq/narad/internal/ingress"
+	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/noderpc"
+	"github.com/narad-mq/narad/internal/peer"
+	"github.com/narad-mq/narad/internal/replica"
+	"github.com/narad-mq/narad/internal/wal"
+)
+
+// Summary is what an archive holds.
+type Summary struct {
+	Head
+	Digest         string   `json:"digest"` // its last checksum, which stands for all of it
+	Bytes          int64    `json:"bytes"`
+	Topics         int      `json:"topics"`
+	Users          int      `json:"users"`
+	Messages       int64    `json:"messages"`                  // in partitions, acked or not
+	Accepted       int64    `json:"accepted"`                  // on their way there; some are among Messages too
+	Unreadable     int64    `json:"unreadable"`                // that the original could not read from its disks
+	Replicas       int      `json:"replicas"`                  // of the topic that has most
+	RemoteChildren []string `json:"remote_children,omitempty"` // left out
+}
+
+// Progress is told how many of an archive's messages were read, and in how many bytes.
+type Progress func(done, of, bytes int64)
+
+// sink gets the messages of an archive, each part once it was checked.
+type sink interface {
+	accepted(ctx context.Context, record wal.Entry) error
+	partition(t *model.Topic, p int, x peer.Extent) error
+	frames(f peer.Frames) error // of the last partition
+}
+
+type discard struct{}
+
+func (discard) accepted(context.Context, wal.Entry) error      { return nil }
+func (discard) partition(*model.Topic, int, peer.Extent) error { return nil }
+func (discard) frames(peer.Frames) error                       { return nil }
+
+// Verify reads an archive to its end, and checks it as a restore does.
+func Verify(ctx context.Context, archive io.Reader, progress Progress) (Summary, error) {
+	r := reader{to: discard{}, progress: progress}
+	err := r.read(ctx, archive)
+	return r.summary, err
+}
+
+// reader goes through an archive, and trusts nothing in it.
+type reader struct {
+	*scanner
+	to       sink
+	progress Progress
+
+	manifest manifest
+	done     int64 // of its offsets
+	contents catalog.Contents
+	deleted  []string
+	summary  Summary
+}
+
+// errDeleted: the topic was deleted while the backup was taken.
+var errDeleted = errors.New("topic was deleted during the backup")
+
+func (r *reader) read(ctx context.Context, archive io.Reader) (err error) {
+	if r.scanner, err = newScanner(archive); err != nil {
+		return err
+	}
+	for kinds := []byte{kindHead}; r.kind != kindEnd; {
+		if err := cmp.Or(ctx.Err(), r.next(kinds...)); err != nil {
+			return err
+		}
+		switch r.kind {
+		case kindHead:
+			err, kinds = r.head(), []byte{kindAccepted, kindUser, kindManifest}
+		case kindAccepted:
+			err = r.accepted(ctx)
+		case kindUser:
+			var u model.Account
+			err = r.decode(&u)
+			r.contents.Users = append(r.contents.Users, u)
+		case kindManifest:
+			err, kinds = r.decode(&r.manifest), []byte{kindTopic, kindEnd}
+		case kindTopic:
+			err = r.topic(ctx)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	r.contents.Drop(r.deleted)
+	s := &r.summary
+	s.Digest, s.Bytes, s.RemoteChildren = hex.EncodeToString(r.sum.Sum(nil)), r.at, r.manifest.RemoteChildren
+	s.Topics, s.Users = len(r.contents.Topics), len(r.contents.Users)
+	return cmp.Or(r.refuse(r.contents.Check()), r.end())
+}
+
+func (r *reader) head() error {
+	err := r.decode(&r.summary.Head)
+	if has := r.summary.EntryTypes; has > catalog.NewestType {
+		return fmt.Errorf("the archive is of a newer release, with %d types of metadata where this one has %d: use that release or a later one", has, catalog.NewestType)
+	}
+	return err
+}
+
+func (r *reader) accepted(ctx context.Context) error {
+	record, err := ingress.ParseRecord(r.body)
+	if err != nil {
+		return r.refuse(err)
+	}
+	r.summary.Accepted++
+	return r.to.accepted(ctx, record)
+}
+
+func (r *reader) topic(ctx context.Context) error {
+	var t catalog.TopicContents
+	if err := cmp.Or(r.decode(&t), r.refuse(t.Check())); err != nil {
+		return err
+	}
+	if before := r.contents.Topics; len(before) > 0 && before[len(before)-1].Name >= t.Name {
+		return r.refuse(fmt.Errorf("topic %q behind topic %q", t.Name, before[len(before)-1].Name))
+	}
+	r.contents.Topics = append(r.contents.Topics, t)
+	r.summary.Replicas = max(r.summary.Replicas, t.Copies())
+	without := r.summary
+	for p := range t.Partitions {
+		switch err := r.partition(ctx, &t.Topic, p); {
+		case errors.Is(err, errDeleted):
+			r.deleted, r.summary = append(r.deleted, t.Name), without
+			return nil
+		case err != nil:
+			return err
+		}
+	}
+	return nil
+}
+
+// part reads the next entry of a topic.
+func part[T any](ctx context.Context, r *reader, kind byte, decode func(*noderpc.Decoder) (T, error)) (v T, err error) {
+	if err := cmp.Or(ctx.Err(), r.next(kind, kindDeleted)); err != nil {
+		return v, err
+	}
+	if r.kind == kindDeleted {
+		return v, errDeleted
+	}
+	v, err = decode(noderpc.NewDecoder(r.body))
+	return v, r.refuse(err)
+}
+
+func (r *reader) partition(ctx context.Context, t *model.Topic, p int) error {
+	x, err := part(ctx, r, kindPartition, peer.DecodeExtent)
+	if err := cmp.Or(err, r.refuse(checkExtent(x))); err != nil {
+		return err
+	}
+	if err := r.to.partition(t, p, x); err != nil {
+		return err
+	}
+	for at := x.Oldest; at < x.End; {
+		f, err := part(ctx, r, kindFrames, peer.DecodeFrames)
+		if err != nil {
+			return err
+		}
+		next := f.Chunk.Next
+		records, err := f.Chunk.Check(t.ID, p, at)
+		if err == nil && (next <= at || next > x.End || f.Expired && records > 0) {
+			err = fmt.Errorf("%d records up to offset %d, want some of %d to %d", records, next, at, x.End)
+		}
+		if err != nil {
+			return r.refuse(fmt.Errorf("partition %d of %q: %w", p, t.Name, err))
+		}
+		if err := r.to.frames(f); err != nil {
+			return err
+		}
+		if r.summary.Messages += records; !f.Expired {
+			r.summary.Unreadable += next - at - records
+		}
+		r.done, at = r.done+next-at, next
+		r.progress(r.done, r.manifest.Offsets, r.at)
+	}
+	return nil
+}
+
+func checkExtent(x peer.Extent) error {
+	if x.Oldest < 0 || x.End < x.Oldest {
+		return fmt.Errorf("partition with the offsets %d to %d", x.Oldest, x.End)
+	}
+	for _, f := range x.Files {
+		if !replica.IsBeside(f.Name) {
+			return fmt.Errorf("file %.300q does not belong beside a log", f.Name)
+		}
+	}
+	return nil
+}

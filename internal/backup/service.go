@@ -1,0 +1,102 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"fmt"
+	"io"
+	"log/slog"
+	"slices"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/narad-mq/narad/internal/catalog"
+	"github.com/narad-mq/narad/internal/clock"
+	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/peer"
+)
+
+// Metadata is this node's replica.
+type Metadata interface {
+	Topic(name string) (*model.TopicView, bool)
+	Members() []model.Member
+	Contents() (all catalog.Contents, remoteChildren []string, err error)
+	Reach(ctx context.Context, index uint64) bool
+}
+
+// Options is what a Service is made of.
+type Options struct {
+	Metadata Metadata
+	Cluster  func() (model.ID, error) // fails while this node follows no leader
+	Source   func(model.Member) peer.BackupSource
+	Clock    clock.Clock
+	Logger   *slog.Logger
+	Registry prometheus.Registerer // nil = unregistered
+}
+
+// Service takes backups of the cluster through this node, one at a time.
+type Service struct {
+	opts      Options
+	busy      sync.Mutex
+	succeeded prometheus.Gauge
+	failures  prometheus.Counter
+}
+
+// New makes a Service. It does nothing until it is asked.
+func New(o Options) *Service {
+	f := promauto.With(o.Registry)
+	return &Service{
+		opts: o,
+		succeeded: f.NewGauge(prometheus.GaugeOpts{
+			Name: "narad_backup_last_success_timestamp_seconds", Help: "When the last backup began that this process sent whole; 0 = none.",
+		}),
+		failures: f.NewCounter(prometheus.CounterOpts{Name: "narad_backup_failures_total", Help: "Backups that began and were not sent whole."}),
+	}
+}
+
+// Take writes an archive and returns its digest. It does not read the WALs of the members in
+// without. A refusal (model.ErrInvalid, ErrConflict, ErrUnavailable) comes before the first byte; a
+// later failure is also the archive's last entry.
+func (s *Service) Take(ctx context.Context, to io.Writer, without []string) (digest string, err error) {
+	cluster, err := s.opts.Cluster()
+	if err := cmp.Or(err, checkMembers(s.opts.Metadata.Members(), without)); err != nil {
+		return "", err
+	}
+	if !s.busy.TryLock() {
+		return "", fmt.Errorf("%w: this node is sending another backup: wait for its end", model.ErrConflict)
+	}
+	defer s.busy.Unlock()
+	head := Head{Cluster: cluster, Began: s.opts.Clock.Now().UTC(), EntryTypes: catalog.NewestType, Without: without}
+	t := taker{Options: s.opts, out: newWriter(to), extents: map[peer.LogRange]peer.Extent{}}
+	if err = t.take(ctx, head); err != nil {
+		_ = t.out.put(kindFailed, []byte(err.Error())) // if anybody still listens
+	}
+	if err := cmp.Or(err, t.out.to.Flush()); err != nil {
+		s.failures.Inc()
+		s.opts.Logger.Error("backup failed", "err", err)
+		return "", err
+	}
+	s.succeeded.Set(float64(head.Began.Unix()))
+	return hex.EncodeToString(t.out.sum.Sum(nil)), nil
+}
+
+func checkMembers(members []model.Member, without []string) error {
+	for _, id := range without {
+		if !slices.ContainsFunc(members, func(m model.Member) bool { return m.ID == id }) {
+			return fmt.Errorf("%w: without: there is no member %q", model.ErrInvalid, id)
+		}
+	}
+	for _, m := range members {
+		if m.Status == model.MemberDead && !slices.Contains(without, m.ID) {
+			return fmt.Errorf("%w: %s", model.ErrConflict, missing(m.ID))
+		}
+	}
+	return nil
+}
+
+func missing(member string) string {
+	return fmt.Sprintf("cannot read what member %s has accepted and not handed on: bring it back, or leave that out (--without %[1]s)", member)
+}

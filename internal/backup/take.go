@@ -1,0 +1,223 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/narad-mq/narad/internal/catalog"
+	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/peer"
+)
+
+const (
+	retryFor    = 30 * time.Second // one read: a takeover or a restart is over by then
+	retryPause  = 200 * time.Millisecond
+	restartsMax = 16 // times that the compaction of a WAL may overtake its reader
+)
+
+// taker is one backup under way. The package comment says why its steps have this order.
+type taker struct {
+	Options
+	out     *writer
+	extents map[peer.LogRange]peer.Extent // the files of step 1, the offsets of step 4
+}
+
+func (t *taker) take(ctx context.Context, head Head) error {
+	if err := cmp.Or(t.out.putJSON(kindHead, head), t.out.to.Flush()); err != nil {
+		return err
+	}
+	if err := t.readPositions(ctx); err != nil {
+		return err
+	}
+	if err := t.copyBacklogs(ctx, head.Without); err != nil {
+		return err
+	}
+	all, remote, err := t.Metadata.Contents()
+	if err != nil {
+		return err
+	}
+	offsets, err := t.readEnds(ctx, all.Topics)
+	if err != nil {
+		return err
+	}
+	for _, u := range all.Users {
+		if err := t.out.putJSON(kindUser, u); err != nil {
+			return err
+		}
+	}
+	if err := t.out.putJSON(kindManifest, manifest{Offsets: offsets, RemoteChildren: remote}); err != nil {
+		return err
+	}
+	for _, topic := range all.Topics {
+		if err := t.copyTopic(ctx, topic); err != nil {
+			return err
+		}
+	}
+	return t.out.put(kindEnd, nil)
+}
+
+func (t *taker) readPositions(ctx context.Context) error {
+	all, _, err := t.Metadata.Contents()
+	if err != nil {
+		return err
+	}
+	return t.eachExtent(ctx, all.Topics, func(r peer.LogRange, x peer.Extent) { t.extents[r] = x })
+}
+
+func (t *taker) readEnds(ctx context.Context, topics []catalog.TopicContents) (offsets int64, err error) {
+	topics = slices.Clone(topics)
+	slices.SortStableFunc(topics, func(a, b catalog.TopicContents) int { return len(a.Children) - len(b.Children) }) // parents last
+	err = t.eachExtent(ctx, topics, func(r peer.LogRange, x peer.Extent) {
+		x.Files = t.extents[r].Files
+		t.extents[r] = x
+		offsets += x.End - x.Oldest
+	})
+	return offsets, err
+}
+
+// eachExtent passes over topics that are deleted by now; copyTopic finds the same.
+func (t *taker) eachExtent(ctx context.Context, topics []catalog.TopicContents, f func(peer.LogRange, peer.Extent)) error {
+	for _, topic := range topics {
+		for p := range topic.Partitions {
+			r := peer.LogRange{Topic: topic.Name, Incarnation: topic.ID, Partition: p}
+			x, err := askLeader(ctx, t, r, peer.BackupSource.Extent)
+			if errors.Is(err, errDeleted) {
+				break
+			}
+			if err != nil {
+				return err
+			}
+			f(r, x)
+		}
+	}
+	return nil
+}
+
+func (t *taker) copyBacklogs(ctx context.Context, without []string) error {
+	members := t.Metadata.Members()
+	for _, leaves := range []bool{true, false} {
+		for _, m := range members {
+			if m.Draining != leaves || slices.Contains(without, m.ID) {
+				continue
+			}
+			if err := t.copyBacklog(ctx, m); err != nil {
+				return err
+			}
+		}
+	}
+	if !slices.EqualFunc(members, t.Metadata.Members(), func(a, b model.Member) bool { return a.ID == b.ID && a.Draining == b.Draining }) {
+		return errors.New("a member came or went while accepted messages were read: take the backup again")
+	}
+	return nil
+}
+
+func (t *taker) copyBacklog(ctx context.Context, m model.Member) error {
+	var from, end uint64
+	for restarts := 0; restarts <= restartsMax; {
+		var page peer.Backlog
+		if err := t.retry(ctx, func() (err error) {
+			if page, err = t.Source(m).Backlog(ctx, from); err == nil && !t.Metadata.Reach(ctx, page.Index) {
+				return model.ErrBehind
+			}
+			return err
+		}); err != nil {
+			return fmt.Errorf("%s: %w", missing(m.ID), err)
+		}
+		if page.Anew {
+			end, restarts = page.End, restarts+1
+		}
+		for _, record := range page.Records {
+			if err := t.out.put(kindAccepted, record); err != nil {
+				return err
+			}
+		}
+		if from = page.Next; from >= min(end, page.End) {
+			return nil
+		}
+	}
+	return fmt.Errorf("member %s accepts messages faster than the backup is received: take it over a faster link", m.ID)
+}
+
+func (t *taker) copyTopic(ctx context.Context, topic catalog.TopicContents) error {
+	err := t.out.putJSON(kindTopic, topic)
+	for p := 0; err == nil && p < topic.Partitions; p++ {
+		err = t.copyPartition(ctx, peer.LogRange{Topic: topic.Name, Incarnation: topic.ID, Partition: p})
+	}
+	switch {
+	case !errors.Is(err, errDeleted):
+		return err
+	case len(topic.Children) > 0:
+		return fmt.Errorf("topic %s was deleted meanwhile, and its children may lack messages: take the backup again", topic.Name)
+	}
+	return t.out.put(kindDeleted, nil)
+}
+
+func (t *taker) copyPartition(ctx context.Context, r peer.LogRange) error {
+	if _, err := t.view(r); err != nil {
+		return err
+	}
+	x := t.extents[r]
+	if err := t.out.put(kindPartition, x.Encode()); err != nil {
+		return err
+	}
+	for r.From, r.Until = x.Oldest, x.End; r.From < r.Until; {
+		f, err := askLeader(ctx, t, r, peer.BackupSource.Frames)
+		if err != nil {
+			return err
+		}
+		if err := t.out.put(kindFrames, f.Encode()); err != nil {
+			return err
+		}
+		r.From = f.Chunk.Next
+	}
+	return nil
+}
+
+// view is the topic of a range as it stands now, or errDeleted.
+func (t *taker) view(r peer.LogRange) (*model.TopicView, error) {
+	v, ok := t.Metadata.Topic(r.Topic)
+	if !ok || v.ID != r.Incarnation {
+		return nil, errDeleted
+	}
+	return v, nil
+}
+
+// askLeader asks whoever leads a partition, until one answers.
+func askLeader[A any](ctx context.Context, t *taker, r peer.LogRange, ask func(peer.BackupSource, context.Context, peer.LogRange) (A, error)) (a A, err error) {
+	err = t.retry(ctx, func() error {
+		v, err := t.view(r)
+		if err != nil {
+			return err
+		}
+		members := t.Metadata.Members()
+		i := slices.IndexFunc(members, func(m model.Member) bool { return m.ID == v.OwnerOf(r.Partition) })
+		if i < 0 {
+			return fmt.Errorf("%s/%d has no owner", r.Topic, r.Partition)
+		}
+		if a, err = ask(t.Source(members[i]), ctx, r); err != nil {
+			return fmt.Errorf("cannot read %s/%d from member %s: %w", r.Topic, r.Partition, members[i].ID, err)
+		}
+		return nil
+	})
+	return a, err
+}
+
+func (t *taker) retry(ctx context.Context, try func() error) error {
+	for until := t.Clock.Now().Add(retryFor); ctx.Err() == nil; {
+		err := try()
+		if err == nil || errors.Is(err, errDeleted) || errors.Is(err, peer.ErrUnsupported) || t.Clock.Now().After(until) {
+			return err
+		}
+		pause := t.Clock.NewTimer(retryPause)
+		select {
+		case <-pause.C():
+		case <-ctx.Done():
+			pause.Stop()
+		}
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,143 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/narad-mq/narad/internal/catalog"
+	"github.com/narad-mq/narad/internal/clock"
+	"github.com/narad-mq/narad/internal/commitlog"
+	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/peer"
+)
+
+// stage is a cluster in which something happens at an exact read of a backup. Topic a is the
+// parent of b, n1 owns both, and n2 leaves.
+type stage struct {
+	*Service
+	members []model.Member
+	all     catalog.Contents
+	reads   []string
+	at      map[string]func(*stage) error
+	anew    uint64 // pages at which a WAL overtakes its reader
+}
+
+func newStage() *stage {
+	s := &stage{members: []model.Member{{ID: "n1"}, {ID: "n2", Draining: true}}, anew: 1}
+	s.all.Topics = []catalog.TopicContents{
+		{Topic: model.Topic{Name: "a", ID: model.NewIncarnation(), Partitions: 1, Children: []string{"b"}}},
+		{Topic: model.Topic{Name: "b", ID: model.NewIncarnation(), Partitions: 1, Parent: "a"}},
+	}
+	s.Service = New(Options{
+		Metadata: s, Clock: clock.Real(), Logger: quiet, Cluster: func() (model.ID, error) { return model.NewID(), nil },
+		Source: func(m model.Member) peer.BackupSource { return member{s, m.ID} },
+	})
+	return s
+}
+
+func (s *stage) read(what string) error {
+	if s.reads = append(s.reads, what); s.at[what] != nil {
+		return s.at[what](s)
+	}
+	return nil
+}
+
+func (s *stage) Members() []model.Member            { return slices.Clone(s.members) }
+func (s *stage) Reach(context.Context, uint64) bool { return true }
+
+func (s *stage) Contents() (catalog.Contents, []string, error) {
+	return catalog.Contents{Topics: slices.Clone(s.all.Topics)}, nil, s.read("metadata")
+}
+
+func (s *stage) Topic(name string) (*model.TopicView, bool) {
+	return &model.TopicView{Topic: s.all.Topics[name[0]-'a'].Topic, Owners: []string{"n1"}}, true
+}
+
+type member struct {
+	*stage
+	id string
+}
+
+func (m member) Backlog(_ context.Context, from uint64) (peer.Backlog, error) {
+	return peer.Backlog{Records: [][]byte{[]byte(record)}, Next: from + 1, End: from + 2, Anew: from < m.anew}, m.read("wal " + m.id)
+}
+
+func (m member) Extent(_ context.Context, r peer.LogRange) (peer.Extent, error) {
+	position := peer.CopyFile{Name: "consumer.position", Data: fmt.Appendf(nil, "%s at read %d.", r.Topic, len(m.reads))}
+	return peer.Extent{End: 1, Files: []peer.CopyFile{position}}, m.read("extent " + r.Topic)
+}
+
+func (m member) Frames(_ context.Context, r peer.LogRange) (peer.Frames, error) {
+	return peer.Frames{Chunk: commitlog.Chunk{Next: r.Until}}, m.read("frames " + r.Topic)
+}
+
+func TestBAK2AllIsReadBeforeThePlaceItMovesTo(t *testing.T) {
+	s := newStage()
+	var archive strings.Builder
+	_, err := s.Take(t.Context(), &archive, nil)
+	const want = "metadata, extent a, extent b, wal n2, wal n2, wal n1, wal n1, metadata, extent b, extent a, frames a, frames b"
+	if got := strings.Join(s.reads, ", "); err != nil || got != want {
+		t.Errorf("read %s, %v\nwant %s", got, err, want)
+	}
+	if !strings.Contains(archive.String(), "a at read 1.") {
+		t.Error("the position is not the one from before the WALs were read")
+	}
+}
+
+func TestBAK3WhatHappensDuringABackup(t *testing.T) {
+	down := func(*stage) error { return errors.New("down") }
+	recreate := func(i int) func(*stage) error {
+		return func(s *stage) error { s.all.Topics[i].ID = model.NewIncarnation(); return model.ErrTopicChanged }
+	}
+	for _, c := range []struct {
+		at   string
+		do   func(*stage) error
+		want string
+	}{
+		{"frames a", func(s *stage) error { s.at = nil; return down(s) }, "2 topics, 4 accepted"},
+		{"frames a", down, "cannot read a/0 from member n1: down"},
+		{"wal n1", down, "--without n1"},
+		{"frames b", recreate(1), "1 topics"},
+		{"extent b", recreate(1), "1 topics"},
+		{"frames a", recreate(0), "its children may lack messages"},
+		{"wal n1", func(s *stage) error { s.members[0].Draining = true; return nil }, "came or went"},
+		{"metadata", func(s *stage) error { s.anew = restartsMax; return nil }, "34 accepted"},
+		{"metadata", func(s *stage) error { s.anew = restartsMax + 1; return nil }, "faster link"},
+		{"metadata", func(s *stage) error { _, err := s.Take(t.Context(), io.Discard, nil); return err }, "another backup"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newStage()
+			s.at = map[string]func(*stage) error{c.at: c.do}
+			var archive bytes.Buffer
+			digest, failed := s.Take(t.Context(), &archive, nil)
+			sum, err := verify(t, archive.Bytes())
+			got := fmt.Sprintf("%d topics, %d accepted", sum.Topics, sum.Accepted)
+			if err != nil {
+				got = err.Error()
+			}
+			if !strings.Contains(got, c.want) || digest != sum.Digest || (failed == nil) != (err == nil) {
+				t.Errorf("at %s: %s (%v), want %s", c.at, got, failed, c.want)
+			}
+		})
+	}
+}
+
+func TestBK2ADeadMemberIsLeftOutOnlyByName(t *testing.T) {
+	s := newStage()
+	s.members[1].Status = model.MemberDead
+	var archive bytes.Buffer
+	if _, err := s.Take(t.Context(), &archive, nil); !errors.Is(err, model.ErrConflict) || archive.Len() > 0 {
+		t.Fatalf("%d bytes, %v", archive.Len(), err)
+	}
+	_, failed := s.Take(t.Context(), &archive, []string{"n2"})
+	if sum, err := verify(t, archive.Bytes()); err != nil || len(sum.Without) != 1 || slices.Contains(s.reads, "wal n2") {
+		t.Errorf("%+v, %v, %v; read %v", sum, err, failed, s.reads)
+	}
+}

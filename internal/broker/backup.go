@@ -1,0 +1,68 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/narad-mq/narad/internal/commitlog"
+	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/partition"
+	"github.com/narad-mq/narad/internal/peer"
+	"github.com/narad-mq/narad/internal/replica"
+)
+
+// extentWait is how long Extent waits for the copies to confirm what the log holds.
+const extentWait = 2 * time.Second
+
+// Extent is that of an owned partition; see peer.BackupSource. It waits until all that the log
+// holds is committed: the high watermark of a new leader is below what its predecessor has answered.
+func (b *Broker) Extent(ctx context.Context, r peer.LogRange) (x peer.Extent, err error) {
+	pt, err := b.existing(r)
+	if errors.Is(err, errNotOpened) {
+		return x, nil
+	}
+	if err != nil {
+		return x, err
+	}
+	if x.Files, err = replica.ReadBeside(b.opts.FS, pt.Dir()); err != nil {
+		return x, err
+	}
+	x.Oldest, x.End = pt.Log().OldestOffset(), pt.Log().End()
+	ctx, cancel := context.WithTimeout(ctx, extentWait)
+	defer cancel()
+	for {
+		changed, err := b.Changed(r.Topic, r.Incarnation, r.Partition)
+		if err != nil || pt.Log().HighWatermark() >= x.End {
+			return x, err
+		}
+		select {
+		case <-changed:
+		case <-ctx.Done():
+			return x, fmt.Errorf("%w: the copies of %s have not confirmed offset %d", model.ErrNotEnoughReplicas, pt.Key(), x.End-1)
+		}
+	}
+}
+
+// Frames reads from an owned partition; see peer.BackupSource.
+func (b *Broker) Frames(_ context.Context, r peer.LogRange) (peer.Frames, error) {
+	pt, err := b.existing(r)
+	if err != nil {
+		return peer.Frames{}, err
+	}
+	c, err := pt.Log().FramesBefore(nil, r.From, r.Until, peer.BackupBytesMax)
+	if aged, ok := errors.AsType[*model.AgedOutError](err); ok {
+		return peer.Frames{Chunk: commitlog.Chunk{Next: min(aged.Oldest, r.Until)}, Expired: true}, nil
+	}
+	return peer.Frames{Chunk: c}, err
+}
+
+// existing opens the partition of a range, if it has files.
+func (b *Broker) existing(r peer.LogRange) (*partition.Partition, error) {
+	t, v, err := b.lookupLife(r.Topic, r.Incarnation)
+	if err != nil {
+		return nil, err
+	}
+	return b.get(t, v, r.Partition, false)
+}

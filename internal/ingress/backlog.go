@@ -1,0 +1,51 @@
+package ingress
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+
+	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/peer"
+	"github.com/narad-mq/narad/internal/wal"
+)
+
+// backlogRecordsMax bounds the records of one page of ReadBacklog.
+const backlogRecordsMax = 4096
+
+// ReadBacklog reads a page of the records that may not be in their partitions yet; see
+// peer.BackupSource. It holds up neither the dispatcher nor compaction.
+func (in *Ingress) ReadBacklog(from uint64) (page peer.Backlog, err error) {
+	if page.Anew = from == 0; page.Anew {
+		from = in.log.Checkpoint()
+	}
+	page.End = in.log.Next() // after the checkpoint, which passes a record that waits only once its copy is there
+	r := in.log.NewReader(from)
+	defer func() { err = errors.Join(err, r.Close()) }()
+	for size := 0; r.Seq() < page.End && size < peer.BackupBytesMax && len(page.Records) < backlogRecordsMax; {
+		_, body, err := r.Next()
+		switch {
+		case errors.Is(err, wal.ErrCompacted) && r.Seq() < in.log.Checkpoint():
+			r.Seek(in.log.Checkpoint())
+			page.Anew, page.End = true, in.log.Next()
+		case err != nil:
+			return page, fmt.Errorf("accepted record %d: %w", r.Seq(), err)
+		default:
+			page.Records, size = append(page.Records, bytes.Clone(body)), size+len(body)
+		}
+	}
+	page.Next = r.Seq()
+	return page, nil
+}
+
+// ParseRecord makes a record of another node's WAL an entry for this one's. It keeps nothing of body.
+func ParseRecord(body []byte) (wal.Entry, error) {
+	if len(body) > wal.BodyMax {
+		return nil, fmt.Errorf("ingress record of %d bytes, at most %d", len(body), wal.BodyMax)
+	}
+	f, err := decodeFields(body)
+	if err != nil {
+		return nil, err
+	}
+	return f.record(string(f.topic), model.Incarnation(f.incarnation)), nil
+}

@@ -1,0 +1,180 @@
+// Package preflight finds out what would go wrong if a node started, by trying what a start does.
+// It leaves nothing behind, and disturbs no node that runs.
+package preflight
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"strings"
+	"time"
+
+	"github.com/narad-mq/narad/internal/clock"
+	"github.com/narad-mq/narad/internal/config"
+	"github.com/narad-mq/narad/internal/disk"
+	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/raftnet"
+)
+
+// expiresSoon is from when on the end of a certificate is worth a warning.
+const expiresSoon = 14 * 24 * time.Hour
+
+// Status is how bad a finding is.
+type Status string
+
+// The statuses.
+const (
+	OK   Status = "ok"
+	Warn Status = "warn" // the node would serve, now or once its peers run
+	Fail Status = "fail" // it would not start, or be of no use
+)
+
+// Finding is one thing that was looked at.
+type Finding struct {
+	Status Status `json:"status"`
+	Area   string `json:"area"`
+	Text   string `json:"text"`
+}
+
+// Options is what a node would be started with.
+type Options struct {
+	Config  config.Config // not validated yet
+	Secret  string        // of the cluster
+	Unknown []string      // NARAD_* variables that are no settings
+	FS      disk.FS
+	Clock   clock.Clock
+}
+
+type checker struct {
+	Options
+	area     string
+	findings []Finding
+
+	raft    *raftnet.Probe // nil = its files cannot be used
+	cluster model.ID       // that the data directory is of
+	peers   []answer
+}
+
+// Check looks at all areas, or at the settings alone if they cannot be understood.
+func Check(ctx context.Context, o Options) []Finding {
+	c := &checker{Options: o, area: "settings"}
+	if !c.settings() {
+		return c.findings
+	}
+	for _, step := range []struct {
+		area string
+		run  func()
+	}{
+		{"ports", c.ports}, {"volume", c.volume}, {"limits", c.limits}, {"certificates", c.certificates},
+		{"peers", func() { c.askPeers(ctx) }}, {"clock", c.clocks},
+	} {
+		c.area = step.area
+		step.run()
+	}
+	return c.findings
+}
+
+// note adds a finding for each line of a text.
+func (c *checker) note(s Status, format string, args ...any) {
+	for line := range strings.SplitSeq(fmt.Sprintf(format, args...), "\n") {
+		c.findings = append(c.findings, Finding{s, c.area, line})
+	}
+}
+
+func (c *checker) settings() (understood bool) {
+	invalid := c.Config.Validate()
+	if err := errors.Join(invalid, c.Config.CheckPosture(c.Secret != "")); err != nil {
+		c.note(Fail, "%v", err)
+	} else {
+		c.note(OK, "valid for node %s", c.Config.Cluster.NodeID)
+	}
+	for _, name := range c.Unknown {
+		c.note(Warn, "%s is no setting, and has no effect", name)
+	}
+	for _, why := range c.Config.MisplacedSelf() {
+		c.note(Warn, "other nodes may not find this one: %s", why)
+	}
+	return invalid == nil
+}
+
+func (c *checker) ports() {
+	h := &c.Config.HTTP
+	for _, p := range []struct{ key, network, addr string }{
+		{"http.addr", "tcp", h.Addr}, {"http.addr", "udp", h.Addr}, {"cluster.addr", "tcp", c.Config.Cluster.Addr},
+		{"http.metrics_addr", "tcp", h.MetricsAddr}, {"http.pprof_addr", "tcp", h.PprofAddr},
+	} {
+		if p.addr == "" || p.key == "http.pprof_addr" && p.addr == h.MetricsAddr { // those two may share one
+			continue
+		}
+		l, err := listen(p.network, p.addr)
+		if err != nil {
+			c.note(Fail, "%v: stop what has the port, or change %s", err, p.key)
+			continue
+		}
+		defer l.Close() // all at once, as a node has them
+		c.note(OK, "%s %s is free (%s)", p.network, p.addr, p.key)
+	}
+}
+
+func listen(network, addr string) (io.Closer, error) {
+	if network == "udp" {
+		return net.ListenPacket(network, addr)
+	}
+	return net.Listen(network, addr)
+}
+
+func (c *checker) certificates() {
+	cfg := &c.Config
+	switch pair, err := tls.LoadX509KeyPair(cfg.HTTP.TLSCertFile, cfg.HTTP.TLSKeyFile); {
+	case !cfg.HTTP.TLS():
+		c.note(OK, "none for clients: the API speaks plain HTTP")
+	case err != nil:
+		c.note(Fail, "http.tls_cert_file, http.tls_key_file: %v", err)
+	case len(names(pair.Leaf)) == 0:
+		c.note(Fail, "http.tls_cert_file names no host, so clients refuse it: give it a subjectAltName")
+	default:
+		c.validity("http.tls_cert_file", pair.Leaf)
+	}
+	var files *raftnet.TLS
+	if sec := cfg.Security; cfg.RaftTLS() {
+		files = &raftnet.TLS{CertFile: sec.ClusterTLSCertFile, KeyFile: sec.ClusterTLSKeyFile, CAFile: sec.ClusterTLSCAFile}
+	}
+	probe, chain, err := raftnet.NewProbe(files, c.Clock.Now())
+	if c.raft = probe; err != nil {
+		c.note(Fail, "security.cluster_tls_cert_file, its key or its CA: %v", err)
+	}
+	key := "security.cluster_tls_cert_file"
+	for _, cert := range chain {
+		c.validity(key, cert)
+		key = "the CA of " + key
+	}
+}
+
+func (c *checker) validity(what string, cert *x509.Certificate) {
+	if hosts := names(cert); len(hosts) > 0 {
+		what += " (for " + strings.Join(hosts, ", ") + ")"
+	}
+	switch now, end := c.Clock.Now(), stamp(cert.NotAfter); {
+	case now.Before(cert.NotBefore):
+		c.note(Fail, "%s is valid from %s, and it is %s: look at the clock", what, stamp(cert.NotBefore), stamp(now))
+	case now.After(cert.NotAfter):
+		c.note(Fail, "%s expired at %s: renew it", what, end)
+	case cert.NotAfter.Sub(now) < expiresSoon:
+		c.note(Warn, "%s expires at %s: renew it", what, end)
+	default:
+		c.note(OK, "%s is valid until %s", what, end)
+	}
+}
+
+func names(cert *x509.Certificate) (hosts []string) {
+	for _, ip := range cert.IPAddresses {
+		hosts = append(hosts, ip.String())
+	}
+	return append(hosts, cert.DNSNames...)
+}
+
+func stamp(t time.Time) string { return t.UTC().Format(time.RFC3339) }

@@ -277,7 +277,7 @@ func TestRemoteNames(t *testing.T) {
 		"a": true, "a-1": true, "": false, "1a": false, "-a": false, "A": false, "a_b": false, "a.b": false, "ä": false,
 		"a" + string(bytes.Repeat([]byte("b"), 62)): true, "a" + string(bytes.Repeat([]byte("b"), 63)): false,
 	} {
-		if remoteName(name) != ok {
+		if (model.ValidateRemoteName(name) == nil) != ok {
 			t.Errorf("%q passes %t", name, !ok)
 		}
 	}

@@ -58,13 +58,12 @@ func TestTLS3TheAPIPortSpeaksTLS(t *testing.T) {
 	testutil.Eventually(t, 30*time.Second, answersWith(newCA), "TLS-4: the new certificate")
 }
 
-func TestCFG8ASecuredNodeOfItsOwnStartsAndSaysThatItHasNoTLS(t *testing.T) {
+func TestCFG8ASecuredNodeOfItsOwnNeedsNoSettingForRaft(t *testing.T) {
 	node := securedNode(t, t.TempDir(), "NARAD_CLUSTER_ADDR=:0")
-	node.Addr = ":0"
 	if !node.Launch() {
 		t.Fatal("the node did not start")
 	}
-	if !node.Logged("WARN", "http.tls_cert_file") || !node.Logged("INFO", "raft listens on loopback only") {
-		t.Error("the log does not say what is open and what is not")
+	if !node.Logged("INFO", "raft listens on loopback only") {
+		t.Error("the log does not say that nobody can join it")
 	}
 }

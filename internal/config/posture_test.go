@@ -110,3 +110,13 @@ func TestRefusalsSayTheWayOut(t *testing.T) {
 		}
 	}
 }
+
+func TestCFG8PasswordsInTheClear(t *testing.T) {
+	for key, value := range map[string]string{"http.addr": "127.0.0.1:7942", "http.tls_cert_file": "cert.pem", "security.enabled": "false"} {
+		c := Default()
+		before := c.PasswordsInTheClear()
+		if err := c.Set(key, value); err != nil || !before || c.PasswordsInTheClear() {
+			t.Errorf("by default %v, with %s=%s %v: %v", before, key, value, c.PasswordsInTheClear(), err)
+		}
+	}
+}

@@ -15,6 +15,8 @@ type ChildStatus struct {
 	// For a delay child those that are not due are among them.
 	LagMessages int64 `json:"lag_messages"`
 	LagComplete bool  `json:"lag_complete"` // false: some partition did not report, LagMessages is a lower bound
+
+	RemoteStatus
 }
 
 // Children are the children of a parent, in the order they were attached.
@@ -37,17 +39,28 @@ func (c *Client) Attach(ctx context.Context, parent, child string, delay time.Du
 	return out, err
 }
 
-// Detach ends a link. The child keeps what it has.
+// Detach ends a link. The child keeps what it has. A remote child whose target lacks something is
+// ErrConflict: see Abandon.
 func (c *Client) Detach(ctx context.Context, parent, child string) error {
-	return c.doJSON(ctx, &request{
-		op: opChange, method: http.MethodDelete, path: topicPath(parent, "/children/"+url.PathEscape(child)), want: http.StatusNoContent,
-	}, nil, nil)
+	return c.detach(ctx, parent, child, nil)
+}
+
+func (c *Client) detach(ctx context.Context, parent, child string, query url.Values) error {
+	return c.doJSON(ctx, &request{op: opChange, method: http.MethodDelete, path: childPath(parent, child), query: query, want: http.StatusNoContent}, nil, nil)
+}
+
+func childPath(parent, child string) string {
+	return topicPath(parent, "/children/"+url.PathEscape(child))
 }
 
 // Children lists a parent's children with their lag. Asking opens nothing on the server
 // and costs little.
 func (c *Client) Children(ctx context.Context, parent string) (Children, error) {
+	return c.children(ctx, parent, nil)
+}
+
+func (c *Client) children(ctx context.Context, parent string, query url.Values) (Children, error) {
 	var out Children
-	err := c.doJSON(ctx, &request{op: opRead, method: http.MethodGet, path: topicPath(parent, "/children"), want: http.StatusOK}, nil, &out)
+	err := c.doJSON(ctx, &request{op: opRead, method: http.MethodGet, path: topicPath(parent, "/children"), query: query, want: http.StatusOK}, nil, &out)
 	return out, err
 }

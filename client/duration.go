@@ -146,19 +146,39 @@ func (t AlterTopic) MarshalJSON() ([]byte, error) { return json.Marshal(t.wire()
 // UnmarshalJSON reads the API's form.
 func (t *AlterTopic) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, t.wire()) }
 
-func (c *ChildStatus) wire() any {
-	return &struct {
-		*ChildStatus
-		fieldsOnly
-		Delay *millis `json:"delay_ms"`
-	}{c, fieldsOnly{}, (*millis)(&c.Delay)}
+type childWire struct {
+	*ChildStatus
+	fieldsOnly
+	Delay    *millis  `json:"delay_ms"`
+	Behind   *seconds `json:"lag_seconds,omitempty"`
+	Headroom *seconds `json:"retention_headroom_seconds,omitempty"`
+}
+
+func (c *ChildStatus) wire() *childWire {
+	return &childWire{c, fieldsOnly{}, (*millis)(&c.Delay), (*seconds)(&c.Behind), (*seconds)(&c.Headroom)}
 }
 
 // MarshalJSON writes the API's form.
-func (c ChildStatus) MarshalJSON() ([]byte, error) { return json.Marshal(c.wire()) }
+func (c ChildStatus) MarshalJSON() ([]byte, error) {
+	w := c.wire()
+	if c.Remote == nil {
+		w.Behind = nil
+	}
+	if c.Remote == nil || c.Headroom == Forever {
+		w.Headroom = nil
+	}
+	return json.Marshal(w)
+}
 
 // UnmarshalJSON reads the API's form.
-func (c *ChildStatus) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, c.wire()) }
+func (c *ChildStatus) UnmarshalJSON(b []byte) error {
+	c.Headroom = Forever // unless it says
+	err := json.Unmarshal(b, c.wire())
+	if c.Remote == nil {
+		c.Headroom = 0
+	}
+	return err
+}
 
 func (l *RemoteLimits) wire() any {
 	return &struct {

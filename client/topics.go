@@ -32,6 +32,7 @@ type Topic struct {
 	AttachEpoch   string        `json:"attach_epoch,omitempty"`   // of a child; new on each attach
 	FanoutDelay   time.Duration `json:"-"`                        // of a delay child
 	AttachOffsets []int64       `json:"attach_offsets,omitempty"` // of a child: where its copy begins, by parent partition
+	Remote        *RemoteChild  `json:"remote,omitempty"`         // of a remote child, which has no partitions here
 }
 
 // PartitionStats describes one partition of a topic.
@@ -40,7 +41,8 @@ type PartitionStats struct {
 	Segments        int    `json:"segments"`
 	OldestOffset    int64  `json:"oldest_offset"`
 	NextOffset      int64  `json:"next_offset"`
-	HighWatermark   int64  `json:"high_watermark"` // one past the last visible offset
+	HighWatermark   int64  `json:"high_watermark"`         // one past the last visible offset
+	FirstUnsettled  int64  `json:"first_unsettled_offset"` // the first offset that is not acked
 	SizeBytes       int64  `json:"size_bytes"`
 	OldestSegmentAt int64  `json:"oldest_segment_at,omitempty"`
 	OwnerNode       string `json:"owner_node"`

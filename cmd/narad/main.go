@@ -19,6 +19,7 @@ import (
 const (
 	exitOK      = 0
 	exitFailure = 1
+	exitStuck   = 2 // what is waited for needs a person
 	exitUsage   = 64
 )
 
@@ -62,6 +63,9 @@ func run(ctx context.Context, args []string, io stdio) int {
 	fmt.Fprintf(io.err, "narad: %v\n", err)
 	if text := advice(err); text != "" {
 		fmt.Fprintln(io.err, text)
+	}
+	if errors.Is(err, errStuck) {
+		return exitStuck
 	}
 	return exitFailure
 }

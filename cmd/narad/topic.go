@@ -19,7 +19,7 @@ import (
 func topicCommand(r *remote) *cobra.Command {
 	c := group("topic", "Create, list, describe, alter, link and delete topics",
 		topicCreate(r), topicList(r), topicDescribe(r), topicAlter(r), topicSchema(r), topicDelete(r),
-		topicAttach(r), topicDetach(r), topicChildren(r), topicWait(r))
+		topicAttach(r), topicDetach(r), topicChildren(r), topicWait(r), topicPause(r), topicResume(r), topicSkip(r))
 	c.Aliases = []string{"topics"}
 	return c
 }

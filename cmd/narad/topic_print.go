@@ -12,6 +12,10 @@ import (
 func printTopics(w io.Writer, topics []client.Topic) {
 	fmt.Fprintln(w, "NAME\tPARTITIONS\tRETENTION\tROLE")
 	for _, t := range topics {
+		if t.Remote != nil {
+			fmt.Fprintf(w, "%s\t-\t-\tchild on remote %s\n", t.Name, t.Remote.Name)
+			continue
+		}
 		fmt.Fprintf(w, "%s\t%d\t%s\t%s\n", t.Name, t.Partitions, durationText(t.Retention), roleText(t.Role))
 	}
 }
@@ -24,6 +28,10 @@ func roleText(role string) string {
 }
 
 func printTopic(w io.Writer, t client.Topic) {
+	if t.Remote != nil {
+		printStub(w, t)
+		return
+	}
 	fmt.Fprintf(w, "Topic:\t%s\n", t.Name)
 	fmt.Fprintf(w, "Partitions:\t%d\n", t.Partitions)
 	fmt.Fprintf(w, "Replicas:\t%d, at least %d in sync\n", max(t.Replicas, 1), max(t.MinInSync, 1))
@@ -43,6 +51,9 @@ func printTopic(w io.Writer, t client.Topic) {
 
 func printTopicDetails(w io.Writer, t client.TopicDetails) {
 	printTopic(w, t.Topic)
+	if t.Remote != nil {
+		return
+	}
 	if t.SchemaVersion > 0 {
 		fmt.Fprintf(w, "Schema:\tversion %d\n", t.SchemaVersion)
 	}

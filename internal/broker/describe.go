@@ -27,6 +27,9 @@ func (b *Broker) Describe(v *model.TopicView, p int) (model.PartitionStats, erro
 	}
 	out.Segments, out.SizeBytes = st.Segments, st.SizeBytes
 	out.OldestOffset, out.NextOffset, out.HighWatermark = st.OldestOffset, st.HighWatermark, st.HighWatermark
+	if out.FirstUnsettled = st.OldestOffset; st.HighWatermark > st.OldestOffset {
+		out.FirstUnsettled = max(st.OldestOffset, b.frontier(v, p))
+	}
 	if !st.OldestSegmentAt.IsZero() {
 		out.OldestSegmentAt = st.OldestSegmentAt.Unix()
 	}
@@ -34,6 +37,22 @@ func (b *Broker) Describe(v *model.TopicView, p int) (model.PartitionStats, erro
 		out.BehindBytes = t.open(p).Leader().Behind()
 	}
 	return out, nil
+}
+
+// frontier is the first offset of a partition that is not acked; 0 if its file cannot be read.
+func (b *Broker) frontier(v *model.TopicView, p int) int64 {
+	if t := b.entry(v.Name); t != nil && t.id == v.ID {
+		if pt := t.open(p); pt != nil {
+			if g := pt.Gauges(); g.Loaded {
+				return g.Frontier
+			}
+		}
+	}
+	stored, err := b.storedFrontier(v.Name, v.ID, p)
+	if err != nil {
+		return 0
+	}
+	return stored
 }
 
 // peek waits for an open or close of the partition that is under way. clean is false for a

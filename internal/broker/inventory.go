@@ -87,7 +87,7 @@ func (i *inventory) look(t *topic, p int, s *slot) {
 func (i *inventory) open(t *topic, p int, pt *partition.Partition, known *snapshot) *snapshot {
 	g := pt.Gauges()
 	if !g.Loaded {
-		f, err := i.storedFrontier(t, p)
+		f, err := i.b.storedFrontier(t.name, t.id, p)
 		if err != nil {
 			return nil
 		}
@@ -121,19 +121,19 @@ func (i *inventory) closed(t *topic, p int, known *snapshot) *snapshot {
 	}
 	next := &snapshot{stats: known.stats}
 	var err error
-	if next.frontier, err = i.storedFrontier(t, p); err != nil {
+	if next.frontier, err = i.b.storedFrontier(t.name, t.id, p); err != nil {
 		return nil
 	}
 	return next
 }
 
 // storedFrontier is the oldest unresolved offset by the consumer files.
-func (i *inventory) storedFrontier(t *topic, p int) (int64, error) {
-	dir, err := datadir.PartitionDir(i.b.opts.DataDir, t.name, p)
+func (b *Broker) storedFrontier(name string, id model.Incarnation, p int) (int64, error) {
+	dir, err := datadir.PartitionDir(b.opts.DataDir, name, p)
 	if err != nil {
 		return 0, err
 	}
-	pos, err := position.Load(i.b.opts.FS, dir, t.id)
+	pos, err := position.Load(b.opts.FS, dir, id)
 	if errors.Is(err, fs.ErrNotExist) {
 		pos, err = model.NoPosition(), nil
 	}

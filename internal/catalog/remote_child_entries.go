@@ -76,6 +76,22 @@ func (t *txn) checkStub(parent, stub *model.Topic) error {
 	if twin, taken := t.caseTwin(stub.Name); taken {
 		return refusef(model.ErrNameTaken, "%q exists", twin)
 	}
+	return checkRoom(parent, stub, t.eachStub)
+}
+
+// Fits refuses what apply would for the parent, and for the remote children there are.
+func (c AttachRemote) Fits(parent *model.Topic, stubs []*model.Topic) error {
+	return checkRoom(parent, new(c.stub()), func(f func(*model.Topic) error) error {
+		for _, other := range stubs {
+			if err := f(other); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func checkRoom(parent, stub *model.Topic, eachStub func(func(*model.Topic) error) error) error {
 	if err := linkable(parent, stub); err != nil {
 		return err
 	}
@@ -83,7 +99,7 @@ func (t *txn) checkStub(parent, stub *model.Topic) error {
 		return refusef(model.ErrConflict, "retention of %q is %d ms, a parent of remote children needs %d or forever", parent.Name, parent.RetentionMS, model.RemoteRetentionMin)
 	}
 	siblings := 0
-	return t.eachStub(func(other *model.Topic) error {
+	return eachStub(func(other *model.Topic) error {
 		if other.Parent == parent.Name {
 			siblings++
 		}

@@ -9,13 +9,13 @@ import (
 
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
+	"github.com/narad-mq/narad/internal/sender"
 )
 
 // Bounds of a listing (FO-10).
 const (
-	askBudget  = 2 * time.Second // for the other owners of a parent, all of them
-	askAtOnce  = 16
-	lagUnknown = -1
+	askBudget = 2 * time.Second // for the other owners of a parent, all of them
+	askAtOnce = 16
 )
 
 // Peers reaches the cursors of other nodes; node is a member id. A node that is dead or
@@ -33,6 +33,8 @@ type Child struct {
 	// that report; LagComplete is false while some do not, and the sum a lower bound.
 	LagMessages int64 `json:"lag_messages"`
 	LagComplete bool  `json:"lag_complete"`
+
+	*RemoteStatus // nil for a local child
 }
 
 // Children lists a parent's children in attach order. It opens no log and counts as a
@@ -40,26 +42,48 @@ type Child struct {
 // report.
 func (e *Engine) Children(ctx context.Context, parent *model.TopicView) []Child {
 	out := make([]Child, 0, len(parent.Children))
-	remote := e.askOwners(ctx, parent)
-	for _, name := range parent.Children {
-		view, ok := e.opts.Replica.Topic(name)
-		if !ok || view.Parent != parent.Name {
+	reports := e.Reports(ctx, parent)
+	for _, view := range e.childrenOf(parent) {
+		cursors, ok := reports[view.Name]
+		if !ok {
 			continue
 		}
-		child := Child{Name: name, DelayMS: view.FanoutDelayMS, LagComplete: true}
-		for p := range parent.Partitions {
-			lag := int64(lagUnknown)
-			if parent.OwnerOf(p) == e.opts.Node {
-				lag = e.lag(parent, view, p).lag()
-			} else if l, ok := remote[cursorKey{parent.Name, p, name}]; ok && l.Epoch == view.AttachEpoch {
-				lag = l.lag()
-			}
-			child.LagMessages += max(lag, 0)
-			child.LagComplete = child.LagComplete && lag != lagUnknown
+		child := Child{Name: view.Name, DelayMS: view.FanoutDelayMS}
+		child.LagMessages, child.LagComplete = peer.TotalLag(cursors)
+		if view.Remote != nil {
+			child.RemoteStatus = remoteStatus(parent, view, cursors)
 		}
 		out = append(out, child)
 	}
 	return out
+}
+
+// Reports are the cursors of a parent on all nodes, by child and partition; nil where the owner did not
+// report.
+func (e *Engine) Reports(ctx context.Context, parent *model.TopicView) map[string][]*peer.CursorLag {
+	out, others := map[string][]*peer.CursorLag{}, e.askOwners(ctx, parent)
+	for _, child := range e.childrenOf(parent) {
+		cursors := make([]*peer.CursorLag, parent.Partitions)
+		for p := range cursors {
+			if parent.OwnerOf(p) == e.opts.Node {
+				cursors[p] = e.lag(parent, child, p)
+			} else if l, ok := others[cursorKey{parent.Name, p, child.Name}]; ok && l.Epoch == child.AttachEpoch {
+				cursors[p] = &l
+			}
+		}
+		out[child.Name] = cursors
+	}
+	return out
+}
+
+// childrenOf are the children that agree with their parent's view, in attach order.
+func (e *Engine) childrenOf(parent *model.TopicView) (views []*model.TopicView) {
+	for _, name := range parent.Children {
+		if v, ok := e.opts.Replica.Topic(name); ok && v.Parent == parent.Name {
+			views = append(views, v)
+		}
+	}
+	return views
 }
 
 // Cursors reports this node's cursors of a parent to another node: of one child, or of
@@ -70,48 +94,52 @@ func (e *Engine) Cursors(_ context.Context, parent, child string) ([]peer.Cursor
 		return nil, fmt.Errorf("%w: %s", model.ErrTopicNotFound, parent)
 	}
 	var out []peer.CursorLag
-	for _, name := range view.Children {
-		of, ok := e.opts.Replica.Topic(name)
-		if !ok || of.Parent != parent || child != "" && child != name {
+	for _, of := range e.childrenOf(view) {
+		if child != "" && child != of.Name {
 			continue
 		}
 		for p := range view.Partitions {
-			if l := e.lag(view, of, p); l.lag() != lagUnknown {
-				out = append(out, peer.CursorLag(l))
+			if l := e.lag(view, of, p); l != nil {
+				out = append(out, *l)
 			}
 		}
 	}
 	return out, nil
 }
 
-// cursorLag is what is known of one cursor; the zero Epoch says nothing.
-type cursorLag peer.CursorLag
-
-// lag is how far the cursor is behind.
-func (l cursorLag) lag() int64 {
-	if l.Epoch == "" {
-		return lagUnknown
+// lag looks at one cursor of this node; nil = its lag is not known. That of a remote child is known
+// before it runs, so that the child can be detached right after its attach.
+func (e *Engine) lag(parent, child *model.TopicView, p int) *peer.CursorLag {
+	k := cursorKey{parent.Name, p, child.Name}
+	l := &peer.CursorLag{Child: child.Name, Epoch: child.AttachEpoch, Partition: p, Next: notStarted}
+	if c := e.set.get(k); c != nil && c.link.same(parent, child) {
+		l.Next, l.OldestPendingMS = c.next.Load(), c.head.Load() // before the high watermark: it only grows
+		if c.stream != nil {
+			l.Remote = new(c.report())
+		}
 	}
-	return max(l.HighWatermark-l.Next, 0)
-}
-
-// lag looks at one cursor of this node.
-func (e *Engine) lag(parent, child *model.TopicView, p int) cursorLag {
-	c := e.set.get(cursorKey{parent.Name, p, child.Name})
-	if c == nil || !c.link.same(parent, child) {
-		return cursorLag{}
+	if l.Next == notStarted && child.Remote != nil && parent.OwnerOf(p) == e.opts.Node {
+		l.Next, l.Remote = e.startOf(k, child), &model.StreamReport{State: string(sender.Running)}
 	}
-	next := c.next.Load() // before the high watermark: it only grows
+	if l.Next == notStarted {
+		return nil
+	}
 	high, exact, err := e.opts.Parents.Tail(parent.Name, parent.ID, p)
-	if next == notStarted || !exact || err != nil {
-		return cursorLag{}
+	if !exact || err != nil {
+		return nil
 	}
-	return cursorLag{Child: child.Name, Epoch: c.link.epoch, Partition: p, Next: next, HighWatermark: high, OldestPendingMS: c.head.Load()}
+	l.HighWatermark = high
+	if l.Remote != nil {
+		if s, err := e.opts.Remote.Describe(parent, p); err == nil {
+			l.Remote.AckFrontier = &s.FirstUnsettled
+		}
+	}
+	return l
 }
 
 // askOwners collects what the other owners of a parent's partitions report, each asked
 // once about all children.
-func (e *Engine) askOwners(ctx context.Context, parent *model.TopicView) map[cursorKey]cursorLag {
+func (e *Engine) askOwners(ctx context.Context, parent *model.TopicView) map[cursorKey]peer.CursorLag {
 	var owners []string
 	for p := range parent.Partitions {
 		if o := parent.OwnerOf(p); o != "" && o != e.opts.Node && !slices.Contains(owners, o) {
@@ -124,7 +152,7 @@ func (e *Engine) askOwners(ctx context.Context, parent *model.TopicView) map[cur
 	ctx, cancel := context.WithTimeout(ctx, askBudget)
 	defer cancel()
 	var mu sync.Mutex // guards found
-	found := map[cursorKey]cursorLag{}
+	found := map[cursorKey]peer.CursorLag{}
 	var group sync.WaitGroup
 	slots := make(chan struct{}, askAtOnce)
 	for _, owner := range owners {
@@ -140,7 +168,7 @@ func (e *Engine) askOwners(ctx context.Context, parent *model.TopicView) map[cur
 			defer mu.Unlock()
 			for _, l := range cursors {
 				if parent.OwnerOf(l.Partition) == owner {
-					found[cursorKey{parent.Name, l.Partition, l.Child}] = cursorLag(l)
+					found[cursorKey{parent.Name, l.Partition, l.Child}] = l
 				}
 			}
 		})

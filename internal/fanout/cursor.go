@@ -9,6 +9,7 @@ import (
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/sender"
 )
 
 var (
@@ -37,9 +38,11 @@ type cursor struct {
 	asked   bool   // what is at next was found unreadable, and is read once more
 	unsure  unsure
 
+	stream *sender.Stream // to the target of a remote child; nil = a local one
+
 	next atomic.Int64 // first offset not known to be in the child; notStarted
 	high atomic.Int64 // the parent's high watermark at the last look
-	head atomic.Int64 // commit time of the record at next while the gate holds it back; 0 = none
+	head atomic.Int64 // commit time of the record at next while it waits; 0 = none
 
 	stop context.CancelFunc
 	done chan struct{}
@@ -84,6 +87,9 @@ func (c *cursor) main(ctx context.Context) {
 		c.saveLast()
 	}
 	c.file.release()
+	if c.stream != nil {
+		c.stream.Close()
+	}
 	if err != nil && !over(err) && ctx.Err() == nil {
 		c.warn("fanout: cursor stopped; it starts again", err)
 	}
@@ -198,28 +204,16 @@ func (c *cursor) copySlab(ctx context.Context, next int64) (pauseKind, error) {
 			return p, err
 		}
 	}
+	if c.stream != nil {
+		return c.sendSlab(ctx, next)
+	}
 	buf := c.e.buffer()
 	defer c.e.putBuffer(buf)
-	slab, err := c.read(ctx, buf, next)
-	var failed *commitlog.ReadError
-	if errors.As(err, &failed) && failed.Unreadable() {
-		return c.unreadable(failed, next)
+	slab, err := c.read(ctx, buf, next, c.e.opts.MaxBatchRecords, c.e.opts.MaxBatchBytes)
+	if err != nil {
+		return c.readFailed(err, next)
 	}
 	c.asked = false
-	var aged *model.AgedOutError
-	if errors.As(err, &aged) && aged.Oldest > next {
-		c.dropped(aged.Oldest-next, "records aged out of the parent before they were copied")
-		return c.advance(aged.Oldest)
-	}
-	if err != nil {
-		if !over(err) {
-			c.warn("fanout: read parent slab", err)
-		}
-		return pauseKind{}, err
-	}
-	if slab.Skipped > 0 {
-		c.dropped(slab.Skipped, "damaged records of the parent were passed over")
-	}
 	if len(slab.Records) > 0 {
 		if c.link.delayMS > 0 {
 			c.head.Store(slab.Records[0].CommittedAt) // overdue until it is shipped
@@ -230,14 +224,43 @@ func (c *cursor) copySlab(ctx context.Context, next int64) (pauseKind, error) {
 		}
 		c.unsure.copied(slab.Next)
 	}
-	c.head.Store(slab.Gated)
+	return c.pass(slab, next)
+}
+
+// pass moves the position from next behind a slab that the child has, or says what to wait for.
+func (c *cursor) pass(slab commitlog.Slab, next int64) (pauseKind, error) {
+	if slab.Skipped > 0 {
+		c.dropped(slab.Skipped, "damaged records of the parent were passed over")
+	}
 	if slab.Next != next {
 		return c.advance(slab.Next)
 	}
+	c.head.Store(slab.Gated)
 	if slab.Gated == 0 {
 		return pauseKind{forCommit: true}, nil
 	}
 	return pauseKind{sleep: dueIn(c.e.nowMS(), slab.Gated, c.link.delayMS)}, nil
+}
+
+// readFailed deals with the error of a read at next.
+func (c *cursor) readFailed(err error, next int64) (pauseKind, error) {
+	var failed *commitlog.ReadError
+	if errors.As(err, &failed) && failed.Unreadable() {
+		return c.unreadable(failed, next)
+	}
+	c.asked = false
+	var aged *model.AgedOutError
+	if errors.As(err, &aged) && aged.Oldest > next {
+		if c.stream != nil {
+			c.e.log.Error("fanout: remote child lost records the remote never received", c.attrs("remote", c.link.stub.Remote.Name, "from", next, "to", aged.Oldest)...)
+		}
+		c.dropped(aged.Oldest-next, "records aged out of the parent before they were copied")
+		return c.advance(aged.Oldest)
+	}
+	if !over(err) {
+		c.warn("fanout: read parent slab", err)
+	}
+	return pauseKind{}, err
 }
 
 // unreadable deals with records at next that the disk does not give: they are left alone for
@@ -256,9 +279,9 @@ func (c *cursor) unreadable(err *commitlog.ReadError, next int64) (pauseKind, er
 
 // read is one slab: filled at once from a backlog, with one linger at the end of the
 // log, so that a trickle still ships soon and a stream in large commits.
-func (c *cursor) read(ctx context.Context, buf *slabBuffer, next int64) (commitlog.Slab, error) {
+func (c *cursor) read(ctx context.Context, buf *slabBuffer, next int64, records, bytes int) (commitlog.Slab, error) {
 	o := &c.e.opts
-	lim := commitlog.SlabLimit{MaxRecords: o.MaxBatchRecords, MaxBytes: o.MaxBatchBytes, MaxCommittedAt: gateAt(c.e.nowMS(), c.link.delayMS)}
+	lim := commitlog.SlabLimit{MaxRecords: records, MaxBytes: bytes, MaxCommittedAt: gateAt(c.e.nowMS(), c.link.delayMS)}
 	first, err := o.Parents.Slab(c.at.parent, c.link.parentID, c.at.partition, buf.stored[:0], next, lim)
 	if err != nil {
 		return first, err
@@ -298,7 +321,9 @@ func (c *cursor) advance(next int64) (pauseKind, error) {
 	c.copied = c.copied.from(next - c.next.Load())
 	err := c.save(next)
 	c.next.Store(next)
-	c.head.Store(0)
+	if c.stream == nil || next >= c.high.Load() { // a recovery point stays until the next is read
+		c.head.Store(0)
+	}
 	if next > c.high.Load() {
 		c.high.Store(next)
 	}

@@ -54,6 +54,7 @@ type Options struct {
 	Parents   Parents
 	Placement ingress.Placement // of the children
 	Peers     Peers             // nil = this node has none
+	Remote    Remote            // may be zero while there is no remote child
 	Clock     clock.Clock
 	Logger    *slog.Logger
 	Registry  prometheus.Registerer // nil = unregistered

@@ -24,7 +24,8 @@ type link struct {
 	epoch             string
 	origin            uint64 // of its copies, with the parent's partition
 	delayMS           int64
-	offsets           []int64 // attach point by parent partition; nil = not recorded
+	offsets           []int64      // attach point by parent partition; nil = not recorded
+	stub              *model.Topic // of a remote child; nil = a local one
 	counts            *linkCounts
 }
 
@@ -36,8 +37,12 @@ func linkOf(parent, child *model.TopicView) (*link, bool) {
 	}
 	epoch := fnv.New64a()
 	_, _ = epoch.Write([]byte(child.AttachEpoch)) // it never fails
+	var stub *model.Topic
+	if child.Remote != nil {
+		stub = &child.Topic
+	}
 	return &link{
-		parent: parent.Name, child: child.Name, parentID: parent.ID, childID: child.ID,
+		parent: parent.Name, child: child.Name, parentID: parent.ID, childID: child.ID, stub: stub,
 		epoch: child.AttachEpoch, origin: epoch.Sum64(), delayMS: child.FanoutDelayMS, offsets: child.AttachOffsets,
 	}, true
 }

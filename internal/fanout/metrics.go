@@ -15,6 +15,7 @@ type metrics struct {
 	e                        *Engine
 	reg                      prometheus.Registerer // nil = unregistered
 	lag, dueLag              *prometheus.Desc
+	remote                   remoteGauges
 	committed, dropped       *prometheus.CounterVec
 	batchRecords, batchBytes prometheus.Histogram
 
@@ -42,7 +43,7 @@ func newMetrics(reg prometheus.Registerer, e *Engine) *metrics {
 		}))
 	}
 	m := &metrics{
-		e: e, reg: reg, known: map[linkName]*linkCounts{},
+		e: e, reg: reg, remote: newRemoteGauges(), known: map[linkName]*linkCounts{},
 		lag: prometheus.NewDesc("narad_fanout_lag_messages",
 			"Parent high watermark minus cursor.", labels, nil),
 		dueLag: prometheus.NewDesc("narad_fanout_due_lag_seconds",
@@ -98,12 +99,17 @@ func (m *metrics) prune(links map[string]*link) {
 func (m *metrics) Describe(ch chan<- *prometheus.Desc) {
 	ch <- m.lag
 	ch <- m.dueLag
+	ch <- m.remote.state
+	ch <- m.remote.lag
+	ch <- m.remote.headroom
+	ch <- m.remote.success
 }
 
 // Collect implements prometheus.Collector; it touches memory only.
 func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	var running []*cursor
 	m.e.set.each(func(c *cursor) { running = append(running, c) })
+	m.collectRemote(ch, running)
 	now := m.e.nowMS()
 	for _, c := range running {
 		next := c.next.Load()

@@ -160,6 +160,9 @@ func (r *reconciler) start(k cursorKey, l *link) bool {
 		c.stop()
 		return false
 	}
+	if l.stub != nil {
+		c.stream = r.e.opts.Remote.Sender.Open(l.stub, l.parentID, k.partition)
+	}
 	r.e.set.by[k] = c
 	r.e.cursors.Go(func() { c.main(ctx) })
 	return true

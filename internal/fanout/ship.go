@@ -65,7 +65,7 @@ func (c *cursor) target() (*placement, error) {
 		return nil, errGone
 	}
 	child, ok := c.e.opts.Replica.Topic(c.at.child)
-	if !ok || !c.link.same(parent, child) || child.Partitions < 1 {
+	if !ok || !c.link.same(parent, child) || child.Partitions < 1 && child.Remote == nil {
 		return nil, errGone
 	}
 	return &placement{

@@ -29,6 +29,9 @@ func (a *API) Change(ctx context.Context, op noderpc.Op, ch peer.Change) peer.An
 		req: req, resp: &answer, stopping: &a.stopping, start: a.clock.Now(), onBehalf: true,
 		caller: access.OnBehalf(ch.Caller), topic: ch.Topic, child: ch.Child, route: &unmatched,
 	}
+	if ch.Force {
+		c.query = "force=true"
+	}
 	err := a.change(c, op, ch)
 	switch {
 	case err == nil:

@@ -14,6 +14,7 @@ import (
 
 // Links changes fan-out links: package topics, on the leader.
 type Links interface {
+	RemoteLinks
 	// CheckAttach refuses what a request gets wrong by itself.
 	CheckAttach(req topics.AttachRequest) error
 	Attach(ctx context.Context, req topics.AttachRequest) (parent *model.TopicView, err error)
@@ -28,6 +29,7 @@ type Children interface {
 type attachBody struct {
 	Child   string `json:"child"`
 	DelayMS int64  `json:"delay_ms"`
+	topics.RemoteTarget
 }
 
 // attachChild serves POST /v1/topics/{parent}/children (AC-1 to AC-12).
@@ -43,6 +45,9 @@ func (a *API) attachChild(c *call, be *Backends) error {
 	req := topics.AttachRequest{Parent: c.topic, Child: b.Child, DelayMS: b.DelayMS, Caller: c.caller.Identity()}
 	if err := be.Links.CheckAttach(req); err != nil {
 		return err
+	}
+	if b.RemoteTarget != (topics.RemoteTarget{}) {
+		return a.attachRemote(c, be, req, b.RemoteTarget)
 	}
 	extra := slog.String("child", b.Child)
 	err = mayLink(c, be, req.Child, (*access.Caller).MayAttach)
@@ -81,37 +86,37 @@ func mayLink(c *call, be *Backends, child string, may func(by *access.Caller, p,
 // listChildren serves GET /v1/topics/{parent}/children (FO-10).
 func (a *API) listChildren(c *call, be *Backends) error {
 	names := [...]string{"partitions"}
-	var p [len(names)]param
-	if err := queryParams(c.query, names[:], p[:]); err != nil {
-		return err
-	}
-	// The detail is of remote children: it adds nothing to local ones.
-	if _, err := boolParam("partitions", p[0]); err != nil {
+	partitions, err := queryFlag(c.query, names, false)
+	if err != nil {
 		return err
 	}
 	view, err := readable(c, be)
 	if err != nil {
 		return err
 	}
+	children := be.Children.Children(c.req.Context(), view)
+	for _, child := range children {
+		child.Trim(partitions, c.caller.Admin())
+	}
 	return a.sendJSON(c, 200, struct {
 		Parent   string            `json:"parent"`
 		ParentID model.Incarnation `json:"parent_id"`
 		Children []fanout.Child    `json:"children"`
-	}{view.Name, view.ID, be.Children.Children(c.req.Context(), view)})
+	}{view.Name, view.ID, children})
 }
 
 // detachChild serves DELETE /v1/topics/{parent}/children/{child} (DC-1 to DC-15).
 func (a *API) detachChild(c *call, be *Backends) error {
 	names := [...]string{"force"}
-	var p [len(names)]param
-	if err := queryParams(c.query, names[:], p[:]); err != nil {
-		return err
-	}
-	if _, err := boolParam("force", p[0]); err != nil { // of remote children; ignored (DC-5)
+	force, err := queryFlag(c.query, names, false)
+	if err != nil {
 		return err
 	}
 	extra := slog.String("child", c.child)
-	err := mayLink(c, be, c.child, (*access.Caller).MayDetach)
+	err = mayLink(c, be, c.child, (*access.Caller).MayDetach)
+	if err == nil && abandons(be, force, c.child) {
+		return a.abandon(c, be, "topic.detach", extra)
+	}
 	if err == nil && c.mustForward(be) {
 		return a.forward(c, be, forwarded{
 			change: peer.Change{Topic: c.topic, Child: c.child},

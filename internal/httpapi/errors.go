@@ -1,8 +1,10 @@
 package httpapi
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 
@@ -26,6 +28,9 @@ func translate(op string, err error) *refusal {
 	if errors.As(err, &in) {
 		return inMessage(in.Index, translate(op, in.Err))
 	}
+	if d, ok := errors.AsType[*model.DetailedError](err); ok {
+		return detailed(d)
+	}
 	r, ok := model.RefuseClient(err)
 	var answered *peer.StatusError
 	switch {
@@ -41,6 +46,15 @@ func translate(op string, err error) *refusal {
 		r = model.Refusal{Status: 500, Code: codeInternal, Text: op + " failed"}
 	}
 	return &refusal{status: r.Status, code: r.Code, text: r.Text, retryAfter: r.RetryAfter, plain: r.Plain, cause: err}
+}
+
+// detailed is the answer that has an error's details beside its text and code.
+func detailed(d *model.DetailedError) *refusal {
+	r := &refusal{status: d.Status, code: d.Code, text: d.Text}
+	if more, err := json.Marshal(d.Details); err == nil {
+		r.from = &relay{status: d.Status, contentType: typeJSON, body: fmt.Appendf(bytes.TrimSuffix(r.body(), []byte("}\n")), ",%s\n", more[1:])}
+	}
+	return r
 }
 
 // outcomeUnknown is E-CP2: the change may still be applied. cause is for the log.

@@ -251,11 +251,19 @@ paths:
               $ref: "#/components/schemas/AttachChild"
       responses:
         "200":
-          description: The parent after the attach.
+          description: The parent after the attach of a local child, or what a dry run found.
           content:
             application/json:
               schema:
-                $ref: "#/components/schemas/Topic"
+                oneOf:
+                  - $ref: "#/components/schemas/Topic"
+                  - $ref: "#/components/schemas/AttachDryRun"
+        "201":
+          description: The stub of a remote child.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/CreatedStub"
         "400":
           $ref: "#/components/responses/Refused"
         "401":
@@ -266,12 +274,16 @@ paths:
           $ref: "#/components/responses/NotFound"
         "409":
           $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/CheckFailed"
         "415":
           $ref: "#/components/responses/MediaType"
         "429":
           $ref: "#/components/responses/TryLater"
         "500":
           $ref: "#/components/responses/Failed"
+        "502":
+          $ref: "#/components/responses/CheckFailed"
         "503":
           $ref: "#/components/responses/Unavailable"
   /v1/topics/{parent}/children/{child}:
@@ -301,6 +313,124 @@ paths:
           $ref: "#/components/responses/NotFound"
         "409":
           $ref: "#/components/responses/Conflict"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /v1/topics/{parent}/children/{child}/pause:
+    parameters:
+      - $ref: "#/components/parameters/parent"
+      - $ref: "#/components/parameters/child"
+    post:
+      operationId: pauseChild
+      summary: Stop a remote child where it is
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/PauseChild"
+      responses:
+        "200":
+          description: The stub after the change.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Topic"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "415":
+          $ref: "#/components/responses/MediaType"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /v1/topics/{parent}/children/{child}/resume:
+    parameters:
+      - $ref: "#/components/parameters/parent"
+      - $ref: "#/components/parameters/child"
+    post:
+      operationId: resumeChild
+      summary: Check the target of a remote child, and have it go on at once
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/ResumeChild"
+      responses:
+        "200":
+          description: The stub after the change.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Topic"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/CheckFailed"
+        "415":
+          $ref: "#/components/responses/MediaType"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "502":
+          $ref: "#/components/responses/CheckFailed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /v1/topics/{parent}/children/{child}/skip:
+    parameters:
+      - $ref: "#/components/parameters/parent"
+      - $ref: "#/components/parameters/child"
+    post:
+      operationId: skipRecord
+      summary: Give up the record that a remote child is blocked on
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/SkipRecord"
+      responses:
+        "200":
+          description: The stub after the change.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Topic"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "415":
+          $ref: "#/components/responses/MediaType"
         "429":
           $ref: "#/components/responses/TryLater"
         "500":
@@ -485,6 +615,8 @@ paths:
           $ref: "#/components/responses/Forbidden"
         "404":
           $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
         "410":
           $ref: "#/components/responses/Gone"
         "421":
@@ -539,6 +671,8 @@ paths:
           $ref: "#/components/responses/Forbidden"
         "404":
           $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
         "410":
           $ref: "#/components/responses/Gone"
         "413":
@@ -1454,6 +1588,12 @@ components:
         application/json:
           schema:
             $ref: "#/components/schemas/Error"
+    CheckFailed:
+      description: A member cannot check the target, or something else answers in its place.
+      content:
+        application/json:
+          schema:
+            $ref: "#/components/schemas/Error"
     Gone:
       description: The lease has ended, or the record is no longer there.
       content:
@@ -1719,6 +1859,30 @@ components:
         error:
           type: string
           description: for people
+        class:
+          type: string
+          description: of remote_check_failed, what is wrong
+        checks:
+          type: array
+          description: of remote_check_failed, what each member found
+          items:
+            $ref: "#/components/schemas/RemoteCheck"
+        blocked_at:
+          $ref: "#/components/schemas/BlockedRecord"
+        lag_messages:
+          type: integer
+          description: of unshipped_records, committed and not at the target
+        lag_complete:
+          type: boolean
+          description: of unshipped_records, every partition has reported
+        dispatch_backlog:
+          type: object
+          description: of unshipped_records, accepted and not committed, by member
+        not_answering:
+          type: array
+          description: of unshipped_records, members whose backlog is not known
+          items:
+            type: string
         code:
           type: string
           description: for programs; docs/errors.md says what each means
@@ -1762,6 +1926,10 @@ components:
             - topic_name_taken
             - topic_changed
             - delayed_child
+            - remote_child
+            - remote_check_failed
+            - not_blocked
+            - unshipped_records
             - idempotency_key_reused
             - idempotency_key_unsettled
             - too_many_idempotency_keys
@@ -1855,6 +2023,8 @@ components:
         fanout_delay_ms:
           type: integer
           description: of a delay child
+        remote:
+          $ref: "#/components/schemas/RemoteChild"
         attach_offsets:
           type: array
           description: of a child; where its copy begins, by partition of the parent
@@ -1887,6 +2057,159 @@ components:
         lag_complete:
           type: boolean
           description: false while a partition does not report; the lag is a lower bound then
+        remote:
+          $ref: "#/components/schemas/RemoteChild"
+        paused:
+          type: boolean
+          description: this and all below are of remote children
+        state:
+          type: string
+          description: of the worst partition; running, paused, unknown, or why nothing is sent
+        needs_attention:
+          type: boolean
+          description: the state lasts until a person acts
+        advice:
+          type: string
+          description: what is wrong, and the way out
+        lag_seconds:
+          type: number
+          description: the recovery point, the age of the oldest record that the target lacks
+        retention_headroom_seconds:
+          type: number
+          description: until retention may take that record; absent if it never does
+        source_drained:
+          type: boolean
+          description: all before the start offsets is acked in the parent
+        blocked_at:
+          $ref: "#/components/schemas/BlockedRecord"
+        target_verified_at:
+          type: [string, "null"]
+          description: the oldest of the last checks that the owners passed
+        last_success_at:
+          type: [string, "null"]
+          description: when the target last accepted records
+        partitions:
+          type: array
+          description: with partitions=true
+          items:
+            $ref: "#/components/schemas/RemotePartition"
+    RemoteChild:
+      type: object
+      required: [name, topic, lanes]
+      properties:
+        name:
+          type: string
+          description: of the remote
+        topic:
+          type: string
+          description: the target
+        target_id:
+          type: string
+          description: the life of the target that was attached
+        from:
+          type: string
+          enum: [attach, unconsumed, earliest]
+        lanes:
+          type: integer
+        paused:
+          type: boolean
+        pause_reason:
+          type: string
+        paused_by:
+          type: string
+          description: for admins
+        paused_at_ms:
+          type: integer
+        skip:
+          type: object
+          description: offsets that were given up, by partition
+        created_by:
+          type: string
+          description: for admins
+    RemotePartition:
+      type: object
+      required: [partition, node, start_offset, state]
+      properties:
+        partition:
+          type: integer
+        node:
+          type: string
+        start_offset:
+          type: integer
+        next_offset:
+          type: [integer, "null"]
+          description: the first that the target may lack; null where the owner did not report
+        high_watermark:
+          type: [integer, "null"]
+        ack_frontier:
+          type: [integer, "null"]
+          description: the first that is not acked in the parent
+        state:
+          type: string
+        last_success_at:
+          type: [string, "null"]
+        blocked_at:
+          $ref: "#/components/schemas/BlockedRecord"
+    BlockedRecord:
+      type: [object, "null"]
+      required: [partition, offset, state]
+      properties:
+        partition:
+          type: integer
+        offset:
+          type: integer
+        state:
+          type: string
+          enum: [rejected_record, record_too_large]
+    CreatedStub:
+      allOf:
+        - $ref: "#/components/schemas/Topic"
+        - type: object
+          properties:
+            warnings:
+              type: array
+              items:
+                type: string
+    AttachDryRun:
+      type: object
+      required: [dry_run, attach_offsets, checks, warnings]
+      properties:
+        dry_run:
+          type: boolean
+        attach_offsets:
+          type: array
+          items:
+            type: integer
+        checks:
+          type: array
+          items:
+            $ref: "#/components/schemas/RemoteCheck"
+        warnings:
+          type: array
+          items:
+            type: string
+        capabilities:
+          $ref: "#/components/schemas/RemoteCapabilities"
+    PauseChild:
+      type: object
+      properties:
+        reason:
+          type: string
+          description: printable, 256 bytes at most
+    ResumeChild:
+      type: object
+      properties:
+        accept_target:
+          type: boolean
+          description: also if the target was made again
+    SkipRecord:
+      type: object
+      required: [partition, offset]
+      properties:
+        partition:
+          type: integer
+        offset:
+          type: integer
     AttachChild:
       type: object
       required: [child]
@@ -1896,6 +2219,20 @@ components:
         delay_ms:
           type: integer
           description: fixed as long as the child is attached
+        remote:
+          type: string
+          description: makes a remote child; the fields below need it
+        remote_topic:
+          type: string
+          description: the target, by default named like the parent
+        from:
+          type: string
+          enum: [attach, unconsumed, earliest]
+        lanes:
+          type: integer
+          description: requests in flight for each partition, 1 (the default) to 8
+        dry_run:
+          type: boolean
     TopicPage:
       type: object
       required: [next_page_token, topics]
@@ -1939,6 +2276,9 @@ components:
         high_watermark:
           type: integer
           description: one past the last visible offset
+        first_unsettled_offset:
+          type: integer
+          description: the first offset that is not acked
         size_bytes:
           type: integer
         oldest_segment_at:

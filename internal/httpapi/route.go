@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/narad-mq/narad/internal/noderpc"
+	"github.com/narad-mq/narad/internal/topics"
 )
 
 // route is a row of the table of routes.
@@ -37,6 +38,9 @@ var routes = [...]route{
 	{method: "POST", path: "/v1/topics/{parent}/children", op: "attach child", handle: (*API).attachChild, change: noderpc.OpAttachChild},
 	{method: "GET", path: "/v1/topics/{parent}/children", op: "list children", handle: (*API).listChildren},
 	{method: "DELETE", path: "/v1/topics/{parent}/children/{child}", op: "detach child", handle: (*API).detachChild, change: noderpc.OpDetachChild},
+	{method: "POST", path: "/v1/topics/{parent}/children/{child}/pause", op: "pause child", handle: changeRemoteChild[topics.Pause]("pause"), change: noderpc.OpPauseChild},
+	{method: "POST", path: "/v1/topics/{parent}/children/{child}/resume", op: "resume child", handle: changeRemoteChild[topics.Resume]("resume"), change: noderpc.OpResumeChild},
+	{method: "POST", path: "/v1/topics/{parent}/children/{child}/skip", op: "skip record", handle: changeRemoteChild[topics.Skip]("skip"), change: noderpc.OpSkipRecord},
 
 	{method: "POST", path: "/v1/users", op: "create user", handle: (*API).createUser, change: noderpc.OpCreateUser},
 	{method: "GET", path: "/v1/users", op: "list users", handle: (*API).listUsers},

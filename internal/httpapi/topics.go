@@ -126,7 +126,7 @@ func mayManage(c *call, be *Backends) error {
 	if !ok {
 		return nil
 	}
-	return c.caller.MayManage(&view.Topic)
+	return c.caller.MayManage(&topics.Managed(be.Directory, view).Topic)
 }
 
 // listTopics serves GET /v1/topics. A page is filtered after it was cut (AZ-3), so a
@@ -175,7 +175,7 @@ func pageLimit(p param) (int, error) {
 // several copies, how many of them have to be in sync.
 func shown(view *model.TopicView) model.Topic {
 	topic := view.Topic
-	topic.Role = topic.LinkRole()
+	topic.Role, topic.Remote = topic.LinkRole(), topic.Remote.Anonymous()
 	if topic.Copies() > 1 {
 		topic.MinInSync = topic.MinCopies()
 	}
@@ -323,18 +323,18 @@ func (a *API) auditGroups(c *call, groups []alterGroup, status int, err error) {
 // deleteTopic serves DELETE /v1/topics/{topic}.
 func (a *API) deleteTopic(c *call, be *Backends) error {
 	names := [...]string{"force"}
-	var p [len(names)]param
-	if err := queryParams(c.query, names[:], p[:]); err != nil {
-		return err
-	}
-	if _, err := boolParam("force", p[0]); err != nil {
+	force, err := queryFlag(c.query, names, false)
+	if err != nil {
 		return err
 	}
 	var extra []slog.Attr
 	if view, ok := be.Directory.Topic(c.topic); ok {
 		extra = append(extra, slog.String("incarnation", string(view.ID)))
 	}
-	err := mayManage(c, be)
+	err = mayManage(c, be)
+	if err == nil && abandons(be, force, c.topic) {
+		return a.abandon(c, be, "topic.delete", extra...)
+	}
 	if err == nil && c.mustForward(be) {
 		return a.forward(c, be, forwarded{change: peer.Change{Topic: c.topic}, event: "topic.delete", target: c.topic})
 	}

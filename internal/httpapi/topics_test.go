@@ -149,7 +149,7 @@ func TestTopicsDescribe(t *testing.T) {
 	n.do(t, "POST", "/v1/topics/t/produce?partition=1", "hello").expect(t, 202, "")
 	n.take(t, "t", "partition=1")
 	got := n.do(t, "GET", "/v1/topics/t", "")
-	got.expect(t, 200, `"schema_version":0,"partition_stats":[{"index":0,"segments":0,"oldest_offset":0,"next_offset":0,"high_watermark":0,"size_bytes":0,"owner_node":"n1","status":"ok"}`)
+	got.expect(t, 200, `"schema_version":0,"partition_stats":[{"index":0,"segments":0,"oldest_offset":0,"next_offset":0,"high_watermark":0,"first_unsettled_offset":0,"size_bytes":0,"owner_node":"n1","status":"ok"}`)
 	got.expect(t, 200, `{"index":1,"segments":1,"oldest_offset":0,"next_offset":1,"high_watermark":1,`)
 	want := "name id partitions retention_ms visibility_timeout_ms max_in_flight_per_partition max_acked_ahead_per_partition created_at role schema_version partition_stats"
 	if names := strings.Join(fields(t, got.body), " "); names != want {

@@ -123,6 +123,10 @@ func (in *Ingress) open(topic string) (*model.TopicView, error) {
 	if _, err := model.ParseIncarnation(string(view.ID)); err != nil {
 		return nil, fmt.Errorf("topic %q: %w", view.Name, err) // would not decode again
 	}
+	if err := view.CheckLocal(); err != nil {
+		in.metrics.rejections.WithLabelValues(view.Name, rejectRemoteChild).Inc()
+		return nil, err
+	}
 	if view.Parent != "" && view.FanoutDelayMS > 0 {
 		in.metrics.rejections.WithLabelValues(view.Name, rejectDelayedChild).Inc()
 		return nil, model.ErrDelayedChild

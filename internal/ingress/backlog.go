@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
 
@@ -36,6 +37,26 @@ func (in *Ingress) ReadBacklog(from uint64) (page peer.Backlog, err error) {
 	}
 	page.Next = r.Seq()
 	return page, nil
+}
+
+// BacklogOf is Backlog for one topic: at 0, all that this node had accepted for it is in its partitions.
+// It reads for as long as ctx allows.
+func (in *Ingress) BacklogOf(ctx context.Context, topic string) (n int64, err error) {
+	for next, end := uint64(0), uint64(1); next < end && ctx.Err() == nil; {
+		page, err := in.ReadBacklog(next)
+		if err != nil {
+			return 0, err
+		}
+		if next = page.Next; page.Anew {
+			end = page.End
+		}
+		for _, body := range page.Records {
+			if f, err := decodeFields(body); err != nil || string(f.topic) == topic { // what does not decode may be of it
+				n++
+			}
+		}
+	}
+	return n, ctx.Err()
 }
 
 // ParseRecord makes a record of another node's WAL an entry for this one's. It keeps nothing of body.

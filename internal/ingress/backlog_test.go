@@ -43,3 +43,26 @@ func TestBAK2ReadBacklogFollowsRecordsThatMove(t *testing.T) {
 		t.Error("the last record was not met at a new place")
 	})
 }
+
+func TestRC12BacklogOfOneTopic(t *testing.T) {
+	w := newWorld()
+	w.create("stuck", idA, 3)
+	for p := range 3 {
+		w.own("stuck", p, "n1")
+	}
+	w.node("n1").set(func(n *node) { n.alive, n.refuse = false, refuseAll })
+	run(t, w, func(t *testing.T, in *Ingress) {
+		backlog := func(topic string, want int64) {
+			t.Helper()
+			if got, err := in.BacklogOf(bg, topic); got != want || err != nil {
+				t.Errorf("backlog of %s: %d, %v; want %d", topic, got, err, want)
+			}
+		}
+		batches(t, in, "stuck", 1, 5, text("s"))
+		backlog("stuck", 5)
+		backlog("other", 0)
+		w.node("n1").set(func(n *node) { n.alive, n.refuse = true, nil })
+		after(10 * time.Second)
+		backlog("stuck", 0)
+	})
+}

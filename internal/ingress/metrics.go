@@ -20,6 +20,7 @@ type metrics struct {
 // Reasons of narad_produce_rejections_total.
 const (
 	rejectDelayedChild = "delayed_child"
+	rejectRemoteChild  = "remote_child"
 	rejectSchema       = "schema"
 )
 

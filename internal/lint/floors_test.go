@@ -34,6 +34,7 @@ var floors = map[string]floor{
 	"internal/backup":     {level: 5},
 	"internal/reclaim":    {level: 5},
 
+	"internal/sender":  {level: 4, also: []string{"internal/remote"}},
 	"internal/broker":  {level: 4},
 	"internal/ingress": {level: 4},
 	"internal/remote":  {level: 4},

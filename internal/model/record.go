@@ -139,6 +139,7 @@ type PartitionStats struct {
 	OldestOffset    int64  `json:"oldest_offset"`
 	NextOffset      int64  `json:"next_offset"` // where the next record goes
 	HighWatermark   int64  `json:"high_watermark"`
+	FirstUnsettled  int64  `json:"first_unsettled_offset"` // the first offset that is not acked
 	SizeBytes       int64  `json:"size_bytes"`
 	OldestSegmentAt int64  `json:"oldest_segment_at,omitempty"` // Unix seconds
 	OwnerNode       string `json:"owner_node"`

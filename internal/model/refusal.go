@@ -53,6 +53,7 @@ var refusals = [...]refusalRow{
 	{is: ErrBadHandle, status: 400, code: "invalid_receipt_handle"},
 	{is: ErrTooLarge, status: 413, code: "message_too_large"},
 	{is: ErrDelayedChild, status: 409, code: "delayed_child"},
+	{is: ErrRemoteChild, status: 409, code: "remote_child", own: true},
 	{is: ErrNotOwner, status: 421, code: "not_owner"},
 	{is: ErrDamaged, status: 410, code: "record_unreadable", text: "record is unreadable"},
 	{is: ErrNotLinked, status: 404, code: "not_linked"},

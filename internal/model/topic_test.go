@@ -138,7 +138,7 @@ func TestPartitionStatsJSON(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const want = `{"index":1,"segments":0,"oldest_offset":0,"next_offset":0,"high_watermark":0,"size_bytes":0,` +
+	const want = `{"index":1,"segments":0,"oldest_offset":0,"next_offset":0,"high_watermark":0,"first_unsettled_offset":0,"size_bytes":0,` +
 		`"owner_node":"n1","status":"ok"}`
 	if string(b) != want {
 		t.Errorf("got  %s\nwant %s", b, want)

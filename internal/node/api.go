@@ -93,6 +93,7 @@ func (n *Node) openRoutes(context.Context) error {
 			n.purges.Deleted(name, id)
 		},
 		Defaults: n.cfg.Topic,
+		Remote:   topics.RemoteOptions{Registry: n.remotes, Store: n.store, Nodes: everyNode{n}},
 	})
 	n.poller = n.startPoller()
 	n.backups = n.newBackups()

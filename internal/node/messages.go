@@ -20,6 +20,7 @@ import (
 	"github.com/narad-mq/narad/internal/replica"
 	"github.com/narad-mq/narad/internal/router"
 	"github.com/narad-mq/narad/internal/schema"
+	"github.com/narad-mq/narad/internal/sender"
 	"github.com/narad-mq/narad/internal/topics"
 	"github.com/narad-mq/narad/internal/wal"
 )
@@ -159,10 +160,13 @@ func (n *Node) handOn(ctx context.Context, records [][]byte) error {
 
 func (n *Node) openFanout(context.Context) (err error) {
 	f := n.cfg.Fanout
+	send := sender.New(sender.Options{Replica: n.store, Remotes: n.remotes, Clock: n.clk, Logger: n.log, Registry: n.reg})
+	n.store.Subscribe(send.TopicChanged) // ends with the store
 	n.fanout, err = fanout.Open(fanout.Options{
 		FS: disk.OS{}, DataDir: n.dataDir(), Node: n.cfg.Cluster.NodeID,
 		Replica: n.store, Leader: n.store, Parents: n.broker, Placement: n.router, Peers: n.router,
-		Clock: n.clk, Logger: n.log, Registry: n.reg,
+		Remote: fanout.Remote{Sender: send, Describe: n.broker.Describe},
+		Clock:  n.clk, Logger: n.log, Registry: n.reg,
 		MaxBatchRecords: f.MaxBatchRecords, MaxBatchBytes: f.MaxBatchBytes, Linger: time.Duration(f.LingerMS) * time.Millisecond,
 	})
 	if err == nil {

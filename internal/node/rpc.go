@@ -108,6 +108,7 @@ func (n *Node) servePeers() {
 	s.ServeTokens(queue)
 	s.ServeStats(queue, n.broker)
 	s.ServeCursors(n.fanout)
+	s.ServeBacklog(n.ingress.BacklogOf)
 	s.ServePurge(n.reclaimer)
 	s.ServeStatus(n.status)
 	s.ServeRemotes(n.remotes.Answer)

@@ -48,10 +48,14 @@ const (
 	OpReadBacklog         Op = 52
 	OpReadExtent          Op = 53
 	OpReadFrames          Op = 54
+	OpPauseChild          Op = 56
+	OpResumeChild         Op = 57
+	OpSkipRecord          Op = 58
+	OpCountBacklog        Op = 59
 )
 
 // opCount is one past the highest operation.
-const opCount = 55
+const opCount = 60
 
 // opNames are the metric labels, by operation.
 var opNames = [opCount]string{
@@ -62,6 +66,7 @@ var opNames = [opCount]string{
 	OpCommitProduceBatch: "commit_produce_batch",
 	OpCreateUser:         "create_user", OpUpdateUser: "update_user", OpDeleteUser: "delete_user",
 	OpAttachChild: "attach_child", OpDetachChild: "detach_child", OpFanoutCursors: "fanout_cursors",
+	OpPauseChild: "pause_child", OpResumeChild: "resume_child", OpSkipRecord: "skip_record", OpCountBacklog: "count_backlog",
 	OpExtendAck: "extend_ack", OpNack: "nack", OpGetTopic: "get_topic", OpJoinCluster: "join_cluster",
 	OpGetAssignment: "get_assignment", OpAppliedIndex: "applied_index", OpTokenRegister: "token_register", OpTokenNotify: "token_notify",
 	OpAckBatch: "ack_batch", OpNodeStatus: "node_status", OpForgetServer: "forget_server",

@@ -16,9 +16,10 @@ import (
 type Change struct {
 	// Topic is the topic, the parent of a link, the user or the member; "" where the JSON names it.
 	Topic  string
-	Child  string          // of a detach
+	Child  string          // of a link that exists
 	Caller access.Identity // who asks; the leader checks it again
 	JSON   []byte          // nil where the operation has none
+	Force  bool            // of a delete or a detach that ends a remote child
 }
 
 // Answer is what the leader answers the client, passed on as it is.
@@ -42,7 +43,8 @@ const (
 	hasTopic fields = 1 << iota
 	hasChild
 	hasJSON
-	hasName // the topic, optional and last: the user's name, where the JSON does not tell it
+	hasName  // the topic, optional and last: the user's name, where the JSON does not tell it
+	hasForce // optional and last
 )
 
 // changeOps are the operations of metadata writes.
@@ -52,13 +54,16 @@ var changeOps = [...]struct {
 }{
 	{noderpc.OpCreateTopic, hasJSON},
 	{noderpc.OpAlterTopic, hasTopic | hasJSON},
-	{noderpc.OpDeleteTopic, hasTopic},
+	{noderpc.OpDeleteTopic, hasTopic | hasForce},
 	{noderpc.OpCreateUser, hasJSON | hasName},
 	{noderpc.OpUpdateUser, hasJSON | hasName},
 	{noderpc.OpDeleteUser, hasJSON | hasName},
 	{noderpc.OpAttachChild, hasTopic | hasJSON},
-	{noderpc.OpDetachChild, hasTopic | hasChild},
 	{noderpc.OpRemoteWrite, hasJSON},
+	{noderpc.OpDetachChild, hasTopic | hasChild | hasForce},
+	{noderpc.OpPauseChild, hasTopic | hasChild | hasJSON},
+	{noderpc.OpResumeChild, hasTopic | hasChild | hasJSON},
+	{noderpc.OpSkipRecord, hasTopic | hasChild | hasJSON},
 	{noderpc.OpRebalance, hasJSON},
 	{noderpc.OpDecommission, hasTopic | hasJSON},
 	{noderpc.OpChangePartition, hasTopic | hasJSON},
@@ -89,6 +94,9 @@ func (ch *Change) encode(e *noderpc.Encoder, has fields) error {
 		e.AppendBytes(ch.JSON)
 	}
 	appendIdentity(e, ch.Caller)
+	if has&hasForce != 0 && ch.Force {
+		e.AppendBool(true)
+	}
 	if has&hasName != 0 && ch.Topic != "" {
 		e.AppendStr(ch.Topic)
 	}
@@ -116,6 +124,9 @@ func decodeChange(d *noderpc.Decoder, has fields) (ch Change, err error) {
 		ch.JSON = d.Bytes()
 	}
 	ch.Caller = identity(d)
+	if has&hasForce != 0 && d.More() {
+		ch.Force = d.Bool()
+	}
 	if has&hasName != 0 && d.More() {
 		ch.Topic = d.Str()
 	}

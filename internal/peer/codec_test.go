@@ -237,6 +237,7 @@ func controlMessages() []message {
 		changeMessage("create topic", hasJSON, Change{Caller: bob, JSON: []byte("{}")}, str("{}")+str("bob")+"0000000000000102"),
 		changeMessage("alter topic", hasTopic|hasJSON, Change{Topic: "t", Caller: bob, JSON: []byte("{}")}, str("t")+str("{}")+str("bob")+"0000000000000102"),
 		changeMessage("detach", hasTopic|hasChild, Change{Topic: "p", Child: "c"}, str("p")+str("c")+str("")+"0000000000000000"),
+		changeMessage("forced delete", hasTopic|hasForce, Change{Topic: "p", Force: true}, str("p")+str("")+"0000000000000000"+"01"),
 		changeMessage("delete user", hasJSON|hasName, Change{Topic: "eve", Caller: bob, JSON: []byte{}}, str("")+str("bob")+"0000000000000102"+str("eve")),
 		{
 			name:   "forget",

@@ -86,8 +86,8 @@ func requestDecoders(level model.ReleaseLevel) []func(b []byte) (v any, again []
 			return j, nil, err
 		},
 		func(b []byte) (any, []byte, error) {
-			ch, err := decodeChange(noderpc.NewDecoder(b), hasTopic|hasChild|hasJSON)
-			return ch, encoded(func(e *noderpc.Encoder) { _ = ch.encode(e, hasTopic|hasChild|hasJSON) }), err
+			ch, err := decodeChange(noderpc.NewDecoder(b), hasTopic|hasChild|hasJSON|hasForce)
+			return ch, encoded(func(e *noderpc.Encoder) { _ = ch.encode(e, hasTopic|hasChild|hasJSON|hasForce) }), err
 		},
 		func(b []byte) (any, []byte, error) {
 			ch, err := decodeChange(noderpc.NewDecoder(b), hasJSON|hasName)

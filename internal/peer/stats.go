@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/noderpc"
@@ -119,6 +120,19 @@ type CursorLag struct {
 	// OldestPendingMS is when the record at Next was committed, Unix milliseconds; 0 when
 	// there is none or it is not known.
 	OldestPendingMS int64 `json:"oldest_pending_ms,omitempty"`
+
+	Remote *model.StreamReport `json:"remote,omitempty"` // of a remote child
+}
+
+// TotalLag is how many records the cursors are behind; a lower bound unless complete, which takes that
+// none is nil.
+func TotalLag(cursors []*CursorLag) (lag int64, complete bool) {
+	for _, c := range cursors {
+		if c != nil {
+			lag += max(c.HighWatermark-c.Next, 0)
+		}
+	}
+	return lag, !slices.Contains(cursors, nil)
 }
 
 // Cursors reports the cursors that run on this node, of one child or of all ("").

@@ -36,7 +36,7 @@ type Details struct {
 // asked or does not answer in time, or whose directory cannot be read, is a placeholder:
 // reading a description never fails for the state of one partition (TG-2).
 func (r *Router) Describe(ctx context.Context, topic string, partition int) (Details, error) {
-	view, err := r.Table.topic(topic)
+	view, err := r.Table.topicOrStub(topic)
 	if err != nil {
 		return Details{}, err
 	}

@@ -91,6 +91,14 @@ func (t *Table) Members() []Target { return t.members().list }
 
 // topic is the view of a topic, once the replica's word counts.
 func (t *Table) topic(name string) (*model.TopicView, error) {
+	v, err := t.topicOrStub(name)
+	if err != nil {
+		return nil, err
+	}
+	return v, v.CheckLocal()
+}
+
+func (t *Table) topicOrStub(name string) (*model.TopicView, error) {
 	if !t.replica.CaughtUp() {
 		return nil, fmt.Errorf("%w: replica has not caught up with the leader since start", model.ErrUnavailable)
 	}

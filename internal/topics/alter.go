@@ -44,7 +44,12 @@ func (m *Manager) Alter(ctx context.Context, name string, r AlterRequest) (*mode
 		return nil, invalid("no field to change")
 	}
 	for _, apply := range groups {
-		err := m.compareAndSet(name, r.Caller, func(v *model.TopicView) error { return apply(ctx, v, r) })
+		err := m.compareAndSet(name, r.Caller, func(v *model.TopicView) error {
+			if err := v.CheckLocal(); err != nil {
+				return err
+			}
+			return apply(ctx, v, r)
+		})
 		if err != nil {
 			return nil, err
 		}

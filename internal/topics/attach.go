@@ -91,14 +91,22 @@ func (m *Manager) Attach(ctx context.Context, r AttachRequest) (*model.TopicView
 	return v, nil
 }
 
-// Detach unlinks a child, which keeps its messages, schemas and consumers (DC-1).
+// Detach unlinks a child, which keeps its messages, schemas and consumers (DC-1). A remote one is
+// deleted, if its target has everything (RC-12).
 func (m *Manager) Detach(ctx context.Context, parent, child string, caller access.Identity) error {
+	return m.detach(ctx, parent, child, caller, false)
+}
+
+func (m *Manager) detach(ctx context.Context, parent, child string, caller access.Identity, force bool) error {
 	return m.changeLink(ctx, caller, parent, child, func(by *access.Caller, p, c *model.TopicView) error {
 		if err := mayLink(by.MayDetach(&p.Topic, &c.Topic), p, c); err != nil {
 			return err
 		}
 		if c.Parent != p.Name {
 			return fmt.Errorf("%w: %q is not a child of %q", model.ErrNotLinked, c.Name, p.Name)
+		}
+		if c.Remote != nil {
+			return m.remove(ctx, c, caller, force)
 		}
 		return m.Store.Propose(ctx, catalog.UnlinkChild{Parent: p.Name, ParentID: p.ID, Child: c.Name, ChildID: c.ID})
 	})
@@ -191,7 +199,7 @@ func (m *Manager) createUnder(ctx context.Context, by *access.Caller, r CreateRe
 	if err := by.MayManageStill(&parent.Topic); err != nil {
 		return nil, err
 	}
-	if err := checkHeadroom(parent.RetentionMS, r.DelayMS); err != nil {
+	if err := firstError(parent.CheckLocal(), checkHeadroom(parent.RetentionMS, r.DelayMS)); err != nil {
 		return nil, err
 	}
 	if r.Partitions == 0 {

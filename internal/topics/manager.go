@@ -51,6 +51,7 @@ type Options struct {
 	Users access.Reader
 	// Tails are asked where a child's copy begins.
 	Tails  Tails
+	Remote RemoteOptions
 	Node   string // this node's member id, for log lines
 	Clock  clock.Clock
 	Logger *slog.Logger
@@ -127,11 +128,8 @@ func (m *Manager) tryCreate(ctx context.Context, r CreateRequest, rec model.Topi
 	if err := by.MayCreate(r.Name, nil); err != nil {
 		return nil, err
 	}
-	if existing, taken := m.Store.NameTaken(rec.Name); taken {
-		if existing == rec.Name {
-			return nil, model.ErrTopicExists
-		}
-		return nil, fmt.Errorf("%w: %q exists", model.ErrNameTaken, existing)
+	if err := m.checkNameFree(rec.Name); err != nil {
+		return nil, err
 	}
 	if r.Parent != "" {
 		return m.createUnder(ctx, by, r, rec)
@@ -182,21 +180,16 @@ func (m *Manager) newTopic(r CreateRequest) (model.Topic, error) {
 	return rec, err
 }
 
-// Delete removes a topic from the metadata and hands its incarnation to OnDeleted
-// (TD-1). Children become standalone (TD-2).
-func (m *Manager) Delete(ctx context.Context, name string, caller access.Identity) error {
-	unlock, err := m.locks.lock(ctx, foldName(name))
-	if err != nil {
-		return err
+// checkNameFree refuses a name that a topic has, in whatever letter case.
+func (m *Manager) checkNameFree(name string) error {
+	switch existing, taken := m.Store.NameTaken(name); {
+	case !taken:
+		return nil
+	case existing == name:
+		return model.ErrTopicExists
+	default:
+		return fmt.Errorf("%w: %q exists", model.ErrNameTaken, existing)
 	}
-	defer unlock()
-	return m.compareAndSet(name, caller, func(v *model.TopicView) error {
-		err := m.Store.Propose(ctx, catalog.RemoveTopic{Name: name, ID: v.ID})
-		if err == nil {
-			m.OnDeleted(name, v.ID)
-		}
-		return err
-	})
 }
 
 // compareAndSet runs a change against the topic as it stands, if the caller may
@@ -211,7 +204,7 @@ func (m *Manager) compareAndSet(name string, caller access.Identity, change func
 		if !ok {
 			return model.ErrTopicNotFound
 		}
-		if err = by.MayManageStill(&v.Topic); err == nil {
+		if err = by.MayManageStill(&Managed(m.Store, v).Topic); err == nil {
 			err = change(v)
 		}
 		if try == 0 && changedUnder(err) {

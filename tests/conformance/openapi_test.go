@@ -6,11 +6,14 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/narad-mq/narad/internal/topics"
 )
 
 const httpapiDir = "../../internal/httpapi"
@@ -303,7 +306,7 @@ func typed(want, v any) bool {
 	case string:
 		switch v := v.(type) {
 		case nil:
-			return true // null counts as absent in requests; no answer holds one
+			return true // null counts as absent
 		case string:
 			return want == "string"
 		case bool:
@@ -367,9 +370,9 @@ var notHere = []unshown{
 	{` 421$|^Move\.|^PartitionStats\.behind_bytes`, "needs partitions that move"},
 	{`/(forget|decommission|rebalance) 501$`, "needs a leader of an older release"},
 	{`^POST \S+/decommission 204$|^Member\.decommission_blocked`, "takes a node out of the cluster"},
-	{`^DELETE /v1/topics/\{topic\} 409$`, "needs remote children"},
-	{`^DELETE \S+/children/\{child\} 409$`, "needs a change under the request"},
 	{`/backup 409$`, "needs a dead member, or a backup that lasts"},
+	{`/(children|resume) (412|502)$|^Error\.not_answering$`, "needs a member that does not answer, or a proxy before a target"},
+	{`/pause 409$`, "needs a change under the request"},
 	{`^Status\.degraded`, "needs expired Raft TLS"},
 	{`^(PATCH|DELETE) /v1/remotes/\S+ (409|412)$|/reencrypt-remotes 409$|^Reencrypted\.failed\[`, "needs a change under the request, or of the nodes' secrets"},
 	{`^RemoteList\.(lingering|not_answering)`, "needs a member that is cut off"},
@@ -450,7 +453,11 @@ func openAPI(p *probe) {
 		here := strings.NewReplacer("{topic}", topic, "{parent}", topic, "{child}", child, "{username}", s.user).Replace(route)
 		if responses["401"] != nil {
 			p.ask(s.anonymous(), here, "").is(401, textAuthRequired)
-			p.ask(locked, here, "").is(429, textThrottled)
+			a := p.ask(locked.as(locked.user, "wrong"), here, "")
+			for tries := 0; a.status == 401 && tries < 5; tries++ { // the budget has filled a little meanwhile
+				a = p.ask(locked.as(locked.user, "wrong"), here, "")
+			}
+			a.is(429, textThrottled)
 		}
 		if responses["415"] != nil {
 			p.ask(s, here, "", bare).is(415, textCrossSite)
@@ -519,6 +526,11 @@ func TestOpenAPIAgainstTheCode(t *testing.T) {
 	for _, m := range regexp.MustCompile(`(?s)(?:type \w+Body|var b) struct \{(.*?)\n\t*\}`).FindAllStringSubmatch(code, -1) {
 		for _, tag := range regexp.MustCompile(`json:"(\w+)`).FindAllStringSubmatch(m[1], -1) {
 			inBodies = append(inBodies, tag[1])
+		}
+	}
+	for _, body := range []any{topics.RemoteTarget{}, topics.Pause{}, topics.Resume{}, topics.Skip{}} {
+		for f := range reflect.TypeOf(body).Fields() {
+			inBodies = append(inBodies, f.Tag.Get("json"))
 		}
 	}
 	inBodies = append(inBodies, "messages", "receipt_handles") // read by a scanner of their own

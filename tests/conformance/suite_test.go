@@ -56,6 +56,7 @@ func checks() map[string]check {
 		pipelineChecks, commonChecks, limitChecks, healthChecks, topicChecks, produceChecks,
 		batchProduceChecks, consumeChecks, batchConsumeChecks, replayChecks, ackChecks,
 		remoteChecks, accessChecks, userChecks, schemaChecks, compatibilityChecks, linkChecks,
+		remoteChildChecks,
 	} {
 		for id, c := range part {
 			if all[id] != nil {

@@ -280,7 +280,7 @@ func describeTopic(p *probe) {
 		Stats []json.RawMessage `json:"partition_stats"`
 	}
 	a.decode(&raw)
-	want := []string{"index", "segments", "oldest_offset", "next_offset", "high_watermark", "size_bytes", "oldest_segment_at", "owner_node", "status"}
+	want := []string{"index", "segments", "oldest_offset", "next_offset", "high_watermark", "first_unsettled_offset", "size_bytes", "oldest_segment_at", "owner_node", "status"}
 	for i, st := range d.Stats {
 		if st.Index != i || st.Status != "ok" || st.OldestOffset != 0 || st.NextOffset != 1 || st.HighWatermark != 1 || st.SizeBytes <= 0 {
 			p.Errorf("partition %d: %+v", i, st)

@@ -86,6 +86,8 @@ var rare = []string{
 	"narad_remote_inflight_wait_seconds", "narad_remote_body_bytes_total", "narad_remote_wire_bytes_total", "narad_remote_credential_state",
 	"narad_remote_credential_version", "narad_remote_credential_age_seconds", "narad_remote_credential_key_current", "narad_remotes_allowlist_configured",
 	"narad_remotes_plaintext_raft",
+	"narad_fanout_remote_state", "narad_fanout_remote_lag_seconds", "narad_fanout_remote_retention_headroom_seconds", "narad_remote_resent_records_total",
+	"narad_fanout_remote_last_success_timestamp_seconds", "narad_fanout_remote_check_failures_total", "narad_fanout_remote_skipped_records_total",
 	"narad_raft_tls_cert_not_after_seconds", "narad_http_tls_cert_not_after_seconds", "narad_produce_rejections_total", "narad_produce_rerouted_records_total",
 	"narad_storage_high_watermark_persist_duration_seconds", "narad_storage_retention_bytes_deleted_total", "narad_storage_retention_messages_deleted_total",
 	"narad_storage_retention_run_duration_seconds", "narad_cluster_rpc_requests_total", "narad_cluster_rpc_request_seconds",

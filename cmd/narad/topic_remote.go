@@ -1,0 +1,116 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/narad-mq/narad/client"
+)
+
+func attachRemote(ctx context.Context, r *remote, cl *client.Client, parent, child string, to client.AttachRemote) error {
+	got, err := cl.AttachRemote(ctx, parent, child, to)
+	if err != nil {
+		return err
+	}
+	for _, text := range got.Warnings {
+		fmt.Fprintln(r.err, "warning:", text)
+	}
+	verb := "copies"
+	if got.DryRun {
+		verb = "would copy"
+	}
+	return r.say(got, "%s %s %s to remote %s, from the offsets %v", child, verb, parent, to.Remote, got.Offsets)
+}
+
+func topicPause(r *remote) *cobra.Command {
+	var reason string
+	c := &cobra.Command{
+		Use: "pause <parent> <child>", Short: "Stop a remote child where it is; the parent's retention goes on", Args: cobra.ExactArgs(2),
+		RunE: r.ask("pause", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
+			return cl.PauseChild(ctx, args[0], args[1], reason)
+		}),
+	}
+	c.Flags().StringVar(&reason, "reason", "", "shown to whoever lists the children")
+	return c
+}
+
+func topicResume(r *remote) *cobra.Command {
+	var accept bool
+	c := &cobra.Command{
+		Use: "resume <parent> <child>", Short: "Check a remote child's target, and have it go on at once", Args: cobra.ExactArgs(2),
+		RunE: r.ask("resume", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
+			return cl.ResumeChild(ctx, args[0], args[1], accept)
+		}),
+	}
+	c.Flags().BoolVar(&accept, "accept-target", false, "also if the topic there was made again; it does not get what the old one had")
+	return c
+}
+
+func topicSkip(r *remote) *cobra.Command {
+	var at client.Place
+	c := &cobra.Command{
+		Use: "skip <parent> <child>", Short: "Give up the message that a remote child is blocked on", Args: cobra.ExactArgs(2),
+		Example: "  narad topic skip orders orders-west --partition 2 --offset 1041",
+	}
+	c.RunE = r.ask("skip in", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
+		if !c.Flags().Changed("partition") || !c.Flags().Changed("offset") {
+			return nil, usageError{errors.New("name the message by --partition and --offset, as 'narad topic children' shows it")}
+		}
+		return cl.SkipRecord(ctx, args[0], args[1], at)
+	})
+	c.Flags().IntVar(&at.Partition, "partition", 0, "of the parent")
+	c.Flags().Int64Var(&at.Offset, "offset", 0, "of the message")
+	return c
+}
+
+func printStub(w io.Writer, t client.Topic) {
+	fmt.Fprintf(w, "Remote child:\t%s\nParent:\t%s\nDelay:\t%s\n", t.Name, t.Parent, durationText(t.FanoutDelay))
+	fmt.Fprintf(w, "Target:\t%s on remote %s\nLanes:\t%d\nPaused:\t%t\n", t.Remote.Topic, t.Remote.Name, t.Remote.Lanes, t.Remote.Paused)
+	for _, p := range slices.Sorted(maps.Keys(t.Remote.Skip)) {
+		fmt.Fprintf(w, "Skipped:\tpartition %d, offsets %v\n", p, t.Remote.Skip[p])
+	}
+}
+
+// stateText says in one line how a remote child stands.
+func stateText(c client.ChildStatus) string {
+	text := c.State
+	if c.Remote.PauseReason != "" {
+		text += " (" + c.Remote.PauseReason + ")"
+	}
+	if at := c.BlockedAt; at != nil {
+		text += fmt.Sprintf(" at partition %d, offset %d", at.Partition, at.Offset)
+	}
+	switch {
+	case c.LagMessages > 0:
+		text += fmt.Sprintf(", %s behind", c.Behind.Round(100*time.Millisecond))
+		if c.State != "running" && c.Headroom != client.Forever {
+			text += fmt.Sprintf(", %s until messages are lost", c.Headroom.Truncate(time.Second))
+		}
+	case c.LagComplete:
+		text += ", up to date"
+	}
+	if c.Advice != "" {
+		text += ": " + c.Advice
+	}
+	return text
+}
+
+func printRemotePartitions(w io.Writer, c client.ChildStatus) {
+	known := func(offset *int64) string {
+		if offset == nil {
+			return "?"
+		}
+		return fmt.Sprint(*offset)
+	}
+	fmt.Fprintf(w, "\n%s:\nPARTITION\tNODE\tSTART\tNEXT\tEND\tACKED TO\tSTATE\n", c.Name)
+	for _, p := range c.Partitions {
+		fmt.Fprintf(w, "%d\t%s\t%d\t%s\t%s\t%s\t%s\n", p.Partition, p.Node, p.StartOffset, known(p.NextOffset), known(p.HighWatermark), known(p.AckFrontier), p.State)
+	}
+}

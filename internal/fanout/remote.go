@@ -1,0 +1,96 @@
+package fanout
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+
+	"github.com/narad-mq/narad/internal/commitlog"
+	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/sender"
+)
+
+// Remote is what remote children need.
+type Remote struct {
+	Sender *sender.Sender
+	// Describe tells of a partition of this node without opening it.
+	Describe func(v *model.TopicView, p int) (model.PartitionStats, error)
+}
+
+// sendSlab is copySlab for a remote child. While it is not the stream's turn the cursor has nothing in
+// memory: what the target did not take is read again (RC-23).
+func (c *cursor) sendSlab(ctx context.Context, next int64) (pauseKind, error) {
+	first, err := c.peek(next)
+	if err != nil {
+		return c.readFailed(err, next)
+	}
+	c.asked = false
+	if len(first.Records) == 0 {
+		return c.pass(first, next)
+	}
+	c.head.Store(first.Records[0].CommittedAt) // the recovery point
+	turn, ok := c.stream.Await(ctx)
+	if !ok {
+		c.file.release()
+		return pauseKind{}, nil
+	}
+	defer turn.End()
+	buf, lanes := c.e.buffer(), c.link.stub.Remote.Lanes
+	defer c.e.putBuffer(buf)
+	slab, err := c.read(ctx, buf, next, lanes*sender.SlabRecordsPerLane, lanes*sender.SlabBytesPerLane)
+	if err != nil {
+		return c.readFailed(err, next)
+	}
+	done, accepted := turn.Send(ctx, slab.Records)
+	c.link.counts.committed.Add(float64(accepted))
+	if done < len(slab.Records) {
+		end := slab.Records[done].Offset
+		if end == next {
+			return pauseKind{}, nil
+		}
+		slab = commitlog.Slab{Next: end, Skipped: end - next - int64(done)}
+	}
+	pause, err := c.pass(slab, next)
+	if slab.Next >= c.high.Load() {
+		_, _ = c.peek(slab.Next) // a read has the partition's copies told of the position, and the last may be long ago
+	}
+	return pause, err
+}
+
+// peek reads the record at an offset, if there is one and it is due.
+func (c *cursor) peek(offset int64) (commitlog.Slab, error) {
+	one := commitlog.SlabLimit{MaxRecords: 1, MaxBytes: 1, MaxCommittedAt: gateAt(c.e.nowMS(), c.link.delayMS)}
+	return c.e.opts.Parents.Slab(c.at.parent, c.link.parentID, c.at.partition, nil, offset, one)
+}
+
+// report tells how the cursor of a remote child stands; it touches memory only.
+func (c *cursor) report() model.StreamReport {
+	r := c.stream.Report()
+	if head := c.head.Load(); head != 0 {
+		r.LagSeconds = dueLag(c.e.nowMS(), head, 0)
+	}
+	return r
+}
+
+// startOf is where a cursor of this node that does not run yet is going to begin; notStarted if its file
+// cannot be read.
+func (e *Engine) startOf(k cursorKey, child *model.TopicView) int64 {
+	name, err := cursorPath(e.opts.DataDir, k)
+	if err != nil {
+		return notStarted
+	}
+	have, err := (&cursorFile{fs: e.opts.FS, name: name}).read()
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return notStarted
+	}
+	return decide(&have, &link{epoch: child.AttachEpoch, offsets: child.AttachOffsets}, k.partition).next
+}
+
+// headroom is the seconds until the parent's retention may take a record that is lagSeconds old; nil if
+// it keeps them for ever.
+func headroom(parent *model.TopicView, lagSeconds float64) *float64 {
+	if parent.RetentionMS == 0 {
+		return nil
+	}
+	return new(max(float64(parent.RetentionMS)/1000-lagSeconds, 0))
+}

@@ -1,0 +1,54 @@
+package model
+
+import (
+	"errors"
+	"fmt"
+	"time"
+)
+
+// ErrRemoteChild: a request for messages, or an alter, names the stub of a remote child.
+var ErrRemoteChild = errors.New("remote child")
+
+// CheckLocal refuses the stub of a remote child, which has no messages and no settings here.
+func (t *Topic) CheckLocal() error {
+	if t.Remote == nil {
+		return nil
+	}
+	return fmt.Errorf("%w %q lives on remote %s; consume it there", ErrRemoteChild, t.Name, t.Remote.Name)
+}
+
+// Anonymous is a copy without the names of users, which only admins get; nil for nil.
+func (r *RemoteChild) Anonymous() *RemoteChild {
+	if r == nil {
+		return nil
+	}
+	c := *r
+	c.CreatedBy, c.PausedBy = "", ""
+	return &c
+}
+
+// StreamReport is how the sending of one parent partition to a remote child stands, as its owner says.
+type StreamReport struct {
+	State         string         `json:"state"`
+	BlockedAt     *BlockedRecord `json:"blocked_at,omitempty"`
+	VerifiedAt    time.Time      `json:"verified_at,omitzero"`     // when the target last passed a check
+	LastSuccessAt time.Time      `json:"last_success_at,omitzero"` // when it last accepted records
+	LagSeconds    float64        `json:"lag_seconds"`              // age of the first record that it lacks
+	AckFrontier   *int64         `json:"ack_frontier,omitempty"`   // of the parent's consumers; nil = not known
+}
+
+// BlockedRecord is a record of a parent that the target of a remote child refuses.
+type BlockedRecord struct {
+	Partition int    `json:"partition"`
+	Offset    int64  `json:"offset"`
+	State     string `json:"state"` // rejected_record or record_too_large
+}
+
+// DetailedError is a refusal whose answer has fields beside its text and code.
+type DetailedError struct {
+	Status     int
+	Code, Text string
+	Details    any // marshals to a JSON object with at least one field
+}
+
+func (e *DetailedError) Error() string { return e.Text }

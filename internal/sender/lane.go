@@ -1,0 +1,134 @@
+package sender
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/narad-mq/narad/internal/commitlog"
+	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/remote"
+)
+
+// lane is one ordered sequence of records, and one origin to the target: it has one request in flight,
+// and sends no record before all earlier ones are done with.
+type lane struct {
+	stream *Stream
+	origin string
+	next   int64 // its records below this offset are done with
+	size   batchSize
+}
+
+// outcome is what became of the records of a lane, or of all lanes, in one turn.
+type outcome struct {
+	accepted  int
+	stoppedAt *commitlog.Stored    // the first that is not done with; nil = all are
+	err       error                // the worst failure; nil also if the link said stop
+	blocked   *model.BlockedRecord // the first that the target refuses
+}
+
+func (o *outcome) add(p outcome) {
+	o.accepted += p.accepted
+	if p.stoppedAt != nil && (o.stoppedAt == nil || p.stoppedAt.Offset < o.stoppedAt.Offset) {
+		o.stoppedAt = p.stoppedAt
+	}
+	if p.blocked != nil && (o.blocked == nil || p.blocked.Offset < o.blocked.Offset) {
+		o.blocked = p.blocked
+	}
+	if stateOf(p.err).rank() > stateOf(o.err).rank() {
+		o.err = p.err
+	}
+}
+
+// send sends records in order, until one cannot be sent.
+func (ln *lane) send(ctx context.Context, r *route, recs []*commitlog.Stored) (o outcome) {
+	l := ln.stream.link
+	for len(recs) > 0 {
+		if !l.usable(r) {
+			o.stoppedAt = recs[0]
+			return o
+		}
+		n, err := ln.sendBatch(ctx, r, recs)
+		o.accepted += n
+		if state := stateOf(err); state.ofRecord() {
+			if ln.skips(recs[0].Offset) {
+				n, err = 1, nil
+			} else {
+				o.blocked = &model.BlockedRecord{Partition: ln.stream.partition, Offset: recs[0].Offset, State: string(state)}
+			}
+		}
+		if err != nil {
+			o.stoppedAt, o.err = recs[0], err
+			return o
+		}
+		ln.next, recs = recs[n-1].Offset+1, recs[n:]
+	}
+	return o
+}
+
+// sendBatch has the target accept some records from the first on, and returns how many. A batch that it
+// refuses is narrowed down, so an error that is about a record is about the first.
+func (ln *lane) sendBatch(ctx context.Context, r *route, recs []*commitlog.Stored) (int, error) {
+	l := ln.stream.link
+	b := l.s.batches.Get().(*batch)
+	defer l.s.batches.Put(b)
+	*b = batch{body: b.body}
+	if r.takes.Origins {
+		b.origin, b.topicID = ln.origin, r.topicID
+	}
+	for n := min(len(recs), r.takes.MaxMessages); ; {
+		n = b.encode(recs[:n], ln.size.bytes)
+		err := r.client.Produce(ctx, l.stub.Remote.Topic, b.body, n)
+		if err == nil {
+			ln.size.accepted()
+			return n, nil
+		}
+		f, ok := errors.AsType[*remote.Failure](err)
+		if !ok {
+			return 0, err
+		}
+		if f.Timeout || f.Class == remote.RecordTooLarge && f.Index < 0 {
+			ln.size.halve()
+		}
+		switch state := stateOf(err); {
+		case state == State(remote.Unavailable):
+			l.counts.resent.Add(float64(n))
+			return 0, err
+		case !state.ofRecord():
+			return 0, err
+		case n > 1 && f.Index >= 0 && f.Index < n:
+			n = max(f.Index, 1)
+		case n > 1:
+			n /= 2
+		case f.Class == remote.RejectedRecord && !b.opaque && isJSON(recs[0].Payload):
+			b.opaque = true // it may be the form that the target minds, such as its depth
+		default:
+			return 0, err
+		}
+	}
+}
+
+// skips reports whether an admin has given up a record that the target refuses, and counts it then.
+func (ln *lane) skips(offset int64) bool {
+	l, p := ln.stream.link, ln.stream.partition
+	if to, active := l.settings(); !active || !slices.Contains(to.Skip[p], offset) {
+		return false
+	}
+	l.counts.skipped.Inc()
+	l.s.opts.Logger.Warn("remote child skipped a record an admin skipped", l.attrs("partition", p, "offset", offset)...)
+	return true
+}
+
+// batchSize is the bytes of a lane's requests: fewer over a link that is too slow for them.
+type batchSize struct {
+	bytes int
+	run   int // batches accepted since it changed
+}
+
+func (s *batchSize) halve() { s.bytes, s.run = max(s.bytes/2, batchBytesMin), 0 }
+
+func (s *batchSize) accepted() {
+	if s.run++; s.run == growAfter {
+		s.bytes, s.run = min(s.bytes*2, batchBytesMax), 0
+	}
+}

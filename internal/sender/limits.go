@@ -1,0 +1,38 @@
+package sender
+
+import (
+	"math/rand/v2"
+	"time"
+)
+
+// What a cursor reads at once, for each lane: several batches, so that lanes of uneven length wait
+// little for each other.
+const (
+	SlabRecordsPerLane = 4000
+	SlabBytesPerLane   = 2 << 20
+)
+
+// Bounds and cadences.
+const (
+	batchBytesMax = 960 << 10 // of a body, unless one record needs more: below the 1 MiB of older targets and many proxies
+	batchBytesMin = 64 << 10  // to which timeouts halve it
+	growAfter     = 20        // accepted batches in a row double it again
+	keylessRun    = 128       // offsets in a row that share a lane if they have no key: a trickle takes one request
+	lanesPerSlot  = 2         // lanes with records in memory, for each request a remote may have in flight
+
+	backoffFirst     = 250 * time.Millisecond
+	streamBackoffMax = 2 * time.Second  // of a stream whose batches fail while the remote answers
+	gateBackoffMax   = 30 * time.Second // between two probes of a remote that does not
+	stallRetry       = 30 * time.Second // of what only a person can mend
+	awaitMax         = 5 * time.Second  // after which a waiting cursor looks at its log again
+	warnEvery        = time.Minute
+)
+
+// backoff is the wait after so many failures in a row: doubling up to limit, the upper half at random.
+func backoff(failures int, limit time.Duration) time.Duration {
+	d := min(backoffFirst<<min(failures-1, 16), limit)
+	return d/2 + rand.N(d/2)
+}
+
+// jittered is d, give or take a fifth.
+func jittered(d time.Duration) time.Duration { return d*4/5 + rand.N(d*2/5+1) }

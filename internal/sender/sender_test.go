@@ -1,0 +1,102 @@
+package sender
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/narad-mq/narad/internal/clock"
+	"github.com/narad-mq/narad/internal/commitlog"
+	"github.com/narad-mq/narad/internal/remote"
+)
+
+func TestRC25OneProbeForEachBackoff(t *testing.T) {
+	clk := clock.NewFake(time.Unix(1e9, 0))
+	g := &gate{opts: &Options{Clock: clk}, probe: semaphore.NewWeighted(1)}
+	probes := func(asked bool, answer error) int32 { // of ten links at once
+		var n atomic.Int32
+		var links sync.WaitGroup
+		for range 10 {
+			links.Go(func() { _ = g.try(t.Context(), asked, func() error { n.Add(1); return answer }) })
+		}
+		links.Wait()
+		return n.Load()
+	}
+	for i := range 70 {
+		n, want := probes(false, &remote.Failure{Class: remote.Unavailable}), min(backoffFirst<<min(i, 8), gateBackoffMax)
+		left, _ := g.closedFor()
+		if n != 1 || left < want/2 || left > want {
+			t.Fatalf("failure %d: %d probes and then closed for %v, want 1 and up to %v", i, n, left, want)
+		}
+		clk.Advance(left)
+	}
+	probes(false, &remote.Failure{Class: remote.Throttled, RetryAfter: time.Minute})
+	if clk.Advance(time.Minute - 1); probes(false, nil) != 0 {
+		t.Error("a probe before Retry-After")
+	}
+	if n := probes(true, &remote.Failure{Class: remote.TargetMissing}); n != 10 || !g.isOpen() {
+		t.Errorf("%d checks that a person asked for, open %t; want 10, and one topic's failure to hold up no other", n, g.isOpen())
+	}
+}
+
+func TestBatchGolden(t *testing.T) {
+	recs := []*commitlog.Stored{
+		{Offset: 7, CommittedAt: 100, Key: []byte("k"), Payload: []byte(`{"a": 1}`)},
+		{Offset: 9, CommittedAt: 101, Key: []byte(`"`), Payload: []byte("1 ")},
+	}
+	b := batch{origin: "o", topicID: "0123456789abcdef"}
+	const want = `{"origin":"o","topic_id":"0123456789abcdef","messages":[{"source_offset":7,"source_time_ms":100,"key":"k","payload":{"a": 1}},` +
+		`{"source_offset":9,"source_time_ms":101,"key_encoding":"base64","key":"Ig==","payload_encoding":"base64","payload":"MSA="}]}`
+	if n := b.encode(recs, len(want)); n != 2 || string(b.body) != want {
+		t.Errorf("%d records in\n%s, want\n%s", n, b.body, want)
+	}
+	for _, limit := range []int{len(want) - 1, 1} {
+		if n := b.encode(recs, limit); n != 1 || !bytes.HasSuffix(b.body, []byte(`1}}]}`)) {
+			t.Errorf("within %d bytes: %d records in %s, want the first alone", limit, n, b.body)
+		}
+	}
+}
+
+// A release that put a record into another lane would lose it, or store it twice.
+func TestLanesGolden(t *testing.T) {
+	var got []int
+	for i := range 10 {
+		got = append(got, laneOf(&commitlog.Stored{Key: fmt.Append(nil, "key-", i)}, 8))
+	}
+	for _, offset := range []int64{127, 128, 1023, 1024} {
+		got = append(got, laneOf(&commitlog.Stored{Offset: offset}, 8))
+	}
+	if want := []int{7, 1, 3, 5, 7, 1, 3, 5, 7, 1, 0, 1, 7, 0}; !slices.Equal(got, want) {
+		t.Errorf("lanes %v, want %v", got, want)
+	}
+}
+
+func TestRC22BatchSizeStaysWithinItsBounds(t *testing.T) {
+	s := batchSize{bytes: batchBytesMax}
+	for _, step := range []struct {
+		do          func()
+		times, want int
+	}{{s.halve, 9, batchBytesMin}, {s.accepted, growAfter - 1, batchBytesMin}, {s.accepted, 1, 2 * batchBytesMin}, {s.accepted, 9 * growAfter, batchBytesMax}} {
+		for range step.times {
+			step.do()
+		}
+		if s.bytes != step.want {
+			t.Fatalf("%d bytes, want %d", s.bytes, step.want)
+		}
+	}
+}
+
+func TestRC8TheWorstStateIsShown(t *testing.T) {
+	order := []State{Running, "throttled", "unavailable", Unknown, Paused, "rejected_record", "auth_failed"}
+	for i, worse := range order[1:] {
+		if Worse(order[i], worse) != worse || Worse(worse, order[i]) != worse {
+			t.Errorf("%s hides %s", order[i], worse)
+		}
+	}
+}

@@ -1,0 +1,164 @@
+package sender
+
+import (
+	"context"
+	"fmt"
+	"hash/fnv"
+	"sync"
+	"time"
+
+	"github.com/narad-mq/narad/internal/commitlog"
+	"github.com/narad-mq/narad/internal/model"
+)
+
+// Stream sends one partition of a parent to the target of one remote child. It keeps no record between
+// two turns. Report is for anybody; the rest belongs to one goroutine.
+type Stream struct {
+	link      *link
+	partition int
+	lanes     []lane
+
+	failures int       // turns in a row that failed
+	retryAt  time.Time // no turn before, unless something was mended
+	mended   int       // the link's count at the last turn
+
+	mu       sync.Mutex // guards the rest
+	state    State      // of the last turn
+	blocked  *model.BlockedRecord
+	accepted time.Time // when the target last took a batch
+}
+
+// Open begins the stream of a parent's partition to the target of a stub. It is to be closed.
+func (s *Sender) Open(stub *model.Topic, parent model.Incarnation, partition int) *Stream {
+	st := &Stream{link: s.join(stub), partition: partition, lanes: make([]lane, stub.Remote.Lanes), state: Running}
+	for i := range st.lanes {
+		origin := fmt.Sprintf("%s/%s/%d/%s/%d", s.opts.Replica.Cluster(), parent, partition, stub.AttachEpoch, i)
+		st.lanes[i] = lane{stream: st, origin: origin, size: batchSize{bytes: batchBytesMax}}
+	}
+	return st
+}
+
+// Close ends the stream.
+func (st *Stream) Close() {
+	if l := st.link; l.s.leave(l) {
+		l.stop()
+		l.watching.Wait()
+	}
+}
+
+// Report tells how the stream stands.
+func (st *Stream) Report() model.StreamReport {
+	link := st.link.standing()
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return model.StreamReport{
+		State: string(Worse(link.state, st.state)), BlockedAt: st.blocked, VerifiedAt: link.verified, LastSuccessAt: st.accepted,
+	}
+}
+
+// Turn is the right to have one slab in memory and to send it. It is to be ended.
+type Turn struct {
+	stream *Stream
+	route  *route
+}
+
+// Await waits for the stream's next turn; false = it has not come yet, or ctx ended.
+func (st *Stream) Await(ctx context.Context) (Turn, bool) {
+	clk, now := st.link.s.opts.Clock, st.link.standing()
+	wait := st.retryAt.Sub(clk.Now())
+	switch {
+	case !st.link.usable(now.route):
+		wait = awaitMax
+	case wait <= 0 || now.mended != st.mended:
+		st.mended, st.retryAt = now.mended, time.Time{}
+		return Turn{st, now.route}, now.route.lanes.Acquire(ctx, int64(len(st.lanes))) == nil
+	}
+	timer := clk.NewTimer(min(wait, awaitMax))
+	defer timer.Stop()
+	select {
+	case <-timer.C():
+	case <-now.replaced:
+	case <-ctx.Done():
+	}
+	return Turn{}, false
+}
+
+// End gives the turn back.
+func (t Turn) End() { t.route.lanes.Release(int64(len(t.stream.lanes))) }
+
+// Send sends records of ascending offsets, each lane until it fails, and returns how many of them from the
+// first on are done with: accepted by the target, or skipped by an admin. The others are to come again in
+// the next turn, which leaves out those that the target has. accepted counts what it took in this one.
+func (t Turn) Send(ctx context.Context, recs []commitlog.Stored) (done, accepted int) {
+	st := t.stream
+	queues := make([][]*commitlog.Stored, len(st.lanes))
+	for i := range recs {
+		if n := laneOf(&recs[i], len(st.lanes)); recs[i].Offset >= st.lanes[n].next {
+			queues[n] = append(queues[n], &recs[i])
+		}
+	}
+	outcomes := make([]outcome, len(st.lanes))
+	var group sync.WaitGroup
+	for n, queue := range queues {
+		if len(queue) > 0 {
+			group.Go(func() { outcomes[n] = st.lanes[n].send(ctx, t.route, queue) })
+		}
+	}
+	group.Wait()
+	var all outcome
+	for _, o := range outcomes {
+		all.add(o)
+	}
+	if ctx.Err() == nil {
+		st.settle(t.route, all)
+	}
+	for done < len(recs) && &recs[done] != all.stoppedAt {
+		done++
+	}
+	return done, all.accepted
+}
+
+// laneOf is the lane of a record. It must never change: the target knows repeats by their lane.
+func laneOf(r *commitlog.Stored, lanes int) int {
+	if len(r.Key) == 0 {
+		return int(r.Offset / keylessRun % int64(lanes))
+	}
+	h := fnv.New32a()
+	_, _ = h.Write(r.Key) // it never fails
+	// By the upper bits, mixed: the keys of one partition may well agree in the lower ones.
+	return int(uint64(h.Sum32()*0x9e3779b1) * uint64(lanes) >> 32)
+}
+
+// settle notes how a turn went, and when the next may be.
+func (st *Stream) settle(r *route, o outcome) {
+	now, state := st.link.s.opts.Clock.Now(), stateOf(o.err)
+	st.failures++
+	switch {
+	case o.err == nil:
+		st.failures = 0
+	case state.NeedsPerson():
+		st.retryAt = now.Add(stallRetry)
+	default:
+		st.retryAt = now.Add(backoff(st.failures, streamBackoffMax))
+	}
+	if state.ofRemote() {
+		r.close(o.err)
+	}
+	if o.err != nil {
+		st.link.doubt(r)
+	}
+
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if o.accepted > 0 {
+		st.accepted = now
+	}
+	if o.err == nil && o.stoppedAt != nil {
+		return // interrupted: what was wrong may still be
+	}
+	if b := o.blocked; b != nil && (st.blocked == nil || *st.blocked != *b) {
+		st.link.s.opts.Logger.Warn("remote child blocked on a record the target refuses", st.link.attrs("partition", b.Partition, "offset", b.Offset, "state", b.State)...)
+	}
+	st.link.tell(st.state, o.err, "partition", st.partition)
+	st.state, st.blocked = state, o.blocked
+}

@@ -1,0 +1,143 @@
+package topics
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/narad-mq/narad/internal/access"
+	"github.com/narad-mq/narad/internal/catalog"
+	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/peer"
+)
+
+// Delete removes a topic from the metadata and hands its incarnation to OnDeleted
+// (TD-1). Children become standalone (TD-2); remote ones go with it, if they have all (RC-12).
+func (m *Manager) Delete(ctx context.Context, name string, caller access.Identity) error {
+	return m.delete(ctx, name, caller, false)
+}
+
+// Abandon is Detach, or Delete where child is "", whatever remote children have not sent yet (RC-13).
+func (m *Manager) Abandon(ctx context.Context, topic, child string, caller access.Identity) error {
+	if child == "" {
+		return m.delete(ctx, topic, caller, true)
+	}
+	return m.detach(ctx, topic, child, caller, true)
+}
+
+func (m *Manager) delete(ctx context.Context, name string, caller access.Identity, force bool) error {
+	unlock, err := m.locks.lock(ctx, foldName(name))
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	return m.compareAndSet(name, caller, func(v *model.TopicView) error { return m.remove(ctx, v, caller, force) })
+}
+
+// remove deletes a topic or a stub that the caller may manage.
+func (m *Manager) remove(ctx context.Context, v *model.TopicView, caller access.Identity, force bool) error {
+	var left unshipped
+	parent, stubs := Managed(m.Store, v), Stubs(m.Store, v)
+	if len(stubs) > 0 {
+		if left = m.unshipped(ctx, parent, stubs); !force && !left.none() {
+			return left.refusal(stubs)
+		}
+	}
+	if err := m.Store.Propose(ctx, catalog.RemoveTopic{Name: v.Name, ID: v.ID}); err != nil {
+		return err
+	}
+	if len(stubs) > 0 && !left.none() {
+		m.Logger.Warn("audit", "component", "audit", "event", "remote_child.abandon", "actor", caller.Username, "target", parent.Name, "children", stubs,
+			"abandoned_lag_messages", left.Lag, "lag_complete", left.LagComplete, "abandoned_dispatch_backlog", left.Backlog, "not_answering", left.NotAnswering)
+	}
+	m.OnDeleted(v.Name, v.ID)
+	return nil
+}
+
+// Directory is a replica's view of the topics.
+type Directory interface {
+	Topic(name string) (*model.TopicView, bool)
+}
+
+// Managed is the topic whose owner manages v: the parent of a remote child, else v itself.
+func Managed(d Directory, v *model.TopicView) *model.TopicView {
+	if parent, ok := d.Topic(v.Parent); ok && v.Remote != nil {
+		return parent
+	}
+	return v
+}
+
+// Stubs names the remote children that a delete of v ends.
+func Stubs(d Directory, v *model.TopicView) (names []string) {
+	if v.Remote != nil {
+		return []string{v.Name}
+	}
+	for _, name := range v.Children {
+		if child, ok := d.Topic(name); ok && child.Remote != nil {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// unshipped is what was accepted for a parent and may not be at the targets of its remote children.
+type unshipped struct {
+	Lag          int64            `json:"lag_messages"`
+	LagComplete  bool             `json:"lag_complete"`
+	Backlog      map[string]int64 `json:"dispatch_backlog"` // by member that has one
+	NotAnswering []string         `json:"not_answering,omitempty"`
+}
+
+// unshipped asks every member for its backlog, and then the owners for the lag. In this order no record is
+// missed: it leaves a backlog only once it counts as lag.
+func (m *Manager) unshipped(ctx context.Context, parent *model.TopicView, stubs []string) unshipped {
+	u := unshipped{LagComplete: true, Backlog: map[string]int64{}}
+	var mu sync.Mutex // guards u
+	var group sync.WaitGroup
+	for _, member := range m.Remote.Store.Members() {
+		group.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, peer.BacklogBudget)
+			defer cancel()
+			n, err := m.Remote.Nodes.Backlog(ctx, member, parent.Name)
+			mu.Lock()
+			defer mu.Unlock()
+			if err != nil {
+				m.Logger.Warn("a member did not tell its backlog of a topic", "member", member.ID, "topic", parent.Name, "err", err)
+				u.NotAnswering = append(u.NotAnswering, member.ID)
+			} else if n > 0 {
+				u.Backlog[member.ID] = n
+			}
+		})
+	}
+	group.Wait()
+	slices.Sort(u.NotAnswering)
+	cursors := m.Remote.Nodes.Cursors(ctx, parent)
+	for _, name := range stubs {
+		lag, complete := peer.TotalLag(cursors[name])
+		u.Lag, u.LagComplete = u.Lag+lag, u.LagComplete && complete
+	}
+	return u
+}
+
+func (u unshipped) none() bool {
+	return u.Lag == 0 && u.LagComplete && len(u.Backlog) == 0 && len(u.NotAnswering) == 0
+}
+
+func (u unshipped) refusal(stubs []string) error {
+	total := u.Lag
+	for _, n := range u.Backlog {
+		total += n
+	}
+	count := fmt.Sprint(total)
+	switch {
+	case len(u.NotAnswering) > 0:
+		count += " and those of " + strings.Join(u.NotAnswering, ", ") + ", which did not answer"
+	case !u.LagComplete:
+		count += " and those of a partition that did not report"
+	}
+	return &model.DetailedError{Status: 409, Code: "unshipped_records", Details: u, Text: fmt.Sprintf(
+		"remote child %q has unshipped records (%s): stop the producers and wait for a lag of 0, or detach it with force to abandon them",
+		strings.Join(stubs, ", "), count)}
+}

@@ -1,0 +1,77 @@
+package remote
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/narad-mq/narad/client"
+	"github.com/narad-mq/narad/internal/testutil"
+)
+
+// flood produces batches of 1,000 messages, 24 at once as 3 partitions of 8 lanes do, and returns the
+// messages per second until the region has committed them.
+func flood(b *testing.B, through *client.Client, to *region, batches int) float64 {
+	var group errgroup.Group
+	group.SetLimit(24)
+	ms, goal, began := numbered(1000), to.end(b)+int64(batches)*1000, time.Now()
+	for range batches {
+		group.Go(func() error { return through.ProduceBatch(b.Context(), topic, ms) })
+	}
+	must(0, group.Wait())(b)
+	testutil.Eventually(b, patience, func() bool { return to.end(b) >= goal }, "the commits")
+	return float64(batches) * 1000 / time.Since(began).Seconds()
+}
+
+// A remote child that has a backlog, against batch produce over the same link. Run with -benchtime 1x.
+func BenchmarkThroughput(b *testing.B) {
+	const batches = 1000
+	for _, delay := range []time.Duration{0, 50 * time.Millisecond} {
+		b.Run(delay.String(), func(b *testing.B) {
+			p := newPair(b, 1)
+			flood(b, p.source.Client, p.source, batches)
+			var first atomic.Pointer[time.Time]
+			p.link(func(x *exchange) {
+				if first.Load() == nil && x.records() > 0 {
+					first.CompareAndSwap(nil, new(time.Now()))
+				}
+				slowed(delay)(x)
+			})
+			p.attach(8)
+			p.await("running", 0)
+			sent := batches * 1000 / time.Since(*first.Load()).Seconds()
+			direct := flood(b, must(client.New(p.url, client.WithBasicAuth("replicator", password)))(b), p.target, batches)
+			b.ReportMetric(sent, "child-msgs/s")
+			b.ReportMetric(direct, "produce-msgs/s")
+			b.ReportMetric(sent/direct, "ratio")
+		})
+	}
+}
+
+// Single produces at the source while its child sends, against while it has none, in turns. The target and
+// the link take their share of the same processors. Run with -benchtime 1x.
+func BenchmarkCostToProducers(b *testing.B) {
+	p, ms := newPair(b, 1), numbered(20_000)
+	produce := func() time.Duration {
+		var group errgroup.Group
+		group.SetLimit(32)
+		began := time.Now()
+		for _, m := range ms {
+			group.Go(func() error { return p.source.Produce(b.Context(), topic, m) })
+		}
+		must(0, group.Wait())(b)
+		return time.Since(began)
+	}
+	var with, without time.Duration
+	for range 4 {
+		without += produce()
+		must(p.source.AttachRemote(b.Context(), topic, child, client.AttachRemote{Remote: west}))(b)
+		p.produce("the cursors run")
+		p.await("running", 0)
+		with += produce()
+		until(b, func() error { return p.source.Detach(b.Context(), topic, child) })
+	}
+	b.ReportMetric(without.Seconds()/with.Seconds(), "ratio")
+}

@@ -16,8 +16,8 @@ const nativeBucketsMax = 100
 
 // Metrics are the series that partition logs feed, shared by all logs of a node.
 type Metrics struct {
-	fsync, flush, sweep *prometheus.HistogramVec // topic, partition
-	hwmPersist          *prometheus.HistogramVec // topic, partition, outcome
+	fsync, flush, sweep prometheus.Observer      // of the node: its partitions share one disk
+	hwmPersist          *prometheus.HistogramVec // outcome
 	flushBytes          *prometheus.CounterVec   // topic, partition
 	deletedBytes        *prometheus.CounterVec   // topic, partition, reason
 	deletedMessages     *prometheus.CounterVec   // topic, partition, reason
@@ -40,11 +40,11 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		return telemetry.Register(reg, prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels))
 	}
 	return &Metrics{
-		fsync: hist("narad_storage_fsync_duration_seconds", "Partition file syncs.", part...),
-		flush: hist("narad_storage_flush_duration_seconds", "Buffered writes to segments.", part...),
-		sweep: hist("narad_storage_retention_run_duration_seconds", "One retention pass over a partition.", part...),
+		fsync: hist("narad_storage_fsync_duration_seconds", "Partition file syncs.").WithLabelValues(),
+		flush: hist("narad_storage_flush_duration_seconds", "Buffered writes to segments.").WithLabelValues(),
+		sweep: hist("narad_storage_retention_run_duration_seconds", "One retention pass over a partition.").WithLabelValues(),
 		hwmPersist: hist("narad_storage_high_watermark_persist_duration_seconds",
-			"High watermark file writes: at most one per log open and one per close.", append(part, "outcome")...),
+			"High watermark file writes: at most one per log open and one per close.", "outcome"),
 		flushBytes: count("narad_storage_flush_bytes_total", "Bytes written to segments.", part...),
 		deletedBytes: count("narad_storage_retention_bytes_deleted_total",
 			"Bytes deleted by retention.", append(part, "reason")...),
@@ -66,9 +66,6 @@ func (m *Metrics) Forget(topic string) {
 		}
 	}
 	labels := prometheus.Labels{"topic": topic}
-	for _, v := range []*prometheus.HistogramVec{m.fsync, m.flush, m.sweep, m.hwmPersist} {
-		v.DeletePartialMatch(labels)
-	}
 	for _, v := range []*prometheus.CounterVec{m.flushBytes, m.deletedBytes, m.deletedMessages} {
 		v.DeletePartialMatch(labels)
 	}
@@ -82,8 +79,7 @@ type series struct {
 	key       model.PartitionKey
 	forgotten bool // guarded by m.mu: make no child any more
 
-	fsync, flush prometheus.Observer
-	flushBytes   prometheus.Counter
+	flushBytes prometheus.Counter
 }
 
 func (m *Metrics) newSeries(key model.PartitionKey) *series {
@@ -113,24 +109,14 @@ func (s *series) observe(f func()) {
 	}
 }
 
-func (s *series) synced(d time.Duration) {
-	if s.fsync == nil {
-		s.observe(func() { s.fsync = s.m.fsync.WithLabelValues(s.labels()...) })
-	}
-	if s.fsync != nil {
-		s.fsync.Observe(d.Seconds())
-	}
-}
+func (s *series) synced(d time.Duration) { s.m.fsync.Observe(d.Seconds()) }
 
 func (s *series) flushed(d time.Duration, bytes int) {
-	if s.flush == nil {
-		s.observe(func() {
-			s.flush = s.m.flush.WithLabelValues(s.labels()...)
-			s.flushBytes = s.m.flushBytes.WithLabelValues(s.labels()...)
-		})
+	s.m.flush.Observe(d.Seconds())
+	if s.flushBytes == nil {
+		s.observe(func() { s.flushBytes = s.m.flushBytes.WithLabelValues(s.labels()...) })
 	}
-	if s.flush != nil {
-		s.flush.Observe(d.Seconds())
+	if s.flushBytes != nil {
 		s.flushBytes.Add(float64(bytes))
 	}
 }
@@ -140,12 +126,12 @@ func (s *series) hwmPersisted(d time.Duration, err error) {
 	if err != nil {
 		outcome = "error"
 	}
-	s.observe(func() { s.m.hwmPersist.WithLabelValues(s.labels(outcome)...).Observe(d.Seconds()) })
+	s.m.hwmPersist.WithLabelValues(outcome).Observe(d.Seconds())
 }
 
 func (s *series) swept(d time.Duration, sw Swept) {
+	s.m.sweep.Observe(d.Seconds())
 	s.observe(func() {
-		s.m.sweep.WithLabelValues(s.labels()...).Observe(d.Seconds())
 		if sw.Segments > 0 {
 			s.m.deletedBytes.WithLabelValues(s.labels("age")...).Add(float64(sw.Bytes))
 			s.m.deletedMessages.WithLabelValues(s.labels("age")...).Add(float64(sw.Messages))

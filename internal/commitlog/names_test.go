@@ -33,7 +33,7 @@ func TestSeriesLifecycle(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return n
+		return n - 3 // the node's own: times of syncs, writes and retention
 	}
 	fsys := disktest.NewSim(1)
 	l := openTest(t, fsys, func(o *Options) { o.Metrics = m })
@@ -42,7 +42,7 @@ func TestSeriesLifecycle(t *testing.T) {
 		t.Fatalf("%d series of idle logs", n)
 	}
 	commit(t, l, 1, 10)
-	if n := count(); n != 3 { // fsync, flush, flush bytes
+	if n := count(); n != 1 { // flush bytes
 		t.Fatalf("%d series after a commit", n)
 	}
 	m.Forget("t")
@@ -55,7 +55,7 @@ func TestSeriesLifecycle(t *testing.T) {
 	closeLog(t, idle)
 	l = openTest(t, fsys, func(o *Options) { o.Metrics = m })
 	commit(t, l, 1, 10)
-	if n := count(); n != 4 { // and the hwm release
+	if n := count(); n != 2 { // and the hwm release
 		t.Fatalf("%d series of a log opened later", n)
 	}
 	closeLog(t, l)

@@ -17,6 +17,7 @@ type Config struct {
 	Fanout   Fanout
 	Remotes  Remotes
 	Log      Log
+	Metrics  Metrics
 	Security Security
 }
 
@@ -108,6 +109,11 @@ type Log struct {
 	Format string
 }
 
+// Metrics is what a scrape gets.
+type Metrics struct {
+	MaxBytes int // of its text; 0 = no cap
+}
+
 // Security is who may call the node.
 type Security struct {
 	Enabled                bool
@@ -153,6 +159,7 @@ func Default() Config {
 		Fanout:   Fanout{MaxBatchRecords: 4096, MaxBatchBytes: 4 << 20, LingerMS: 25},
 		Remotes:  Remotes{AllowedPorts: []int{443}},
 		Log:      Log{Level: "info", Format: "json"},
+		Metrics:  Metrics{MaxBytes: 2_000_000},
 		Security: Security{Enabled: true},
 	}
 }
@@ -216,6 +223,7 @@ func (c *Config) keys() []key {
 		{"remotes.api_hop_encrypted", "NARAD_REMOTES_API_HOP_ENCRYPTED", &c.Remotes.APIHopEncrypted},
 		{"log.level", "NARAD_LOG_LEVEL", &c.Log.Level},
 		{"log.format", "NARAD_LOG_FORMAT", &c.Log.Format},
+		{"metrics.max_bytes", "NARAD_METRICS_MAX_BYTES", &c.Metrics.MaxBytes},
 		{"security.enabled", "NARAD_SECURITY_ENABLED", &c.Security.Enabled},
 		{"security.cluster_tls_cert_file", "NARAD_CLUSTER_TLS_CERT_FILE", &c.Security.ClusterTLSCertFile},
 		{"security.cluster_tls_key_file", "NARAD_CLUSTER_TLS_KEY_FILE", &c.Security.ClusterTLSKeyFile},

@@ -13,6 +13,8 @@ import (
 
 // Limits of settings.
 const (
+	metricsBytesMin = 500_000 // room for the series that name no topic
+
 	headerBytesMin      = 4096
 	idleEvictionMSMin   = 60_000
 	offsetIntervalMSMin = 10
@@ -76,6 +78,7 @@ func (c *Config) validateHTTP(p *problems) {
 	p.check(h.MaxConnections >= 0, "http.max_connections (%d) must be >= 0", h.MaxConnections)
 	p.check(h.MaxConsumeInFlightPerID >= 0, "http.max_consume_in_flight_per_identity (%d) must be >= 0", h.MaxConsumeInFlightPerID)
 	p.check(h.MaxProduceInFlightPerID >= 0, "http.max_produce_in_flight_per_identity (%d) must be >= 0", h.MaxProduceInFlightPerID)
+	p.check(c.Metrics.MaxBytes == 0 || c.Metrics.MaxBytes >= metricsBytesMin, "metrics.max_bytes (%d) must be 0 or >= %d", c.Metrics.MaxBytes, metricsBytesMin)
 	p.check(h.MaxBatchBodyBytesInFlight >= 0, "http.max_batch_body_bytes_in_flight (%d) must be >= 0", h.MaxBatchBodyBytesInFlight)
 }
 

@@ -10,17 +10,17 @@ import (
 	"github.com/narad-mq/narad/internal/httpserver"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/reclaim"
+	"github.com/narad-mq/narad/internal/telemetry"
 	"github.com/narad-mq/narad/internal/topics"
 	"github.com/narad-mq/narad/internal/users"
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
 func (n *Node) listen(context.Context) error {
 	registerProcess(n.reg, n.build)
 	n.api = httpapi.New(httpapi.Options{
 		Config: n.cfg.HTTP, Secured: n.cfg.Security.Enabled, Clock: n.clk, Logger: n.log, Registry: n.reg,
-		Metrics: promhttp.HandlerFor(n.reg, promhttp.HandlerOpts{EnableOpenMetrics: true}),
+		Metrics: telemetry.NewBudget(n.reg, n.cfg.Metrics.MaxBytes),
 	})
 	if err := n.setClusterSecret(); err != nil {
 		return err

@@ -1,5 +1,5 @@
-// Package telemetry sets up logging, limits repeating log lines, and holds the
-// histogram buckets of the house. Metrics live in the packages that feed them; the
+// Package telemetry sets up logging, limits repeating log lines and the size of a scrape, and
+// holds the histogram buckets of the house. Metrics live in the packages that feed them; the
 // registry is passed in, never global.
 package telemetry
 

@@ -90,7 +90,7 @@ var rare = []string{
 	"narad_fanout_remote_last_success_timestamp_seconds", "narad_fanout_remote_check_failures_total", "narad_fanout_remote_skipped_records_total",
 	"narad_raft_tls_cert_not_after_seconds", "narad_http_tls_cert_not_after_seconds", "narad_produce_rejections_total", "narad_produce_rerouted_records_total",
 	"narad_storage_high_watermark_persist_duration_seconds", "narad_storage_retention_bytes_deleted_total", "narad_storage_retention_messages_deleted_total",
-	"narad_storage_retention_run_duration_seconds", "narad_cluster_rpc_requests_total", "narad_cluster_rpc_request_seconds",
+	"narad_cluster_rpc_requests_total", "narad_cluster_rpc_request_seconds",
 	"narad_decommission_blocked",
 }
 

@@ -2,6 +2,8 @@ package load
 
 import (
 	"fmt"
+	"io"
+	"net/http"
 	"os"
 	"path/filepath"
 	"sync"
@@ -21,6 +23,7 @@ const (
 	idleTail    = time.Second // of a processor, for what follows the start
 	idleShare   = 0.01        // of one core, after that
 	idleWorkers = 32
+	scrapeBytes = 2_000_000
 )
 
 func idleName(i int) string { return fmt.Sprintf("idle-%05d", i) }
@@ -94,6 +97,22 @@ func stop(t *testing.T, node *testutil.Node) {
 	t.Logf("stopped after %v", time.Since(began).Round(time.Millisecond))
 }
 
+// MET-7: with a partition open of each topic, /metrics is within its bound.
+func smallScrape(t *testing.T, node *testutil.Node) {
+	t.Helper()
+	began := time.Now()
+	resp, err := http.Get(node.URL + "/metrics")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	size, err := io.Copy(io.Discard, resp.Body)
+	t.Logf("a scrape: %d bytes in %v", size, time.Since(began).Round(time.Millisecond))
+	if open, _ := node.Metric("narad_open_partition_logs"); err != nil || size >= scrapeBytes || open != idleTopics {
+		t.Errorf("a scrape has %d bytes at %v open partitions, want less than %d at %d: %v", size, open, scrapeBytes, idleTopics, err)
+	}
+}
+
 // O12: ten thousand topics that nobody uses cost a node little at start and nothing
 // after it, whether they never held a message or each holds one.
 func TestIdleTopicsCostNothing(t *testing.T) {
@@ -121,6 +140,7 @@ func TestIdleTopicsCostNothing(t *testing.T) {
 	}, "every message to be in its partition")
 	p := processOf(t, node)
 	t.Logf("each topic with a message: %s resident, %d descriptors", mib(p.rss()), p.files())
+	smallScrape(t, node)
 	stop(t, node)
 	dirs, err := filepath.Glob(filepath.Join(node.Dir, "topics", "*", "p*"))
 	if err != nil || len(dirs) != idleTopics {

@@ -55,26 +55,31 @@ func (f *decommissionFlags) run(ctx context.Context, cl *client.Client, r *remot
 			return nil, err
 		}
 	}
+	return nil, f.follow(ctx, cl, r, id)
+}
+
+// follow says how far a member is; with wait, until it is gone.
+func (f *decommissionFlags) follow(ctx context.Context, cl *client.Client, r *remote, id string) error {
 	last := ""
 	for seen := !f.status; ; seen = true { // one that was never a member is a typing error
 		d, err := leaving(ctx, cl, id)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		text, gone := d.String(), d.Member == nil
 		if gone && !seen {
-			return nil, fmt.Errorf("%q is no member: it has left, or never was one", id)
+			return fmt.Errorf("%q is no member: it has left, or never was one", id)
 		}
 		if text != last {
 			if err := r.say(d, "%s", text); err != nil {
-				return nil, err
+				return err
 			}
 		}
 		if last = text; gone || !f.wait {
-			return nil, nil
+			return nil
 		}
 		if !pause(ctx, leavingEvery) {
-			return nil, ctx.Err()
+			return ctx.Err()
 		}
 	}
 }

@@ -151,7 +151,7 @@ func serverCommand(r *remote) *cobra.Command {
 	start.Flags().BoolVar(&dev, "dev", false, "local playground: loopback only, authentication off")
 	start.Flags().IntVar(&port, "port", 7942, "API port")
 	start.Flags().StringVar(&dataDir, "data-dir", "", "where everything durable is kept")
-	return group("server", "Run a node, or look at what one holds", start, serverCheck(r), serverReport(r))
+	return group("server", "Run a node, or look at what one holds", start, serverCheck(r), serverHealth(r), serverReport(r))
 }
 
 // devConfig turns cfg into the playground (CLI-3).

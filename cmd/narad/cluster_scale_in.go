@@ -1,0 +1,151 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/narad-mq/narad/client"
+)
+
+// Bounds of narad cluster scale-in.
+const (
+	scaleInListTimeout = 15 * time.Second // for the list of members; then DNS decides
+	scaleInLookups     = 32               // pods past the new size that are looked for in DNS
+)
+
+// scaleIn is a StatefulSet that is about to have so many pods. Pod <set>-<i> is the member of
+// that id.
+type scaleIn struct {
+	r            *remote
+	set          string
+	replicas     int
+	domain       string
+	decommission bool
+}
+
+func clusterScaleIn(r *remote) *cobra.Command {
+	s := scaleIn{r: r}
+	c := &cobra.Command{
+		Use: "scale-in <statefulset>", Short: "Make sure that no pod which is to be deleted is a member", Args: cobra.ExactArgs(1),
+		Long: "Exit with 0 only if a StatefulSet can be cut to --replicas pods without losing a member.\n" +
+			"The Helm chart runs it before every upgrade and rollback. It deletes no pod.",
+		Example: "  narad cluster scale-in narad --replicas 3 --domain narad-headless.queues.svc.cluster.local --decommission",
+		RunE: r.ask("scale in", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
+			if s.replicas < 1 || !strings.Contains(s.domain, ".svc.") {
+				return nil, usageError{errors.New("give --replicas, 1 or more, and --domain, as <service>.<namespace>.svc.<cluster domain>")}
+			}
+			s.set = args[0]
+			return nil, s.guard(ctx, cl)
+		}),
+	}
+	c.Flags().IntVar(&s.replicas, "replicas", 0, "how many pods stay")
+	c.Flags().StringVar(&s.domain, "domain", "", "full DNS name of the pods' headless Service")
+	c.Flags().BoolVar(&s.decommission, "decommission", false, "have the other members leave and wait for that, instead of refusing")
+	return c
+}
+
+// guard goes by the list of members, which also has those whose pod does not run now (DEP-6).
+func (s *scaleIn) guard(ctx context.Context, cl *client.Client) error {
+	surplus, err := s.surplus(ctx, cl)
+	switch {
+	case err != nil:
+		return s.guardByDNS(ctx, err)
+	case len(surplus) > 0 && !s.decommission:
+		return fmt.Errorf("%d pods would leave out %s, which may hold messages: run 'narad cluster decommission <id> --wait' for each, "+
+			"or have it done with --decommission (in the chart: allowScaleInTo=%[1]d)", s.replicas, memberIDs(surplus))
+	}
+	if err := decommissionAll(ctx, cl, surplus); err != nil {
+		return err
+	}
+	for _, m := range surplus {
+		if err := (&decommissionFlags{wait: true}).follow(ctx, cl, s.r, m.ID); err != nil {
+			return fmt.Errorf("%s: %w", m.ID, err)
+		}
+	}
+	return s.r.say(map[string]string{"judged_by": "members"}, "No pod from %s on is a member.", s.pod(s.replicas))
+}
+
+func (s *scaleIn) pod(ordinal int) string { return s.set + "-" + strconv.Itoa(ordinal) }
+
+// surplus are the members whose pods are to be deleted.
+func (s *scaleIn) surplus(ctx context.Context, cl *client.Client) ([]client.Member, error) {
+	ctx, cancel := context.WithTimeout(ctx, scaleInListTimeout)
+	defer cancel()
+	members, err := cl.Members(ctx, false)
+	if err != nil {
+		return nil, err
+	}
+	current := slices.ContainsFunc(members, func(m client.Member) bool { return m.Status == "alive" })
+	members = slices.DeleteFunc(members, func(m client.Member) bool {
+		suffix, ours := strings.CutPrefix(m.ID, s.set+"-")
+		ordinal, err := strconv.Atoi(suffix)
+		return !ours || err != nil || ordinal < s.replicas
+	})
+	if len(members) == 0 && !current {
+		return nil, errors.New("the node that answers sees no leader")
+	}
+	return members, nil
+}
+
+func memberIDs(members []client.Member) string {
+	var ids []string
+	for _, m := range members {
+		ids = append(ids, m.ID)
+	}
+	return strings.Join(ids, ", ")
+}
+
+// decommissionAll has the members set out together, so that nothing moves from one of them to the
+// next. If one is refused, those before it stay after all.
+func decommissionAll(ctx context.Context, cl *client.Client, members []client.Member) error {
+	var begun []string
+	for _, m := range slices.Backward(members) {
+		if m.Draining {
+			continue
+		}
+		if err := cl.Decommission(ctx, m.ID, false); err != nil {
+			for _, id := range begun {
+				err = errors.Join(err, cl.AbortDecommission(ctx, id))
+			}
+			return err
+		}
+		begun = append(begun, m.ID)
+	}
+	return nil
+}
+
+// guardByDNS lets a change pass that deletes no pod: it may be what mends a cluster that does not
+// answer (DEP-7).
+func (s *scaleIn) guardByDNS(ctx context.Context, unread error) error {
+	lookUp := func(name string) error {
+		_, err := net.DefaultResolver.LookupHost(ctx, name+".") // absolute: no search list
+		return err
+	}
+	refuse := func(why string) error {
+		return fmt.Errorf("%s, and the members cannot be listed (that takes an admin's current password; in the chart: admin-password in its Secret): %w", why, unread)
+	}
+	const blind = "DNS lookups fail; cannot tell which pods exist"
+	_, clusterDomain, _ := strings.Cut(s.domain, ".svc.")
+	if lookUp("kubernetes.default.svc."+clusterDomain) != nil && lookUp(s.pod(0)+"."+s.domain) != nil {
+		return refuse(blind)
+	}
+	for i := range scaleInLookups {
+		pod := s.pod(s.replicas + i)
+		err := lookUp(pod + "." + s.domain)
+		if err == nil {
+			return refuse(pod + " would be deleted")
+		}
+		if dns, ok := errors.AsType[*net.DNSError](err); !ok || !dns.IsNotFound {
+			return refuse(blind)
+		}
+	}
+	return s.r.say(map[string]string{"judged_by": "dns"}, "The members cannot be listed (%v), but there is no pod from %s on.", unread, s.pod(s.replicas))
+}

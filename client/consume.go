@@ -93,21 +93,17 @@ func (o *ConsumeOptions) fill() error {
 // when all messages are settled, or no node takes that. A handler that does not return
 // even then is left behind, and is an error.
 //
-// The visibility timeout is asked for once, at the start.
+// The visibility timeout is asked for at the start, and again when a lease was lost: it can be altered.
 func (c *Client) Consume(ctx context.Context, topic string, h Handler, o ConsumeOptions) error {
 	if err := o.fill(); err != nil {
 		return err
 	}
-	t, err := c.describe(ctx, topic, Partition(max(o.Pin.number(), 0)))
+	visibility, err := c.visibilityOf(ctx, topic, o.Pin)
 	if err != nil {
 		if ctx.Err() != nil {
 			return nil
 		}
 		return fmt.Errorf("consume %s: %w", topic, err)
-	}
-	visibility := t.VisibilityTimeout
-	if visibility <= 0 {
-		return fmt.Errorf("consume %s: visibility timeout of %v", topic, visibility)
 	}
 	return newConsumer(c, topic, h, o, visibility).run(ctx)
 }
@@ -118,7 +114,7 @@ type consumer struct {
 	topic      string
 	handle     Handler
 	opt        ConsumeOptions
-	visibility time.Duration
+	visibility *visibility
 
 	slots   *slots
 	work    chan *lease // leased, for the next free worker; room for all slots
@@ -136,7 +132,7 @@ type consumer struct {
 
 func newConsumer(c *Client, topic string, h Handler, o ConsumeOptions, visibility time.Duration) *consumer {
 	k := &consumer{
-		c: c, topic: topic, handle: h, opt: o, visibility: visibility,
+		c: c, topic: topic, handle: h, opt: o, visibility: newVisibility(visibility),
 		slots: newSlots(o.InFlight), work: make(chan *lease, o.InFlight),
 	}
 	k.leases = newLeases(k)
@@ -160,6 +156,7 @@ func (k *consumer) run(ctx context.Context) error {
 	k.nackers.start(&settlers)
 	extendCtx, stopExtending := context.WithCancel(k.base)
 	defer stopExtending()
+	extending.Go(func() { k.followVisibility(extendCtx) })
 	extending.Go(func() { k.leases.run(extendCtx) })
 	for range k.opt.Workers {
 		workers.Go(func() { k.worker(polling) })

@@ -32,7 +32,6 @@ type lease struct {
 // one at a time, so that at most as many are under way as the topic has partitions.
 type leases struct {
 	k        *consumer
-	every    time.Duration
 	requests sync.WaitGroup
 
 	mu        sync.Mutex // guards below and the fields of leases
@@ -41,8 +40,11 @@ type leases struct {
 }
 
 func newLeases(k *consumer) *leases {
-	return &leases{k: k, every: max(k.visibility/6, extendEvery), held: map[*lease]struct{}{}, extending: map[int]bool{}}
+	return &leases{k: k, held: map[*lease]struct{}{}, extending: map[int]bool{}}
 }
+
+// every is how often leases are looked at.
+func (q *leases) every() time.Duration { return max(q.k.visibility.get()/6, extendEvery) }
 
 // add keeps leases that were taken at now.
 func (q *leases) add(ds []Delivery, now time.Time) []*lease {
@@ -60,7 +62,7 @@ func (q *leases) add(ds []Delivery, now time.Time) []*lease {
 func (q *leases) alive(l *lease) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return time.Since(l.taken) < q.k.visibility
+	return time.Since(l.taken) < q.k.visibility.get()
 }
 
 // begin returns the context of l's handler; false means the lease was lost already.
@@ -105,6 +107,7 @@ func (q *leases) lose(l *lease) {
 	}
 	delete(q.held, l)
 	l.lost = true
+	q.k.visibility.doubt()
 	if l.cancel != nil {
 		l.cancel(ErrLeaseLost)
 	}
@@ -125,13 +128,15 @@ func (q *leases) cancelAll(cause error) {
 // run extends leases until ctx ends.
 func (q *leases) run(ctx context.Context) {
 	defer q.requests.Wait()
-	tick := time.NewTicker(q.every)
+	tick := time.NewTicker(q.every())
 	defer tick.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
+		case <-q.k.visibility.changed:
+			tick.Reset(q.every())
 		}
 		for partition, ls := range q.due(time.Now()) {
 			q.requests.Go(func() { q.extend(ctx, partition, ls) })
@@ -147,9 +152,9 @@ func (q *leases) due(now time.Time) map[int][]*lease {
 	q.mu.Lock()
 	for l := range q.held {
 		switch age := now.Sub(l.taken); {
-		case age >= q.k.visibility:
+		case age >= q.k.visibility.get():
 			over = append(over, l)
-		case age+q.every > q.k.visibility/3 && !q.extending[l.d.Partition]:
+		case age+q.every() > q.k.visibility.get()/3 && !q.extending[l.d.Partition]:
 			out[l.d.Partition] = append(out[l.d.Partition], l)
 		}
 	}
@@ -170,7 +175,7 @@ func (q *leases) extend(ctx context.Context, partition int, ls []*lease) {
 		defer q.mu.Unlock()
 		delete(q.extending, partition)
 	}()
-	ctx, cancel := context.WithTimeout(ctx, max(q.k.visibility/3, extendEvery))
+	ctx, cancel := context.WithTimeout(ctx, max(q.k.visibility.get()/3, extendEvery))
 	defer cancel()
 	for batch := range slices.Chunk(ls, ReceiveMax) {
 		now := time.Now()

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 )
@@ -24,7 +25,7 @@ type settler struct {
 }
 
 func newSettler(k *consumer, m mode) *settler {
-	return &settler{k: k, mode: m, linger: min(lingerMax, k.visibility/20), queue: make(chan *lease, ReceiveMax), done: make(chan struct{})}
+	return &settler{k: k, mode: m, linger: min(lingerMax, k.visibility.get()/20), queue: make(chan *lease, ReceiveMax), done: make(chan struct{})}
 }
 
 func (s *settler) start(wg *sync.WaitGroup) {
@@ -105,7 +106,7 @@ func (s *settler) next(over <-chan time.Time) *lease {
 // settle sends one batch and frees the slots of what is settled or cannot be. It
 // returns what is worth another try.
 func (s *settler) settle(ls []*lease) (again []*lease) {
-	ctx, cancel := context.WithTimeout(s.k.base, s.k.visibility)
+	ctx, cancel := context.WithTimeout(s.k.base, s.k.visibility.get())
 	defer cancel()
 	errs, err := s.k.c.settleBatch(ctx, s.k.topic, handlesOf(ls), s.mode, 1)
 	done := 0
@@ -122,6 +123,9 @@ func (s *settler) settle(ls []*lease) (again []*lease) {
 			again = append(again, l)
 		default:
 			done += l.slots
+			if errors.Is(e, ErrLeaseLost) {
+				s.k.visibility.doubt()
+			}
 			s.k.c.opt.log.Warn("cannot settle: message comes back", "topic", s.k.topic,
 				"partition", l.d.Partition, "offset", l.d.Offset, "ack", s.mode == modeAck, "err", e)
 		}
@@ -135,7 +139,7 @@ func (s *settler) settle(ls []*lease) (again []*lease) {
 // are never more of them than messages in flight.
 func (s *settler) persist(ls []*lease) {
 	for fails := 1; len(ls) > 0; fails++ {
-		if !pause(s.k.base, min(s.k.c.backoff(fails), s.k.visibility/4)) {
+		if !pause(s.k.base, min(s.k.c.backoff(fails), s.k.visibility.get()/4)) {
 			for _, l := range ls {
 				s.k.slots.give(l.slots)
 			}

@@ -137,7 +137,7 @@ func (t *AlterTopic) wire() any {
 		*AlterTopic
 		fieldsOnly
 		topicDurations
-	}{t, fieldsOnly{}, durationsAt(&t.Retention, nil, nil)}
+	}{t, fieldsOnly{}, durationsAt(&t.Retention, &t.VisibilityTimeout, nil)}
 }
 
 // MarshalJSON writes the API's form.
@@ -210,3 +210,18 @@ func (m Member) MarshalJSON() ([]byte, error) { return json.Marshal(m.wire()) }
 
 // UnmarshalJSON reads the API's form.
 func (m *Member) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, m.wire()) }
+
+func (d *Depth) wire() any {
+	return &struct {
+		*Depth
+		fieldsOnly
+		ReadyAge     *millis `json:"oldest_ready_age_ms"`
+		UnsettledAge *millis `json:"oldest_unsettled_age_ms"`
+	}{d, fieldsOnly{}, (*millis)(&d.OldestReadyAge), (*millis)(&d.OldestUnsettledAge)}
+}
+
+// MarshalJSON writes the API's form.
+func (d Depth) MarshalJSON() ([]byte, error) { return json.Marshal(d.wire()) }
+
+// UnmarshalJSON reads the API's form.
+func (d *Depth) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, d.wire()) }

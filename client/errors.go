@@ -205,7 +205,7 @@ func mayHaveApplied(err error, o op) bool {
 	case e.Status == http.StatusServiceUnavailable:
 		// A node's own refusal carries a code; one without is from something between,
 		// which may have passed the request on.
-		return e.Code == "" || e.Code == codeOutcomeUnknown
+		return e.Code == "" || e.Code == codeOutcomeUnknown || e.Code == codeIncomplete
 	}
 	return e.Status >= 500
 }
@@ -229,6 +229,7 @@ const (
 	codeAgedOut        = "offset_aged_out"
 	codeUnreadable     = "record_unreadable"
 	codeOutcomeUnknown = "outcome_unknown"
+	codeIncomplete     = "incomplete"
 )
 
 // aboutNode reports whether a refusal speaks of the node that answered, so that

@@ -21,7 +21,7 @@ type ReplayOptions struct {
 	From int64 // first offset, of every partition read
 	To   int64 // offset to stop before; 0 = the end as it was when the replay began
 
-	Since time.Time // only what was committed then or later, to the second; zero = whatever there is
+	Since time.Time // only what was committed then or later; zero = whatever there is
 }
 
 // Replay yields what is stored in a topic, one partition after the other, each in
@@ -83,7 +83,7 @@ func (r *replay) run(ctx context.Context, stats PartitionStats, o ReplayOptions)
 	at := max(o.From, stats.OldestOffset)
 	if !o.Since.IsZero() {
 		var err error
-		if at, err = r.since(ctx, o.Since, at, end); err != nil {
+		if at, err = r.since(ctx, o.Since, at); err != nil {
 			return r.report(ctx, at, err)
 		}
 	}
@@ -118,19 +118,14 @@ func (r *replay) run(ctx context.Context, stats PartitionStats, o ReplayOptions)
 	return true
 }
 
-// since finds the first offset of [from, to) that was committed at a time or later. What cannot be read
-// counts as later.
-func (r *replay) since(ctx context.Context, at time.Time, from, to int64) (int64, error) {
-	for at = at.Truncate(time.Second); from < to; {
-		mid := from + (to-from)/2
-		switch d, ok, err := r.c.Read(ctx, r.topic, r.partition, mid); {
-		case errors.Is(err, ErrOffsetGone) && !errors.Is(err, ErrUnreadable), ok && d.Timestamp.Before(at):
-			from = mid + 1
-		case err != nil && !errors.Is(err, ErrUnreadable):
-			return from, fmt.Errorf("replay %s/%d@%d: %w", r.topic, r.partition, mid, err)
-		default:
-			to = mid
-		}
+// since is the first offset from from on that was committed at a time or later.
+func (r *replay) since(ctx context.Context, at time.Time, from int64) (int64, error) {
+	places, err := r.c.Offsets(ctx, r.topic, At(at), Partition(r.partition))
+	if err != nil {
+		return from, fmt.Errorf("replay %s/%d: %w", r.topic, r.partition, err)
+	}
+	for _, p := range places {
+		from = max(from, p.Offset)
 	}
 	return from, nil
 }

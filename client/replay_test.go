@@ -165,9 +165,13 @@ func TestReplayWaitsForTheOwner(t *testing.T) {
 	}
 }
 
-// The search for a time meets a damaged record first: what lies before it is not passed over.
+// A replay begins where the server finds the time, and goes on behind a damaged record.
 func TestReplaySinceLosesNothingToDamage(t *testing.T) {
 	m := newMeddler(t, func(w http.ResponseWriter, r *http.Request, _ func()) {
+		if r.URL.Query().Get("at") == "1970-01-01T00:00:02Z" {
+			fmt.Fprint(w, `{"offsets":[{"partition":0,"offset":2}]}`)
+			return
+		}
 		switch offset := r.URL.Query().Get("offset"); offset {
 		case "":
 			fmt.Fprint(w, `{"partitions":1,"partition_stats":[{"index":0,"status":"ok","high_watermark":9}]}`)

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 )
 
@@ -39,7 +40,15 @@ func (c *Client) SetSchemaOver(ctx context.Context, topic string, base int, sche
 	return c.setSchema(ctx, topic, schema, &base)
 }
 
+// RemoveSchema has a topic accept every payload again. Any schema may follow.
+func (c *Client) RemoveSchema(ctx context.Context, topic string) (Topic, error) {
+	return c.setSchema(ctx, topic, json.RawMessage("null"), nil)
+}
+
 func (c *Client) setSchema(ctx context.Context, topic string, schema json.RawMessage, base *int) (Topic, error) {
+	if len(schema) == 0 { // it would be sent as null
+		return Topic{}, errors.New("narad client: the schema is empty; RemoveSchema removes one")
+	}
 	in := struct {
 		Schema json.RawMessage `json:"schema"`
 		Base   *int            `json:"schema_base_version,omitempty"`

@@ -33,6 +33,10 @@ type Topic struct {
 	FanoutDelay   time.Duration `json:"-"`                        // of a delay child
 	AttachOffsets []int64       `json:"attach_offsets,omitempty"` // of a child: where its copy begins, by parent partition
 	Remote        *RemoteChild  `json:"remote,omitempty"`         // of a remote child, which has no partitions here
+
+	// Of DescribeTopic and TopicsWithDepth.
+	Messages *Depth `json:"messages,omitempty"`
+	Partial  bool   `json:"partial,omitempty"` // some partition could not be asked, and is not counted
 }
 
 // PartitionStats describes one partition of a topic.
@@ -48,6 +52,8 @@ type PartitionStats struct {
 	OwnerNode       string `json:"owner_node"`
 	Status          string `json:"status"`                   // ok, under_replicated, owner_unavailable, waiting_for_leader
 	OwnerLiveness   string `json:"owner_liveness,omitempty"` // why the owner did not answer; see Answered
+
+	Messages *Depth `json:"messages,omitempty"` // nil = not known
 
 	Replicas []string `json:"replicas,omitempty"` // nodes meant to hold a copy; nil = the owner alone
 	InSync   []string `json:"in_sync,omitempty"`  // nodes that hold every committed message
@@ -65,7 +71,6 @@ type TopicDetails struct {
 	SchemaVersion  int              `json:"schema_version"`   // 0 = no schema
 	Schema         json.RawMessage  `json:"schema,omitempty"` // the current version
 	PartitionStats []PartitionStats `json:"partition_stats"`
-	Partial        bool             `json:"partial,omitempty"` // some partition could not be asked
 }
 
 // CreateTopic is what a new topic may say about itself; a zero field takes the
@@ -87,12 +92,13 @@ type CreateTopic struct {
 // AlterTopic is what may change in a topic's life; a nil or zero field stays as it is. Its
 // schema changes with SetSchema.
 type AlterTopic struct {
-	Retention     time.Duration `json:"-"`                    // or Forever
-	Partitions    *int          `json:"partitions,omitempty"` // only up
-	MaxInFlight   *int          `json:"max_in_flight_per_partition,omitempty"`
-	MaxAckedAhead *int          `json:"max_acked_ahead_per_partition,omitempty"`
-	Replicas      *int          `json:"replicas,omitempty"`    // up and down
-	MinInSync     *int          `json:"min_in_sync,omitempty"` // 0 = most of the replicas
+	Retention         time.Duration `json:"-"`                    // or Forever
+	VisibilityTimeout time.Duration `json:"-"`                    // of leases taken or extended from then on
+	Partitions        *int          `json:"partitions,omitempty"` // only up
+	MaxInFlight       *int          `json:"max_in_flight_per_partition,omitempty"`
+	MaxAckedAhead     *int          `json:"max_acked_ahead_per_partition,omitempty"`
+	Replicas          *int          `json:"replicas,omitempty"`    // up and down
+	MinInSync         *int          `json:"min_in_sync,omitempty"` // 0 = most of the replicas
 }
 
 // CreateTopic makes a topic, ready for use when it returns. A name that exists is
@@ -111,6 +117,7 @@ func (c *Client) EnsureTopic(ctx context.Context, in CreateTopic) (Topic, error)
 		var d TopicDetails
 		if d, err = c.DescribeTopic(ctx, in.Name); err == nil {
 			t = d.Topic
+			t.Messages, t.Partial = nil, false // as if it had been made
 		}
 	}
 	return t, err
@@ -123,10 +130,7 @@ func (c *Client) DescribeTopic(ctx context.Context, topic string) (TopicDetails,
 
 // describe is DescribeTopic, of one partition if pin says so.
 func (c *Client) describe(ctx context.Context, topic string, pin Pin) (TopicDetails, error) {
-	r := request{op: opRead, method: http.MethodGet, path: topicPath(topic, ""), want: http.StatusOK}
-	if pin.set() {
-		r.query = url.Values{"partition": {strconv.Itoa(pin.number())}}
-	}
+	r := request{op: opRead, method: http.MethodGet, path: topicPath(topic, ""), query: pin.query(), want: http.StatusOK}
 	var out TopicDetails
 	err := c.doJSON(ctx, &r, nil, &out)
 	return out, err
@@ -150,9 +154,19 @@ const listPageSize = 1000
 
 // Topics yields every topic the caller may see in order of name, fetched page by
 // page. An error is the last thing it yields.
-func (c *Client) Topics(ctx context.Context) iter.Seq2[Topic, error] {
+func (c *Client) Topics(ctx context.Context) iter.Seq2[Topic, error] { return c.topics(ctx, false) }
+
+// TopicsWithDepth is Topics with Topic.Messages, for which the owners of all partitions are asked.
+func (c *Client) TopicsWithDepth(ctx context.Context) iter.Seq2[Topic, error] {
+	return c.topics(ctx, true)
+}
+
+func (c *Client) topics(ctx context.Context, depth bool) iter.Seq2[Topic, error] {
 	return func(yield func(Topic, error) bool) {
 		q := url.Values{"limit": {strconv.Itoa(listPageSize)}}
+		if depth {
+			q.Set("messages", "true")
+		}
 		for {
 			var page struct {
 				Next   string `json:"next_page_token"`

@@ -13,6 +13,7 @@ type Action string
 const (
 	ActionProduce Action = "produce"
 	ActionConsume Action = "consume" // also replay, ack, extend, nack
+	ActionRead    Action = "read"    // describe, peek, replay: nothing is taken
 	ActionCreate  Action = "create"  // topics of matching names; the creator owns them
 	ActionAdmin   Action = "admin"   // everything; takes no patterns
 )

@@ -170,7 +170,7 @@ func replayCommand(r *remote) *cobra.Command {
 			case o.From < 0 || given("to") && o.To <= o.From:
 				return usageError{fmt.Errorf("--from %d --to %d: want 0 <= from < to", o.From, o.To)}
 			case since != "":
-				if o.Since, err = parseSince(since, time.Now()); err != nil {
+				if o.Since, err = parseSince("since", since, time.Now()); err != nil {
 					return err
 				}
 			}

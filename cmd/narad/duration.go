@@ -68,7 +68,7 @@ func (d durationFlag) Set(s string) (err error) {
 }
 
 // parseSince is a time that was named, or how long ago it was.
-func parseSince(s string, now time.Time) (time.Time, error) {
+func parseSince(flag, s string, now time.Time) (time.Time, error) {
 	if d, err := parseDuration(s); err == nil {
 		return now.Add(-d), nil
 	}
@@ -77,5 +77,5 @@ func parseSince(s string, now time.Time) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, usageError{fmt.Errorf("--since %q: want how long ago, such as 24h or 7d, or a time such as 2026-12-31 or 2026-12-31T23:59:59Z", s)}
+	return time.Time{}, usageError{fmt.Errorf("--%s %q: want how long ago, such as 24h or 7d, or a time such as 2026-12-31 or 2026-12-31T23:59:59Z", flag, s)}
 }

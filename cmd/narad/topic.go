@@ -19,7 +19,8 @@ import (
 func topicCommand(r *remote) *cobra.Command {
 	c := group("topic", "Create, list, describe, alter, link and delete topics",
 		topicCreate(r), topicList(r), topicDescribe(r), topicAlter(r), topicSchema(r), topicDelete(r),
-		topicAttach(r), topicDetach(r), topicChildren(r), topicWait(r), topicPause(r), topicResume(r), topicSkip(r))
+		topicAttach(r), topicDetach(r), topicChildren(r), topicWait(r), topicPause(r), topicResume(r), topicSkip(r),
+		topicPeek(r), topicPurge(r), topicSeek(r))
 	c.Aliases = []string{"topics"}
 	return c
 }
@@ -70,7 +71,7 @@ func topicCreate(r *remote) *cobra.Command {
 	f.IntVar(&in.Partitions, "partitions", 0, "number of partitions (0 = server default)")
 	f.StringVar(&retention, "retention", "", "how long messages are kept, such as 48h or 7d, or forever (default: the server's)")
 	f.StringVar(&schema, "schema", "", "JSON Schema that every payload must meet: the document, @file, or - for standard input")
-	durationVar(f, &in.VisibilityTimeout, "visibility", 0, "lease length; fixed for the topic's life (0 = server default)")
+	durationVar(f, &in.VisibilityTimeout, "visibility", 0, "lease length (0 = server default)")
 	f.StringVar(&in.Parent, "parent", "", "make it a child of this topic: it gets a copy of what is produced to that one from now on")
 	durationVar(f, &in.FanoutDelay, "delay", 0, "of a child: copy each message this long after it was committed to the parent")
 	f.IntVar(&in.MaxInFlight, "max-in-flight", 0, "leases a partition gives out at most (0 = server default)")
@@ -82,10 +83,10 @@ func topicCreate(r *remote) *cobra.Command {
 
 func topicList(r *remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List every topic", Args: cobra.NoArgs,
+		Use: "list", Aliases: []string{"ls"}, Short: "List every topic, with the messages that wait in it", Args: cobra.NoArgs,
 		RunE: r.ask("list topics", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
 			topics := []client.Topic{}
-			for t, err := range cl.Topics(ctx) {
+			for t, err := range cl.TopicsWithDepth(ctx) {
 				if err != nil {
 					return nil, err
 				}
@@ -107,9 +108,10 @@ func topicDescribe(r *remote) *cobra.Command {
 
 func topicAlter(r *remote) *cobra.Command {
 	var partitions, inFlight, ackedAhead, replicas, inSync, base int
+	var visibility time.Duration
 	var retention, schema string
 	c := &cobra.Command{
-		Use: "alter <name>", Aliases: []string{"edit"}, Short: "Change a topic's retention, partitions, copies, caps or schema",
+		Use: "alter <name>", Aliases: []string{"edit"}, Short: "Change a topic's retention, visibility timeout, partitions, copies, caps or schema",
 		Example: "  narad topic alter orders --partitions 12 --retention forever\n  narad topic alter orders --schema @order.schema.json",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -117,7 +119,7 @@ func topicAlter(r *remote) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			in := client.AlterTopic{Retention: keep}
+			in := client.AlterTopic{Retention: keep, VisibilityTimeout: visibility}
 			given := func(name string, v *int) *int {
 				if cmd.Flags().Changed(name) {
 					return v
@@ -163,7 +165,8 @@ func topicAlter(r *remote) *cobra.Command {
 	}
 	f := c.Flags()
 	f.IntVar(&partitions, "partitions", 0, "new number of partitions; only up")
-	f.StringVar(&schema, "schema", "", "next version of the JSON Schema: the document, @file, or - for standard input")
+	f.StringVar(&schema, "schema", "", "next version of the JSON Schema: the document, @file, or - for standard input; null removes the schema")
+	durationVar(f, &visibility, "visibility", 0, "length of the leases that are taken or extended from now on")
 	f.IntVar(&base, "schema-base-version", 0, "refuse unless this is the current schema version (0 = there is none yet)")
 	f.StringVar(&retention, "retention", "", "how long messages are kept, such as 48h or 7d, or forever")
 	f.IntVar(&inFlight, "max-in-flight", 0, "leases a partition gives out at most (0 = server default)")

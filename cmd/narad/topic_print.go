@@ -5,20 +5,39 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
 
 	"github.com/narad-mq/narad/client"
 )
 
 func printTopics(w io.Writer, topics []client.Topic) {
-	fmt.Fprintln(w, "NAME\tPARTITIONS\tRETENTION\tROLE")
+	fmt.Fprintln(w, "NAME\tPARTITIONS\tRETENTION\tROLE\tREADY\tLEASED\tOLDEST READY")
 	for _, t := range topics {
 		if t.Remote != nil {
-			fmt.Fprintf(w, "%s\t-\t-\tchild on remote %s\n", t.Name, t.Remote.Name)
+			fmt.Fprintf(w, "%s\t-\t-\tchild on remote %s\t-\t-\t-\n", t.Name, t.Remote.Name)
 			continue
 		}
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s\n", t.Name, t.Partitions, durationText(t.Retention), roleText(t.Role))
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s%s\n", t.Name, t.Partitions, durationText(t.Retention), roleText(t.Role), depthColumns(t.Messages), partialText(t))
 	}
 }
+
+// depthColumns are READY, LEASED and OLDEST READY.
+func depthColumns(d *client.Depth) string {
+	if d == nil {
+		return "?\t?\t?"
+	}
+	return fmt.Sprintf("%d\t%d\t%s", d.Ready, d.Leased, ageText(d.OldestReadyAge))
+}
+
+func partialText(t client.Topic) string {
+	if t.Partial {
+		return " (without partitions that did not answer)"
+	}
+	return ""
+}
+
+// ageText is durationText to the second, where it is that long.
+func ageText(d time.Duration) string { return durationText(cmp.Or(d.Truncate(time.Second), d)) }
 
 func roleText(role string) string {
 	if role == "" || role == "standalone" {
@@ -57,10 +76,15 @@ func printTopicDetails(w io.Writer, t client.TopicDetails) {
 	if t.SchemaVersion > 0 {
 		fmt.Fprintf(w, "Schema:\tversion %d\n", t.SchemaVersion)
 	}
-	fmt.Fprintln(w, "\nPARTITION\tLEADER\tREPLICAS\tIN SYNC\tOLDEST\tEND\tSIZE\tSTATUS")
+	if d := t.Messages; d != nil {
+		fmt.Fprintf(w, "Messages:\t%d ready, %d leased%s\n", d.Ready, d.Leased, partialText(t.Topic))
+		fmt.Fprintf(w, "Oldest unsettled:\t%s\n", ageText(d.OldestUnsettledAge))
+	}
+	fmt.Fprintln(w, "\nPARTITION\tLEADER\tREPLICAS\tIN SYNC\tREADY\tLEASED\tOLDEST READY\tFIRST\tEND\tSIZE\tSTATUS")
 	for _, p := range t.PartitionStats {
 		leader := cmp.Or(p.OwnerNode, "-")
 		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t", p.Index, leader, cmp.Or(strings.Join(p.Replicas, ","), leader), cmp.Or(strings.Join(p.InSync, ","), leader))
+		fmt.Fprintf(w, "%s\t", depthColumns(p.Messages))
 		if p.Answered() {
 			fmt.Fprintf(w, "%d\t%d\t%s\t%s\n", p.OldestOffset, p.HighWatermark, sizeText(p.SizeBytes), p.Status)
 		} else {

@@ -25,7 +25,7 @@ func parseGrants(texts []string) ([]client.Grant, error) {
 		action, patterns, _ := strings.Cut(text, ":")
 		g := client.Grant{Action: client.Action(action)}
 		switch g.Action {
-		case client.ActionProduce, client.ActionConsume, client.ActionCreate:
+		case client.ActionProduce, client.ActionConsume, client.ActionRead, client.ActionCreate:
 			if patterns == "" {
 				return nil, usageError{fmt.Errorf("--grant %q: want %s:<pattern>[,<pattern>]", text, action)}
 			}
@@ -35,7 +35,7 @@ func parseGrants(texts []string) ([]client.Grant, error) {
 				return nil, usageError{fmt.Errorf("--grant %q: admin takes no patterns", text)}
 			}
 		default:
-			return nil, usageError{fmt.Errorf("--grant %q: want produce, consume, create or admin", text)}
+			return nil, usageError{fmt.Errorf("--grant %q: want produce, consume, read, create or admin", text)}
 		}
 		grants = append(grants, g)
 	}
@@ -86,7 +86,7 @@ func userAdd(r *remote) *cobra.Command {
 			return cl.CreateUser(ctx, args[0], password.text, gs...)
 		}),
 	}
-	c.Flags().StringArrayVar(&grants, "grant", nil, "action:pattern[,pattern]; repeatable; actions: produce, consume, create, admin")
+	c.Flags().StringArrayVar(&grants, "grant", nil, "action:pattern[,pattern]; repeatable; actions: produce, consume, read, create, admin")
 	password.register(c, r)
 	return c
 }
@@ -110,7 +110,7 @@ func userGrant(r *remote) *cobra.Command {
 			return cl.SetGrants(ctx, args[0], gs...)
 		}),
 	}
-	c.Flags().StringArrayVar(&grants, "grant", nil, "action:pattern[,pattern]; repeatable; actions: produce, consume, create, admin")
+	c.Flags().StringArrayVar(&grants, "grant", nil, "action:pattern[,pattern]; repeatable; actions: produce, consume, read, create, admin")
 	return c
 }
 

@@ -11,6 +11,7 @@ type Caller struct {
 	off      bool // security is off: there is no caller, and every check passes
 	produce  []string
 	consume  []string
+	read     []string // those of consume among them
 	create   []string
 }
 
@@ -23,6 +24,9 @@ func NewCaller(u model.User) *Caller {
 			c.produce = append(c.produce, g.Patterns...)
 		case model.ActionConsume:
 			c.consume = append(c.consume, g.Patterns...)
+			fallthrough
+		case model.ActionRead:
+			c.read = append(c.read, g.Patterns...)
 		case model.ActionCreate:
 			c.create = append(c.create, g.Patterns...)
 		}
@@ -69,6 +73,8 @@ func (c *Caller) patterns(action model.Action) []string {
 		return c.produce
 	case model.ActionConsume:
 		return c.consume
+	case model.ActionRead:
+		return c.read
 	case model.ActionCreate:
 		return c.create
 	}

@@ -77,7 +77,7 @@ func Match(pattern, name string) bool {
 }
 
 // ValidateGrants accepts grants of known actions whose patterns are valid: at least
-// one for produce, consume and create, none for admin.
+// one for produce, consume, read and create, none for admin.
 func ValidateGrants(grants []model.Grant) error {
 	for i, g := range grants {
 		if err := validateGrant(g); err != nil {
@@ -94,12 +94,12 @@ func validateGrant(g model.Grant) error {
 			return invalid("action admin takes no patterns")
 		}
 		return nil
-	case model.ActionProduce, model.ActionConsume, model.ActionCreate:
+	case model.ActionProduce, model.ActionConsume, model.ActionRead, model.ActionCreate:
 		if len(g.Patterns) == 0 {
 			return invalid("action %s needs at least one pattern", g.Action)
 		}
 	default:
-		return invalid("action %q, want produce, consume, create or admin", g.Action)
+		return invalid("action %q, want produce, consume, read, create or admin", g.Action)
 	}
 	for _, p := range g.Patterns {
 		if err := ValidatePattern(p); err != nil {

@@ -10,6 +10,7 @@ import (
 const (
 	DeniedProduce      model.Forbidden = "produce not allowed on this topic"
 	DeniedConsume      model.Forbidden = "consume not allowed on this topic"
+	DeniedPeek         model.Forbidden = "read not allowed on this topic"
 	DeniedCreate       model.Forbidden = "create not allowed for this topic name"
 	DeniedRead         model.Forbidden = "no grant on this topic"                                 // AZ-1
 	DeniedManage       model.Forbidden = "only the topic owner or an admin may modify this topic" // AZ-2
@@ -36,10 +37,15 @@ func (c *Caller) MayProduce(topic string) error {
 	return deny(c.Allows(model.ActionProduce, topic), DeniedProduce)
 }
 
-// MayConsume is the right to consume, replay and settle on a topic, existing or
+// MayConsume is the right to consume and settle on a topic, existing or
 // not (C-8, A-6).
 func (c *Caller) MayConsume(topic string) error {
 	return deny(c.Allows(model.ActionConsume, topic), DeniedConsume)
+}
+
+// MayPeek is the right to see the messages of a topic, existing or not, without taking them.
+func (c *Caller) MayPeek(topic string) error {
+	return deny(c.Allows(model.ActionRead, topic), DeniedPeek)
 }
 
 // CanRead is AZ-1 for a page of topics, which drops what it refuses (AZ-3).
@@ -47,7 +53,7 @@ func (c *Caller) CanRead(t *model.Topic) bool {
 	if c == nil {
 		return false
 	}
-	return c.admin || c.owns(t) || matchAny(c.produce, t.Name) || matchAny(c.consume, t.Name) || matchAny(c.create, t.Name)
+	return c.admin || c.owns(t) || matchAny(c.produce, t.Name) || matchAny(c.read, t.Name) || matchAny(c.create, t.Name)
 }
 
 // MayRead is AZ-1: describe, schema and children of a topic that exists.

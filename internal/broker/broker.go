@@ -55,6 +55,9 @@ type Options struct {
 	// Cursors answers how far the readers have come whose files lie beside a partition log:
 	// those of fan-out. nil = there are none.
 	Cursors func(dir string) int64
+	// Needed answers the first offset of the partition in dir that a child has not copied; required
+	// where topics have children.
+	Needed func(fsys disk.FS, dir string, partition int, child *model.Topic) int64
 	// TakeSpace is asked before copies for child topics are written; written ends what it gave.
 	// Nobody was promised them, so they leave the disk reserve alone. nil = there is room.
 	TakeSpace func(bytes int64) (written func(), err error)

@@ -161,6 +161,7 @@ func (b *Broker) openCopy(t *topic, s *slot, step *peer.CopyStep) (*replica.Copy
 	c, err := replica.OpenCopy(o, step.Recovered)
 	if err == nil {
 		s.copy.Store(c)
+		s.forget()
 		s.absent.Store(false)
 	}
 	return c, err
@@ -216,7 +217,7 @@ func (b *Broker) RetireCopy(name string, id model.Incarnation, p int, confirmed 
 	if err != nil || s.named.Load() > confirmed { // asked once nothing more can be copied here
 		return "", err
 	}
-	s.snapshot.Store(nil)
+	s.forget()
 	left, err = datadir.GiveUp(b.opts.FS, dir, b.opts.Clock.Now())
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil

@@ -10,8 +10,8 @@ import (
 	"github.com/narad-mq/narad/internal/model"
 )
 
-// Describe reads the state of one owned partition without ever opening its log: from
-// memory when it is open, else from its files. A partition without files, or whose
+// Describe reads the state of one owned partition and leaves a closed log closed; see
+// gauges. A partition without files, or whose
 // directory belongs to another life of the name, is empty.
 func (b *Broker) Describe(v *model.TopicView, p int) (model.PartitionStats, error) {
 	out := model.PartitionStats{Index: p, OwnerNode: v.OwnerOf(p), Status: "ok"}
@@ -21,15 +21,13 @@ func (b *Broker) Describe(v *model.TopicView, p int) (model.PartitionStats, erro
 	if out.OwnerNode != b.opts.Node {
 		return out, fmt.Errorf("%w: %s/%d", model.ErrNotOwner, v.Name, p)
 	}
-	st, _, err := b.peek(v, p)
+	st, err := b.gauges(v, p)
 	if err != nil {
 		return out, fmt.Errorf("describe %s/%d: %w", v.Name, p, err)
 	}
 	out.Segments, out.SizeBytes = st.Segments, st.SizeBytes
 	out.OldestOffset, out.NextOffset, out.HighWatermark = st.OldestOffset, st.HighWatermark, st.HighWatermark
-	if out.FirstUnsettled = st.OldestOffset; st.HighWatermark > st.OldestOffset {
-		out.FirstUnsettled = max(st.OldestOffset, b.frontier(v, p))
-	}
+	out.FirstUnsettled, out.Messages = max(st.FirstUnsettled, st.OldestOffset), b.depth(v, p, &st)
 	if !st.OldestSegmentAt.IsZero() {
 		out.OldestSegmentAt = st.OldestSegmentAt.Unix()
 	}
@@ -39,35 +37,19 @@ func (b *Broker) Describe(v *model.TopicView, p int) (model.PartitionStats, erro
 	return out, nil
 }
 
-// frontier is the first offset of a partition that is not acked; 0 if its file cannot be read.
-func (b *Broker) frontier(v *model.TopicView, p int) int64 {
-	if t := b.entry(v.Name); t != nil && t.id == v.ID {
-		if pt := t.open(p); pt != nil {
-			if g := pt.Gauges(); g.Loaded {
-				return g.Frontier
-			}
-		}
-	}
-	stored, err := b.storedFrontier(v.Name, v.ID, p)
-	if err != nil {
-		return 0
-	}
-	return stored
-}
-
-// peek waits for an open or close of the partition that is under way. clean is false for a
+// logStats waits for an open or close of the partition that is under way. clean is false for a
 // closed log whose files do not vouch for its high watermark.
-func (b *Broker) peek(v *model.TopicView, p int) (st commitlog.Stats, clean bool, err error) {
+func (b *Broker) logStats(v *model.TopicView, p int) (st commitlog.Stats, clean bool, err error) {
 	t := b.entry(v.Name)
 	if t == nil || t.id != v.ID || t.slot(p) == nil {
 		return b.describeClosed(v.Name, v.ID, p)
 	}
 	if pt := t.open(p); pt != nil {
-		return pt.Gauges().Stats, true, nil
+		return pt.Log().Stats(), true, nil
 	}
 	defer t.lock(t.slot(p))()
 	if pt := t.open(p); pt != nil {
-		return pt.Gauges().Stats, true, nil
+		return pt.Log().Stats(), true, nil
 	}
 	return b.describeClosed(v.Name, v.ID, p)
 }

@@ -249,14 +249,7 @@ func (b *Broker) closeIdle(t *topic, s *slot, before int64) (closed bool, err er
 	}
 	waited := func() bool { return t.waiters.parked.Load() > 0 }
 	return pt.CloseIdle(waited, func(g partition.Gauges) {
-		r := &snapshot{stats: g.Stats, frontier: frontierUnknown}
-		if g.Loaded {
-			r.frontier = g.Frontier
-		}
-		if known := s.snapshot.Load(); known != nil && known.frontier == r.frontier {
-			r.oldestAt = known.oldestAt
-		}
-		s.snapshot.Store(r)
+		s.snapshot.Store(&g)
 		s.part.Store(nil)
 		b.openLogs.Add(-1)
 	})

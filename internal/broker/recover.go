@@ -12,6 +12,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/datadir"
 	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/partition"
 )
 
 // recoverTopicsMax bounds how many topics are recovered at once.
@@ -96,7 +97,7 @@ func (b *Broker) recoverPartition(name string, p int) error {
 	}
 	if clean {
 		if s := t.slot(p); s != nil && s.part.Load() == nil {
-			s.snapshot.Store(newSnapshot(st))
+			s.snapshot.Store(&partition.Gauges{Stats: st, Loaded: st.HighWatermark == 0})
 		}
 		return nil
 	}

@@ -135,6 +135,7 @@ func (b *Broker) leave(t *topic, s *slot, pt *partition.Partition) error {
 		return nil
 	}
 	b.openLogs.Add(-1)
+	s.forget()
 	b.wake(t) // who waits for it looks where it is now
 	return pt.Close()
 }

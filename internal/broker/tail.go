@@ -59,7 +59,7 @@ func (b *Broker) Tail(name string, id model.Incarnation, p int) (high int64, exa
 	if pt := s.part.Load(); pt != nil {
 		return pt.Log().HighWatermark(), true, nil
 	}
-	st, exact, err := b.peek(v, p)
+	st, exact, err := b.logStats(v, p)
 	if err != nil {
 		return 0, false, fmt.Errorf("tail of %s/%d: %w", name, p, err)
 	}
@@ -73,18 +73,7 @@ func (b *Broker) HighWatermark(name string, id model.Incarnation, p int) (int64,
 	if err != nil || exact {
 		return high, err
 	}
-	t, v, err := b.lookupLife(name, id)
-	if err != nil {
-		return 0, err
-	}
-	pt, err := b.get(t, v, p, false)
-	if errors.Is(err, errNotOpened) {
-		return 0, nil
-	}
-	if err != nil {
-		return 0, err
-	}
-	return pt.Log().HighWatermark(), nil
+	return b.OffsetAt(b.ctx, model.PartitionID{Topic: name, Incarnation: id, Partition: p}, model.TimeNewest)
 }
 
 // Changed returns a channel that the next commit to the partition closes, whether its log

@@ -45,8 +45,9 @@ type slot struct {
 	used     atomic.Int64                        // monotonic ns of the last use
 	avoid    atomic.Int64                        // monotonic ns until which consumers are served from others: its disk failed
 	absent   atomic.Bool                         // the directory is known not to exist; cleared under opening when a commit makes it
-	snapshot atomic.Pointer[snapshot]            // what is known while closed; nil = not looked at yet
-	tail     tailSignal                          // for readers that keep their own place
+	snapshot atomic.Pointer[partition.Gauges]    // what is known while closed; nil = not looked at yet
+	ages     ages
+	tail     tailSignal // for readers that keep their own place
 }
 
 func (s *slot) touch(now int64) {

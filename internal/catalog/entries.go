@@ -100,6 +100,7 @@ var registry = [...]entryInfo{
 	40: entry[CreateReplicatedTopic]("create topic with copies"),
 	41: entry[AlterReplicas]("change number of copies"),
 	42: entry[GrowReplicatedTopic]("add partitions with copies"),
+	43: entry[AlterVisibility]("change visibility timeout"),
 }
 
 // NewestType is the highest type this build applies.

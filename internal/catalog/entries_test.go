@@ -67,6 +67,7 @@ func allCommands() map[EntryType]Command {
 		},
 		AlterReplicas{Name: "t", ID: "00112233aabbccdd", Replicas: 3, MinInSync: 2},
 		GrowReplicatedTopic{Name: "t", ID: "00112233aabbccdd", First: 3, Copies: [][]string{{"a", "b"}}},
+		AlterVisibility{Name: "t", ID: "00112233aabbccdd", TimeoutMS: 5000},
 		RecoverCluster{Recovery{Cluster: model.ID{1}, Former: model.ID{2}, Node: "a", By: "ops", At: 17, Index: 9, Lost: []string{"b"}}},
 	} {
 		out[TypeOf(c)] = c
@@ -116,6 +117,7 @@ func TestEntryGoldenVectors(t *testing.T) {
 		{"\x28" + `{"topic":{"name":"t","id":"00112233aabbccdd","partitions":3,"retention_ms":0,"visibility_timeout_ms":0,"max_in_flight_per_partition":0,"max_acked_ahead_per_partition":0,"created_at":0,"replicas":3,"min_in_sync":2},"schema":{"type":"object"},"copies":[["a","b"],["b","a"],["a","b"]]}`, "create topic with copies"},
 		{"\x29" + `{"name":"t","id":"00112233aabbccdd","replicas":3,"min_in_sync":2}`, "change number of copies"},
 		{"\x2a" + `{"name":"t","id":"00112233aabbccdd","first":3,"copies":[["a","b"]]}`, "add partitions with copies"},
+		{"\x2b" + `{"name":"t","id":"00112233aabbccdd","timeout_ms":5000}`, "change visibility timeout"},
 		{"\x20" + `{"username":"u"}`, "user delete that releases its topics"},
 		{"\x04" + `{"topic":"t","version":1,"schema":{"type":"object"}}`, "put schema version"},
 	} {

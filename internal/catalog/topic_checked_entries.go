@@ -154,6 +154,29 @@ func (c AlterTopic) update() UpdateTopic {
 	}
 }
 
+// AlterVisibility (type 43) changes how long the leases of a topic last. It is no field of
+// AlterTopic, which an older release would apply without it. Refused as AlterReplicas is.
+type AlterVisibility struct {
+	Name      string            `json:"name"`
+	ID        model.Incarnation `json:"id"`
+	TimeoutMS int64             `json:"timeout_ms"`
+}
+
+func (c AlterVisibility) apply(t *txn) error {
+	rec, err := t.topicOf(c.Name, c.ID)
+	if err != nil {
+		return err
+	}
+	if err := t.checkRemoteRules(&rec, nil); err != nil {
+		return err
+	}
+	if c.TimeoutMS < 1 || c.TimeoutMS > model.VisibilityMSMax {
+		return refusef(model.ErrInvalid, "visibility timeout of %d ms, want 1 to %d", c.TimeoutMS, model.VisibilityMSMax)
+	}
+	rec.VisibilityTimeoutMS = c.TimeoutMS
+	return t.putTopic(rec)
+}
+
 // RemoveTopic (type 25) deletes a topic as DeleteTopic does, but only the
 // incarnation the delete was checked against.
 type RemoveTopic struct {

@@ -74,6 +74,11 @@ func (l *Log) DropBefore(oldest int64) error {
 	return err
 }
 
+// Purge removes the segments that are wholly below an offset and committed, whatever their age.
+func (l *Log) Purge(before int64) (Swept, error) {
+	return l.drop(func() int { return l.below(min(before, l.hwm.Load())) })
+}
+
 // drop removes the oldest segments, as many as count says under the write lock.
 func (l *Log) drop(count func() int) (Swept, error) {
 	l.sweep.Lock()

@@ -98,6 +98,17 @@ func Reached(fsys disk.FS, dir string) (next int64) {
 	return next
 }
 
+// Needed is the first offset of a parent's partition, whose directory is dir, that a child may
+// still have to copy: where its cursor would begin after a crash.
+func Needed(fsys disk.FS, dir string, partition int, child *model.Topic) int64 {
+	var have *record
+	f := cursorFile{fs: fsys, name: path.Join(dir, fileName(child.Name))}
+	if r, err := f.read(); err == nil {
+		have = &r
+	}
+	return decide(have, &link{epoch: child.AttachEpoch, offsets: child.AttachOffsets}, partition).next
+}
+
 // anchor makes r the durable position whatever the file held before: a new file by
 // rename. It creates no directory.
 func (f *cursorFile) anchor(r record) error {

@@ -35,6 +35,7 @@ type Router interface {
 	CountRejected(reason string)
 	// Describe reports a topic with the state of its partitions.
 	Describe(ctx context.Context, topic string, partition int) (router.Details, error)
+	DescribeAll(ctx context.Context, views []*model.TopicView) ([]router.Details, error)
 }
 
 // Backends is what the routes work on. Every field is required, Auth only while
@@ -49,6 +50,7 @@ type Backends struct {
 	Links     Links
 	Children  Children
 	Router    Router
+	Backlog   Backlog
 	Produce   Producer
 	Health    Health
 	Members   Members

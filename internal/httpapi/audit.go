@@ -45,7 +45,7 @@ func auditOutcome(status int, err error) (string, slog.Level) {
 		return "ok", slog.LevelInfo
 	case status == 403:
 		return "denied", slog.LevelWarn
-	case status == statusClientGone, errors.Is(err, model.ErrOutcomeUnknown), errors.Is(err, context.DeadlineExceeded):
+	case status == statusClientGone, errors.Is(err, model.ErrOutcomeUnknown), errors.Is(err, model.ErrIncomplete), errors.Is(err, context.DeadlineExceeded):
 		return "unknown", slog.LevelInfo
 	case status < 500:
 		return "rejected", slog.LevelInfo

@@ -13,25 +13,26 @@ import (
 // record always goes (CB-4).
 const batchAnswerMax = 8 << 20
 
-var consumeParams = [...]string{"wait", "partition", "offset", "max"}
+var consumeParams = [...]string{"wait", "partition", "offset", "max", "since"}
 
-// paramMax is the place of max in them.
-const paramMax = 3
+// Places in them.
+const paramOffset, paramMax, paramSince = 2, 3, 4
 
 // consumeQuery is a consume as asked for.
 type consumeQuery struct {
 	wait      time.Duration
 	clamped   bool
 	partition int
-	offset    int64 // replay when >= 0
-	max       int   // 0 = single shape
+	offset    int64  // replay when >= 0
+	since     *int64 // the time at which offset is to be found
+	max       int    // 0 = single shape
 }
 
 // consume serves GET /v1/topics/{topic}/consume (C-1 to C-27).
 func (a *API) consume(c *call, be *Backends) error {
 	var p [len(consumeParams)]param
 	paramsErr := onceEach(c.query, consumeParams[:], p[:])
-	if err := a.mayConsume(c, p[paramMax].set); err != nil {
+	if err := a.mayConsume(c, p[paramMax].set, p[paramOffset].set || p[paramSince].set); err != nil {
 		return err
 	}
 	q, err := a.parseConsume(&p)
@@ -79,12 +80,15 @@ func (a *API) consume(c *call, be *Backends) error {
 
 // mayConsume is what comes before the grant, and the grant. A HEAD is refused after
 // the batch-header check (CSRF-6, C-7a): it would lease records and throw them away.
-func (a *API) mayConsume(c *call, batch bool) error {
+func (a *API) mayConsume(c *call, batch, replay bool) error {
 	if batch && c.req.Header.Get(clientHeader) == "" {
 		return errBatchHeader
 	}
 	if c.req.Method == "HEAD" {
 		return errMethod
+	}
+	if replay && c.caller.MayPeek(c.topic) == nil {
+		return nil
 	}
 	return c.caller.MayConsume(c.topic)
 }
@@ -92,13 +96,10 @@ func (a *API) mayConsume(c *call, batch bool) error {
 // parseConsume checks the query. max is set whenever that one is right.
 func (a *API) parseConsume(p *[len(consumeParams)]param) (consumeQuery, error) {
 	q := consumeQuery{partition: anyPartition, offset: -1}
-	wait, partition, offset, most := p[0], p[1], p[2], p[paramMax]
+	wait, partition, offset, most := p[0], p[1], p[paramOffset], p[paramMax]
 	var err error
-	if most.set {
-		if q.max, err = strconv.Atoi(most.value); err != nil || q.max < 1 || q.max > model.ScanMessagesMax {
-			q.max = 0
-			return q, invalid("max must be an integer from 1 to " + strconv.Itoa(model.ScanMessagesMax))
-		}
+	if q.max, err = intParam("max", most, 0, 1, model.ScanMessagesMax); err != nil {
+		return q, err
 	}
 	if wait.set {
 		if q.wait, err = time.ParseDuration(wait.value); err != nil || q.wait < 0 {
@@ -109,6 +110,14 @@ func (a *API) parseConsume(p *[len(consumeParams)]param) (consumeQuery, error) {
 		}
 	}
 	if q.partition, err = partitionParam(partition); err != nil {
+		return q, err
+	}
+	if since := p[paramSince]; since.set {
+		if !partition.set || offset.set || most.set {
+			return q, invalid("since needs partition, and excludes offset and max")
+		}
+		at, err := parseTime("since", since.value)
+		q.offset, q.since = 0, &at
 		return q, err
 	}
 	if offset.set {
@@ -132,6 +141,17 @@ func (q *consumeQuery) parseOffset(offset param, pinned bool) (err error) {
 
 // replay serves a read at an offset: no lease, no wait, nothing counted.
 func (a *API) replay(c *call, be *Backends, q consumeQuery) error {
+	if q.since != nil {
+		view, err := readable(c, be)
+		if err != nil {
+			return err
+		}
+		found, err := be.Backlog.Offsets(c.req.Context(), view, q.partition, *q.since)
+		if err != nil {
+			return err
+		}
+		q.offset = found.Offsets[0].Offset
+	}
 	m, ok, err := be.Router.Read(c.req.Context(), c.topic, q.partition, q.offset)
 	if err != nil {
 		return err

@@ -64,8 +64,8 @@ func TestTG9PartitionsShowTheirCopies(t *testing.T) {
 	// A partition that never had another copy shows none, and that the topic wants more.
 	propose(catalog.RegisterMember{ID: "n2", Addr: "127.0.0.1:1", At: 2, EntryTypes: int(catalog.NewestType)})
 	propose(catalog.CreateTopic{Topic: model.Topic{Name: "one", ID: model.NewIncarnation(), Partitions: 1}, Owners: []string{nodeName}})
-	ok := fmt.Sprintf(`"owner_node":%q,"status":"ok"}]}`, nodeName)
+	ok := fmt.Sprintf(`"owner_node":%q,"status":"ok",`+noMessages+`}]}`, nodeName)
 	n.do(t, "GET", "/v1/topics/one", "").expect(t, 200, ok)
 	n.do(t, "PATCH", "/v1/topics/one", `{"replicas":2,"min_in_sync":1}`).expect(t, 200, `"replicas":2,"min_in_sync":1`)
-	n.do(t, "GET", "/v1/topics/one", "").expect(t, 200, fmt.Sprintf(`"owner_node":%q,"status":"under_replicated"}]}`, nodeName))
+	n.do(t, "GET", "/v1/topics/one", "").expect(t, 200, fmt.Sprintf(`"owner_node":%q,"status":"under_replicated",`+noMessages+`}]}`, nodeName))
 }

@@ -307,3 +307,10 @@ func (a answer) expect(t testing.TB, status int, text string) {
 		t.Fatalf("body %q, want %q in it", a.body, text)
 	}
 }
+
+func (f *fake) DescribeAll(_ context.Context, views []*model.TopicView) ([]router.Details, error) {
+	return make([]router.Details, len(views)), f.err
+}
+
+// noMessages is the depth of what is empty.
+const noMessages = `"messages":{"ready":0,"leased":0,"oldest_ready_age_ms":0,"oldest_unsettled_age_ms":0}`

@@ -23,6 +23,12 @@ paths:
             type: integer
             minimum: 1
             default: 100
+        - name: messages
+          in: query
+          description: with the depth of each topic
+          schema:
+            type: boolean
+            default: false
         - name: page_token
           in: query
           description: the last name of the previous page
@@ -118,7 +124,7 @@ paths:
     patch:
       operationId: alterTopic
       summary: Change a topic
-      description: "Applied in the order retention, caps, partitions, schema, each by itself: the first failure answers, earlier ones stay applied."
+      description: "Applied in the order retention, visibility, caps, replicas, partitions, schema, each by itself: the first failure answers, earlier ones stay applied."
       requestBody:
         required: true
         content:
@@ -200,6 +206,208 @@ paths:
           $ref: "#/components/responses/Forbidden"
         "404":
           $ref: "#/components/responses/NotFound"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /v1/topics/{topic}/messages:
+    parameters:
+      - $ref: "#/components/parameters/topic"
+    get:
+      operationId: peek
+      summary: Look at unsettled messages without taking any
+      parameters:
+        - name: state
+          in: query
+          description: which messages
+          schema:
+            type: string
+            enum: [ready, leased]
+            default: ready
+        - name: after
+          in: query
+          description: the next of the previous page
+          schema:
+            type: string
+        - name: limit
+          in: query
+          description: page size
+          schema:
+            type: integer
+            minimum: 1
+            maximum: 1000
+            default: 20
+        - name: preview_bytes
+          in: query
+          description: payloads are cut to this
+          schema:
+            type: integer
+            minimum: 0
+            maximum: 1048576
+            default: 1024
+        - name: partition
+          in: query
+          description: this partition alone
+          schema:
+            type: integer
+            minimum: 0
+      responses:
+        "200":
+          description: A page, by partition and offset. It may be short while next is set.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/PeekPage"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "421":
+          $ref: "#/components/responses/Moved"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "502":
+          $ref: "#/components/responses/NoAnswer"
+        "503":
+          $ref: "#/components/responses/OwnerUnavailable"
+  /v1/topics/{topic}/offsets:
+    parameters:
+      - $ref: "#/components/parameters/topic"
+    get:
+      operationId: findOffsets
+      summary: The first offset of each partition that was committed at a time or later
+      parameters:
+        - name: at
+          in: query
+          required: true
+          description: RFC 3339, Unix milliseconds, oldest or newest
+          schema:
+            type: string
+        - name: partition
+          in: query
+          description: this partition alone
+          schema:
+            type: integer
+            minimum: 0
+      responses:
+        "200":
+          description: The offsets; the end of a partition that has nothing so new.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Offsets"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "421":
+          $ref: "#/components/responses/Moved"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "502":
+          $ref: "#/components/responses/NoAnswer"
+        "503":
+          $ref: "#/components/responses/OwnerUnavailable"
+  /v1/topics/{topic}/purge:
+    parameters:
+      - $ref: "#/components/parameters/topic"
+    post:
+      operationId: purge
+      summary: Settle everything that is ready
+      parameters:
+        - name: storage
+          in: query
+          description: also remove what is settled from the disks
+          schema:
+            type: boolean
+            default: false
+        - name: acked_only
+          in: query
+          description: do only that; what is ready stays
+          schema:
+            type: boolean
+            default: false
+        - name: partition
+          in: query
+          description: this partition alone
+          schema:
+            type: integer
+            minimum: 0
+      responses:
+        "200":
+          description: Done on every partition and every copy in sync.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Purged"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "415":
+          $ref: "#/components/responses/MediaType"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /v1/topics/{topic}/seek:
+    parameters:
+      - $ref: "#/components/parameters/topic"
+    post:
+      operationId: seek
+      summary: Deliver everything from a time on, and nothing before
+      parameters:
+        - name: partition
+          in: query
+          description: this partition alone
+          schema:
+            type: integer
+            minimum: 0
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/Seek"
+      responses:
+        "200":
+          description: Where each partition goes on.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Offsets"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "413":
+          $ref: "#/components/responses/TooLarge"
+        "415":
+          $ref: "#/components/responses/MediaType"
         "429":
           $ref: "#/components/responses/TryLater"
         "500":
@@ -579,6 +787,11 @@ paths:
           schema:
             type: integer
             minimum: 0
+        - name: since
+          in: query
+          description: as offset, the first message committed then or later; RFC 3339, Unix milliseconds, oldest or newest
+          schema:
+            type: string
         - name: max
           in: query
           description: answer with a batch of at most this many; needs an X-Narad-Client header, excludes offset
@@ -1955,6 +2168,7 @@ components:
             - batch_body_budget
             - control_plane_unavailable
             - outcome_unknown
+            - incomplete
             - not_enough_replicas
             - all_members_draining
             - not_ready
@@ -2243,17 +2457,116 @@ components:
         topics:
           type: array
           items:
-            $ref: "#/components/schemas/Topic"
+            $ref: "#/components/schemas/ListedTopic"
+    ListedTopic:
+      allOf:
+        - $ref: "#/components/schemas/Topic"
+        - type: object
+          properties:
+            messages:
+              $ref: "#/components/schemas/Depth"
+            partial:
+              type: boolean
+              description: some partition is not counted
+    Depth:
+      type: object
+      required: [ready, leased, oldest_ready_age_ms, oldest_unsettled_age_ms]
+      properties:
+        ready:
+          type: integer
+        leased:
+          type: integer
+        oldest_ready_age_ms:
+          type: integer
+          description: since its commit; 0 without any
+        oldest_unsettled_age_ms:
+          type: integer
+          description: the same, ready or leased
+    PeekPage:
+      type: object
+      required: [messages, next]
+      properties:
+        messages:
+          type: array
+          items:
+            $ref: "#/components/schemas/Peeked"
+        missing_partitions:
+          type: array
+          description: that did not answer
+          items:
+            type: integer
+        next:
+          type: string
+          description: empty at the end
+    Peeked:
+      allOf:
+        - $ref: "#/components/schemas/Message"
+        - type: object
+          required: [payload_truncated, size, age_ms, lease_ends_in_ms]
+          properties:
+            payload_truncated:
+              type: boolean
+            size:
+              type: integer
+              description: bytes of the whole payload
+            age_ms:
+              type: integer
+            lease_ends_in_ms:
+              type: integer
+              description: 0 of a ready one
+    Offsets:
+      type: object
+      required: [offsets]
+      properties:
+        offsets:
+          type: array
+          items:
+            $ref: "#/components/schemas/PartitionOffset"
+        missing_partitions:
+          type: array
+          description: that did not answer
+          items:
+            type: integer
+    PartitionOffset:
+      type: object
+      required: [partition, offset]
+      properties:
+        partition:
+          type: integer
+        offset:
+          type: integer
+    Purged:
+      type: object
+      required: [purged]
+      properties:
+        purged:
+          type: integer
+          description: ready messages that were settled
+        freed_bytes:
+          type: integer
+          description: of one copy
+        kept:
+          type: integer
+          description: records that a purge of storage had to leave
+    Seek:
+      type: object
+      required: [to]
+      properties:
+        to:
+          type: string
+          description: RFC 3339, Unix milliseconds, oldest or newest
     TopicDetails:
       allOf:
         - $ref: "#/components/schemas/Topic"
         - type: object
-          required: [schema_version, partition_stats]
+          required: [schema_version, messages, partition_stats]
           properties:
             schema_version:
               type: integer
               description: 0 without a schema
             schema: {}
+            messages:
+              $ref: "#/components/schemas/Depth"
             partition_stats:
               type: array
               items:
@@ -2293,6 +2606,8 @@ components:
         owner_liveness:
           type: string
           enum: [dead, unreachable, unknown, unassigned]
+        messages:
+          $ref: "#/components/schemas/Depth"
         replicas:
           type: array
           description: nodes meant to hold a copy, the preferred leader first; absent where there never was another one than the owner's
@@ -2348,6 +2663,9 @@ components:
     AlterTopic:
       type: object
       properties:
+        visibility_timeout_ms:
+          type: integer
+          description: of leases taken or extended from now on; 0 is the default
         retention_ms:
           type: integer
         max_in_flight_per_partition:
@@ -2364,8 +2682,8 @@ components:
           type: integer
           description: more than there are
         schema:
-          type: [object, boolean]
-          description: the next version
+          type: [object, boolean, "null"]
+          description: the next version; null removes the schema
         schema_base_version:
           type: integer
           description: apply schema only on this version; 0 is none
@@ -2806,7 +3124,7 @@ components:
       properties:
         action:
           type: string
-          enum: [produce, consume, create, admin]
+          enum: [produce, consume, read, create, admin]
         patterns:
           type: array
           description: topic names, or prefixes that end in an asterisk; none with admin

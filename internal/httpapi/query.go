@@ -95,3 +95,15 @@ func boolParam(name string, p param) (bool, error) {
 	}
 	return false, invalid(name + " must be true or false")
 }
+
+// intParam reads an optional integer within bounds.
+func intParam(name string, p param, absent, least, most int) (int, error) {
+	if !p.set {
+		return absent, nil
+	}
+	n, err := strconv.Atoi(p.value)
+	if err != nil || n < least || n > most {
+		return 0, invalid(name + " must be an integer from " + strconv.Itoa(least) + " to " + strconv.Itoa(most))
+	}
+	return n, nil
+}

@@ -39,12 +39,9 @@ func (a *API) getSchema(c *call, be *Backends) error {
 }
 
 // checkSchemaFields applies the rules of a schema change that need no schema to be
-// read (TA-5 to TA-7): null is no document (BODY-10), and a base version goes with
-// one.
+// read (TA-5 to TA-7): a base version goes with a document, or with null.
 func (b *alterBody) checkSchemaFields() error {
 	switch {
-	case string(b.Schema) == "null":
-		return errSchemaNull
 	case b.SchemaBase == nil:
 		return nil
 	case b.Schema == nil:

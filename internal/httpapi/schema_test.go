@@ -76,7 +76,7 @@ func TestTC4_CreateWithSchema(t *testing.T) {
 		t.Errorf("the answer to a create has no schema: %s", a.body)
 	}
 	got := n.do(t, "GET", "/v1/topics/t", "")
-	got.expect(t, 200, `"role":"standalone","schema_version":1,"schema":{"type":"object"},"partition_stats":[`)
+	got.expect(t, 200, `"role":"standalone","schema_version":1,"schema":{"type":"object"},`+noMessages+`,"partition_stats":[`)
 	if version, docs := n.history(t, "t"); version != 1 || !slices.Equal(docs, []string{`{"type":"object"}`}) {
 		t.Errorf("%d %v", version, docs) // SR-10: compacted
 	}
@@ -84,7 +84,7 @@ func TestTC4_CreateWithSchema(t *testing.T) {
 	n.do(t, "GET", "/v1/topics/nope/schema", "").expect(t, 404, "topic not found")
 	n.create(t, "plain")
 	n.do(t, "GET", "/v1/topics/plain/schema", "").expect(t, 200, `{"topic":"plain","version":0,"versions":[]}`+"\n")
-	n.do(t, "GET", "/v1/topics/plain", "").expect(t, 200, `"schema_version":0,"partition_stats":[`)
+	n.do(t, "GET", "/v1/topics/plain", "").expect(t, 200, `"schema_version":0,`+noMessages+`,"partition_stats":[`)
 	n.createWith(t, "anything", `true`)
 	n.do(t, "GET", "/v1/topics/anything", "").expect(t, 200, `"schema_version":1,"schema":true,`)
 }
@@ -158,8 +158,6 @@ func TestTA5_Versions(t *testing.T) {
 		{"TA-5 incompatible", `{"schema":{"type":"object","properties":{"id":{"type":"integer"}},"required":["id","note"]}}`, 400, `"invalid argument: schema incompatible with previous version: schema root: required property \"note\" added"`},
 		{"TA-5 incompatible type", `{"schema":{"type":"object","properties":{"id":{"type":"string"}},"required":["id"]}}`, 400, `schema incompatible with previous version: at /properties/id: type \"integer\" no longer allowed`},
 		{"TA-5 unregistrable", `{"schema":{"$ref":"x"}}`, 400, "invalid argument: schema: "},
-		{"BODY-10", `{"schema":null}`, 400, "invalid argument: schema: the document must be a JSON object or true"},
-		{"BODY-10 with another field", `{"retention_ms":0,"schema":null}`, 400, "invalid argument: schema: "},
 		{"base without schema", `{"schema_base_version":1}`, 400, "invalid argument: schema_base_version goes with schema"},
 		{"base below 0", `{"schema":true,"schema_base_version":-1}`, 400, "invalid argument: schema_base_version"},
 		{"base of null", `{"schema":` + orderSchema + `,"schema_base_version":null}`, 200, "t"},

@@ -149,9 +149,10 @@ func TestTopicsDescribe(t *testing.T) {
 	n.do(t, "POST", "/v1/topics/t/produce?partition=1", "hello").expect(t, 202, "")
 	n.take(t, "t", "partition=1")
 	got := n.do(t, "GET", "/v1/topics/t", "")
-	got.expect(t, 200, `"schema_version":0,"partition_stats":[{"index":0,"segments":0,"oldest_offset":0,"next_offset":0,"high_watermark":0,"first_unsettled_offset":0,"size_bytes":0,"owner_node":"n1","status":"ok"}`)
+	got.expect(t, 200, `"schema_version":0,"messages":{"ready":0,"leased":1,`)
+	got.expect(t, 200, `},"partition_stats":[{"index":0,"segments":0,"oldest_offset":0,"next_offset":0,"high_watermark":0,"first_unsettled_offset":0,"size_bytes":0,"owner_node":"n1","status":"ok",`+noMessages+`}`)
 	got.expect(t, 200, `{"index":1,"segments":1,"oldest_offset":0,"next_offset":1,"high_watermark":1,`)
-	want := "name id partitions retention_ms visibility_timeout_ms max_in_flight_per_partition max_acked_ahead_per_partition created_at role schema_version partition_stats"
+	want := "name id partitions retention_ms visibility_timeout_ms max_in_flight_per_partition max_acked_ahead_per_partition created_at role schema_version messages partition_stats"
 	if names := strings.Join(fields(t, got.body), " "); names != want {
 		t.Fatalf("fields %s, want %s", names, want)
 	}
@@ -193,7 +194,7 @@ func TestTopicsAlter(t *testing.T) {
 		{"TA-3 same", "t", `{"partitions":5}`, 400, "invalid argument: "},
 		{"TA-3 fewer", "t", `{"partitions":4}`, 400, "invalid argument: "},
 		{"TA-3 too many", "t", `{"partitions":109}`, 400, "invalid argument: "},
-		{"TA-4", "t", `{"visibility_timeout_ms":1}`, 400, `{"error":"invalid json: json: unknown field \"visibility_timeout_ms\"","code":"invalid_json"}`},
+		{"TA-4", "t", `{"visibility_timeout_ms":-1}`, 400, "invalid argument: visibility_timeout_ms"},
 		{"TA-13", "nope", `{"retention_ms":0}`, 404, "topic not found"},
 		{"TA-15 groups", "t", `{"retention_ms":7200000,"max_in_flight_per_partition":9,"partitions":2}`, 400, "invalid argument: "},
 	} {

@@ -94,14 +94,8 @@ func (t *Table) take(leases []Lease, to int64, f func(stretch)) {
 	if t.waiting.size > 0 {
 		t.waiting.cut(from, to, f)
 	}
-	for x := max(from, t.next); x < to; {
-		if y := t.corrupt.skip(t.ahead.skip(x)); y != x {
-			x = y
-			continue
-		}
-		end := min(to, t.ahead.next(x), t.corrupt.next(x))
-		f(stretch{Run: model.Run{Start: x, End: end}})
-		x = end
+	for s := range t.untouched(from, to) {
+		f(s)
 	}
 }
 

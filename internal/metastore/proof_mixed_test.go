@@ -86,6 +86,7 @@ func round(n int) []catalog.Command {
 		catalog.DeleteRemote{Name: rec.Name, ID: rec.ID},
 		replicated,
 		catalog.AlterReplicas{Name: many, ID: idA, Replicas: 3},
+		catalog.AlterVisibility{Name: many, ID: idA, TimeoutMS: 5},
 		catalog.GrowReplicatedTopic{Name: many, ID: idA, First: 3, Copies: copies},
 		catalog.ChangeReplicas{Changes: []catalog.ReplicaChange{{Topic: many, ID: idA, Epoch: 1, Set: set}}},
 		catalog.RemoveTopic{Name: many, ID: idA},

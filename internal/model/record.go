@@ -146,6 +146,8 @@ type PartitionStats struct {
 	Status          string `json:"status"`                   // ok, under_replicated, owner_unavailable, waiting_for_leader
 	OwnerLiveness   string `json:"owner_liveness,omitempty"` // why the owner was not asked; "" = it was
 
+	Messages *Depth `json:"messages,omitempty"` // nil = not known
+
 	// Of its replica set; absent where there is none.
 	Replicas []string `json:"replicas,omitempty"` // nodes meant to hold a copy, the preferred leader first
 	InSync   []string `json:"in_sync,omitempty"`  // nodes that hold every committed record

@@ -38,6 +38,7 @@ var refusals = [...]refusalRow{
 	{is: ErrOffsetGone, status: 410, code: "offset_aged_out", own: true},
 	{is: ErrStreamUnsettled, status: 503, code: "origin_unsettled", retryAfter: "1"},
 	{is: ErrOutcomeUnknown, status: 503, code: "outcome_unknown", own: true},
+	{is: ErrIncomplete, status: 503, code: "incomplete", own: true},
 	{is: ErrNoLease, status: 410, code: "lease_gone"},
 	{is: ErrTopicNotFound, status: 404, code: "topic_not_found"},
 	{is: ErrUserNotFound, status: 404, code: "user_not_found"},

@@ -8,7 +8,8 @@ type Action string
 // The actions.
 const (
 	ActionProduce Action = "produce" // produce and batch produce
-	ActionConsume Action = "consume" // consume, replay, ack, extend, nack
+	ActionConsume Action = "consume" // consume, ack, extend, nack, and all of ActionRead
+	ActionRead    Action = "read"    // peek, offsets, replay
 	ActionCreate  Action = "create"  // create topics of matching names
 	ActionAdmin   Action = "admin"   // everything; takes no patterns
 )

@@ -101,7 +101,7 @@ func (n *Node) openRoutes(context.Context) error {
 	n.api.Begin(httpapi.Backends{
 		Auth: n.auth, Directory: n.store, Topics: manager, Schemas: n.store, Remotes: n.remotes,
 		Users: users.NewManager(n.store, n.auth, httpapi.NewUserLeader(authority, n.members)), Authority: authority,
-		Links: manager, Children: n.fanout, Router: n.router, Produce: n.ingress, Health: n,
+		Links: manager, Children: n.fanout, Router: n.router, Backlog: n.router, Produce: n.ingress, Health: n,
 		Members: n.store, Nodes: n, Duties: duties{n.members, n.controller}, Forward: n.members,
 	})
 	n.servePeers()

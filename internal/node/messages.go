@@ -98,6 +98,7 @@ func (n *Node) openBroker(context.Context) error {
 		OffsetInterval: time.Duration(s.OffsetCommitIntervalMS) * time.Millisecond,
 		OpenFiles:      openFiles(), CaughtUp: n.store.CaughtUp, Current: n.store.AppliedCaughtUp, Notifier: n.peers,
 		Cursors:   func(dir string) int64 { return fanout.Reached(disk.OS{}, dir) },
+		Needed:    fanout.Needed,
 		TakeSpace: func(bytes int64) (func(), error) { return n.ingress.TakeSpace(bytes) }, // copies come later than it
 	})
 	if err != nil {

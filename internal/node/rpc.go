@@ -107,6 +107,7 @@ func (n *Node) servePeers() {
 	s.ServeQueue(queue)
 	s.ServeTokens(queue)
 	s.ServeStats(queue, n.broker)
+	s.ServeQueueManager(n.broker)
 	s.ServeCursors(n.fanout)
 	s.ServeBacklog(n.ingress.BacklogOf)
 	s.ServePurge(n.reclaimer)

@@ -45,6 +45,10 @@ const (
 	OpFind                Op = 42
 	OpTakeOn              Op = 43
 	OpChangePartition     Op = 44
+	OpPeek                Op = 46
+	OpOffsetAt            Op = 47
+	OpPurgeQueue          Op = 48
+	OpSeek                Op = 49
 	OpReadBacklog         Op = 52
 	OpReadExtent          Op = 53
 	OpReadFrames          Op = 54
@@ -71,6 +75,7 @@ var opNames = [opCount]string{
 	OpGetAssignment: "get_assignment", OpAppliedIndex: "applied_index", OpTokenRegister: "token_register", OpTokenNotify: "token_notify",
 	OpAckBatch: "ack_batch", OpNodeStatus: "node_status", OpForgetServer: "forget_server",
 	OpRemoteWrite: "remote_write", OpRemoteCheck: "remote_check",
+	OpPeek: "peek", OpOffsetAt: "offset_at", OpPurgeQueue: "purge_queue", OpSeek: "seek",
 	OpRelease: "release", OpCopy: "copy", OpChangeReplicas: "change_replicas",
 	OpRebalance: "rebalance", OpDecommission: "decommission", OpFind: "find", OpTakeOn: "take_on",
 	OpChangePartition: "change_partition",

@@ -13,7 +13,8 @@ func TestOpNames(t *testing.T) {
 		"update_user", "delete_user", "attach_child", "detach_child", "fanout_cursors", "extend_ack", "nack",
 		"get_topic", "join_cluster", 28: "get_assignment", "applied_index", "token_register",
 		"token_notify", "ack_batch", "node_status", "forget_server", "remote_write", "remote_check", "release", "copy", "change_replicas",
-		"rebalance", "decommission", "find", "take_on", "change_partition", 52: "read_backlog", "read_extent", "read_frames",
+		"rebalance", "decommission", "find", "take_on", "change_partition", 46: "peek", "offset_at", "purge_queue", "seek",
+		52: "read_backlog", "read_extent", "read_frames",
 		56: "pause_child", "resume_child", "skip_record", "count_backlog"}
 	if len(want) != opCount {
 		t.Fatalf("%d operations, want %d", opCount-1, len(want)-1)

@@ -159,6 +159,9 @@ func (p *Partition) Find(ctx context.Context, sources []model.Source, since int6
 	for _, o := range offsets {
 		if o >= 0 {
 			p.counters.Repeats.Inc()
+			if sources[0].HasKey() {
+				p.counters.Duplicates.Inc()
+			}
 		}
 	}
 	return offsets, err

@@ -1,14 +1,19 @@
 package partition
 
-import "github.com/narad-mq/narad/internal/commitlog"
+import (
+	"github.com/narad-mq/narad/internal/commitlog"
+	"github.com/narad-mq/narad/internal/lease"
+	"github.com/narad-mq/narad/internal/model"
+)
 
 // Gauges is a snapshot of a partition's state.
 type Gauges struct {
 	commitlog.Stats
-	Frontier int64 // oldest unresolved offset
-	InFlight int   // live leases
-	Gaps     int   // what was left behind, see lease.Table.Gaps
-	Loaded   bool  // queue state is in memory; else the last three are zero
+	lease.Depth       // of the records that are retained
+	Frontier    int64 // oldest unresolved offset
+	InFlight    int   // live leases
+	Gaps        int   // what was left behind, see lease.Table.Gaps
+	Loaded      bool  // queue state is known; else all but Stats is zero
 }
 
 // Gauges reads the state from memory, without I/O.
@@ -25,6 +30,14 @@ func (p *Partition) Gauges() Gauges {
 // gauges adds the queue state to g. Caller holds mu.
 func (s *queue) gauges(g *Gauges) {
 	g.Frontier, g.InFlight, g.Gaps, g.Loaded = s.table.Frontier(), s.table.InFlight(), s.table.Gaps(), true
+	g.Depth = s.table.Depth(g.OldestOffset, g.HighWatermark)
+}
+
+// GaugesAt is the state of a closed partition by what its files say.
+func GaugesAt(st commitlog.Stats, pos model.Position) Gauges {
+	g, s := Gauges{Stats: st}, queue{table: lease.New(lease.Caps{}, pos, nil)}
+	s.gauges(&g)
+	return g
 }
 
 // Idle reports whether closing would lose nothing and wait for nobody: no commit is

@@ -12,16 +12,19 @@ type Metrics struct {
 	consumed, consumedBytes *prometheus.CounterVec
 	corrupt, unread         *prometheus.CounterVec
 	extended, nacked        *prometheus.CounterVec
-	repeats                 *prometheus.CounterVec
+	repeats, duplicates     *prometheus.CounterVec
+	firstDelivery           *prometheus.HistogramVec
 }
 
 // Counters are one partition's counters, resolved once so that no message pays for a
-// label look-up. Extended, Nacked and Repeats are shared by the partitions of a topic.
+// label look-up. Those from Extended on are shared by the partitions of a topic.
 type Counters struct {
 	MessagesProduced, BytesProduced prometheus.Counter
 	MessagesConsumed, BytesConsumed prometheus.Counter
 	CorruptSkipped, ReadErrors      prometheus.Counter
 	Extended, Nacked, Repeats       prometheus.Counter
+	Duplicates                      prometheus.Counter
+	FirstDelivery                   prometheus.Observer
 }
 
 // NewMetrics makes the counters and registers them; a nil registry leaves them
@@ -34,7 +37,15 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		}
 		return v
 	}
+	firstDelivery := prometheus.NewHistogramVec(prometheus.HistogramOpts{
+		Name: "narad_time_to_first_delivery_seconds", Help: "From the commit of a message to its first delivery.",
+		Buckets: []float64{.005, .025, .1, .5, 2.5, 10, 60, 600, 3600},
+	}, []string{"topic"})
+	if reg != nil {
+		reg.MustRegister(firstDelivery)
+	}
 	return &Metrics{
+		firstDelivery: firstDelivery,
 		produced:      vec("narad_messages_produced_total", "Messages appended to a partition log, on the owner.", "topic", "partition"),
 		producedBytes: vec("narad_bytes_produced_total", "Payload bytes appended to a partition log.", "topic", "partition"),
 		consumed:      vec("narad_messages_consumed_total", "Messages handed to queue consumers; redeliveries count again, replays never.", "topic", "partition"),
@@ -44,6 +55,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		extended:      vec("narad_ack_extended_total", "Leases extended.", "topic"),
 		nacked:        vec("narad_nack_total", "Leases handed back, including records cut from a batch answer.", "topic"),
 		repeats:       vec("narad_repeats_total", "Messages that were about to be committed again and are not: their partition had them.", "topic"),
+		duplicates:    vec("narad_duplicates_refused_total", "Messages that were not stored again because of their idempotency key.", "topic"),
 	}
 }
 
@@ -60,6 +72,8 @@ func (m *Metrics) For(topic string, partition int) *Counters {
 		Extended:         m.extended.WithLabelValues(topic),
 		Nacked:           m.nacked.WithLabelValues(topic),
 		Repeats:          m.repeats.WithLabelValues(topic),
+		Duplicates:       m.duplicates.WithLabelValues(topic),
+		FirstDelivery:    m.firstDelivery.WithLabelValues(topic),
 	}
 }
 
@@ -67,8 +81,9 @@ func (m *Metrics) For(topic string, partition int) *Counters {
 // are seen by nobody.
 func (m *Metrics) Forget(topic string) {
 	match := prometheus.Labels{"topic": topic}
+	m.firstDelivery.Delete(match)
 	for _, v := range []*prometheus.CounterVec{
-		m.produced, m.producedBytes, m.consumed, m.consumedBytes, m.corrupt, m.unread, m.extended, m.nacked, m.repeats,
+		m.produced, m.producedBytes, m.consumed, m.consumedBytes, m.corrupt, m.unread, m.extended, m.nacked, m.repeats, m.duplicates,
 	} {
 		v.DeletePartialMatch(match)
 	}

@@ -66,6 +66,7 @@ type Partition struct {
 	streams  *streams    // guarded by produce; nil = none is known
 	reading  produceLock // held by who reads keys or streams from the log; taken before produce
 
+	purging sync.Mutex // one purge or seek at a time: what a seek made ready again is not removed
 	loading sync.Mutex // held by the one Take that reads the position which Open could not
 	queue   atomic.Pointer[queue]
 

@@ -177,8 +177,11 @@ func (p *Partition) countConsumed(ds []model.Delivery) {
 	if len(ds) == 0 {
 		return
 	}
-	bytes := 0
+	bytes, now := 0, p.clk.Now().UnixMilli()
 	for i := range ds {
+		if ds[i].Count == 1 {
+			p.counters.FirstDelivery.Observe(float64(max(0, now-ds[i].CommittedAt)) / 1000)
+		}
 		bytes += len(ds[i].Payload)
 	}
 	p.counters.MessagesConsumed.Add(float64(len(ds)))

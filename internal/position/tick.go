@@ -43,7 +43,7 @@ func (c *Committer) write(t *Tracked) error {
 }
 
 // syncDue syncs the partitions whose turn this tick is, and those that have waited
-// a whole interval whatever their turn.
+// a whole interval, or are waited for, whatever their turn.
 func (c *Committer) syncDue(now time.Time) {
 	turn := int64(now.Sub(c.epoch)/c.tick) % c.turns
 	c.work.unsynced = slices.DeleteFunc(c.work.unsynced, func(t *Tracked) bool {
@@ -51,7 +51,7 @@ func (c *Committer) syncDue(now time.Time) {
 			return false
 		}
 		since, waiting := t.waiting()
-		if waiting && (t.turn == turn || now.Sub(since) >= c.opts.Interval) {
+		if waiting && (t.turn == turn || t.flushes.waiting() || now.Sub(since) >= c.opts.Interval) {
 			err := c.runBounded(t, t.sync)
 			c.outcome(t, now, err)
 			if errors.Is(err, errStuck) {

@@ -30,6 +30,7 @@ type Tracked struct {
 	turn int64 // which tick of an interval syncs it
 
 	isDirty atomic.Bool // acked since the last snapshot; stays set when stranded
+	flushes flushes
 
 	// mu is held by the committer while it works on this partition, I/O included,
 	// and while it calls src. It guards what follows.
@@ -79,6 +80,7 @@ func (t *Tracked) Forget() {
 		t.c.metrics.stranded.Dec()
 	}
 	t.src = nil
+	t.flushes.forgotten.Store(true)
 	t.release()
 	t.file = stateFile{}
 }
@@ -109,6 +111,7 @@ func (t *Tracked) write(h *workspace) error {
 		return errGone
 	}
 	t.isDirty.Store(false) // before the snapshot, so that no later ack is missed
+	asked := t.flushes.asked.Load()
 	if err := t.prepare(h); err != nil {
 		return t.checked(err)
 	}
@@ -133,7 +136,7 @@ func (t *Tracked) write(h *workspace) error {
 	if err != nil {
 		return t.checked(err)
 	}
-	t.file.rewrite = false
+	t.file.rewrite, t.flushes.written = false, asked
 	if t.file.since.IsZero() {
 		t.file.since = c.opts.Clock.Now()
 	}
@@ -169,6 +172,7 @@ func (t *Tracked) sync(h *workspace) error {
 	}
 	c.metrics.syncs.Observe(c.opts.Clock.Now().Sub(start).Seconds())
 	t.file.window = 1 - t.file.window
+	t.flushes.synced.Store(t.flushes.written)
 	t.file.since = time.Time{}
 	t.idle()
 	return nil

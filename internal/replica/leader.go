@@ -40,6 +40,7 @@ type Leader struct {
 	gaveWay bool              // it was to be, for this node's log is damaged
 	ended   error
 	news    int   // counts what else copies are to know: files beside the log, and what is gone
+	flushed int   // the news without which no copy comes into sync
 	trimmed int64 // how far retention went here: copies keep no more. What is gone otherwise, they keep
 	fresh   bool  // the next commit begins a segment: this stint has none yet
 }
@@ -51,6 +52,7 @@ type Leader struct {
 func (n *Node) Lead(key model.PartitionKey, id model.Incarnation, since *atomic.Uint64, dir string, log *commitlog.Log, handOver func(to string)) (*Leader, error) {
 	l := &Leader{n: n, key: key, id: id, since: since, dir: dir, log: log, handOver: handOver}
 	l.moved.L = &l.mu
+	l.trimmed = l.purged()
 	l.lead = Lead{Self: n.opts.Self, Confirmed: l.confirmed, Silent: l.silent}
 	l.Update()
 	l.mu.Lock()
@@ -161,7 +163,7 @@ func (l *Leader) find(in []*follower, v model.Volume) *follower {
 
 // confirmed and silent are those of Lead. Caller holds mu.
 func (l *Leader) confirmed(v model.Volume) int64 {
-	if f := l.follower(v); f != nil && f.told >= 0 { // else it lacks what lies beside the log
+	if f := l.follower(v); f != nil && f.told >= 0 && (f.told >= l.flushed || f.inSync()) { // else it lacks what lies beside the log
 		return f.confirmed
 	}
 	return -1

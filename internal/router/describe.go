@@ -3,6 +3,7 @@ package router
 import (
 	"context"
 	"log/slog"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -26,9 +27,10 @@ const statsMax = 16
 
 // Details is a topic with the state of its partitions.
 type Details struct {
-	View    *model.TopicView
-	Stats   []model.PartitionStats // in partition order
-	Partial bool                   // some entry is a placeholder with zero numbers
+	View     *model.TopicView
+	Stats    []model.PartitionStats // in partition order
+	Partial  bool                   // some entry is a placeholder with zero numbers, or lacks its depth
+	Messages model.Depth            // the sum of the others
 }
 
 // Describe reports a topic and its partitions, or the one asked for (-1 = all).
@@ -40,12 +42,41 @@ func (r *Router) Describe(ctx context.Context, topic string, partition int) (Det
 	if err != nil {
 		return Details{}, err
 	}
-	if partition < -1 || partition >= view.Partitions {
-		return Details{}, errPartitionRange
+	return r.describeView(ctx, view, partition, new(sync.Map))
+}
+
+// DescribeAll is Describe for a page of topics, without Stats. An owner that does not answer is
+// waited for once.
+func (r *Router) DescribeAll(ctx context.Context, views []*model.TopicView) ([]Details, error) {
+	all, silent := make([]Details, len(views)), new(sync.Map)
+	var calls errgroup.Group
+	calls.SetLimit(statsMax)
+	for i, view := range views {
+		calls.Go(func() (err error) {
+			all[i], err = r.describeView(ctx, view, -1, silent)
+			all[i].Stats = nil
+			return err
+		})
 	}
-	first, end := 0, view.Partitions
-	if partition >= 0 {
-		first, end = partition, partition+1
+	return all, calls.Wait()
+}
+
+// span is the range of one partition of a topic, or of all (-1).
+func span(view *model.TopicView, partition int) (first, end int, err error) {
+	switch {
+	case partition < -1 || partition >= view.Partitions:
+		return 0, 0, errPartitionRange
+	case partition >= 0:
+		return partition, partition + 1, nil
+	}
+	return 0, view.Partitions, nil
+}
+
+// describeView asks no owner whose id is in silent, and adds those that do not answer.
+func (r *Router) describeView(ctx context.Context, view *model.TopicView, partition int, silent *sync.Map) (Details, error) {
+	first, end, err := span(view, partition)
+	if err != nil {
+		return Details{}, err
 	}
 	d := Details{View: view, Stats: make([]model.PartitionStats, end-first)}
 	asked := make(map[string][]int) // owner that can be asked -> partitions
@@ -58,13 +89,17 @@ func (r *Router) Describe(ctx context.Context, topic string, partition int) (Det
 			asked[s.OwnerNode] = append(asked[s.OwnerNode], p)
 		}
 	}
-	r.describeOthers(ctx, view, asked, d.Stats, first)
+	r.describeOthers(ctx, view, asked, d.Stats, first, silent)
 	if err := ctx.Err(); err != nil {
 		return Details{}, err
 	}
 	for i := range d.Stats {
 		r.describeCopies(view, &d.Stats[i])
-		d.Partial = d.Partial || d.Stats[i].OwnerLiveness != ""
+		if depth := d.Stats[i].Messages; depth != nil {
+			d.Messages.Add(*depth)
+		} else {
+			d.Partial = true
+		}
 	}
 	return d, nil
 }
@@ -115,10 +150,13 @@ func (r *Router) describe(view *model.TopicView, p int) model.PartitionStats {
 
 // describeOthers asks owners for their partitions and puts the answers into stats, whose
 // first entry is partition first.
-func (r *Router) describeOthers(ctx context.Context, view *model.TopicView, asked map[string][]int, stats []model.PartitionStats, first int) {
+func (r *Router) describeOthers(ctx context.Context, view *model.TopicView, asked map[string][]int, stats []model.PartitionStats, first int, silent *sync.Map) {
 	var calls errgroup.Group
 	calls.SetLimit(statsMax)
 	for owner, partitions := range asked {
+		if _, ok := silent.Load(owner); ok {
+			continue
+		}
 		calls.Go(func() error {
 			one := -1
 			if len(partitions) == 1 {
@@ -126,6 +164,9 @@ func (r *Router) describeOthers(ctx context.Context, view *model.TopicView, aske
 			}
 			got, err := r.Peers.Stats(ctx, r.Table.member(owner).Addr, view.Name, one)
 			if err != nil {
+				if !refused(err) {
+					silent.Store(owner, err)
+				}
 				r.Logger.Debug("owner did not describe its partitions",
 					slog.String("topic", view.Name), slog.String("owner", owner), slog.Any("err", err))
 				return nil // the placeholders stand

@@ -211,6 +211,9 @@ func TestDescribe(t *testing.T) {
 		t.Errorf("the failure is not logged: %s", logged.String())
 	}
 	one, err := n.router.Describe(t.Context(), "t", 0)
+	for _, s := range append(one.Stats, d.Stats[0]) {
+		s.Messages.OldestReadyAgeMS, s.Messages.OldestUnsettledAgeMS = 0, 0 // time has passed between the two
+	}
 	if err != nil || one.Partial || len(one.Stats) != 1 || !reflect.DeepEqual(one.Stats[0], d.Stats[0]) {
 		t.Fatalf("%+v %v", one, err)
 	}

@@ -10,16 +10,17 @@ import (
 	"github.com/narad-mq/narad/internal/schema"
 )
 
-// AlterRequest changes a topic (TA-1 to TA-18); nil fields stay. A cap or replicas of 0 set the
+// AlterRequest changes a topic (TA-1 to TA-18); nil fields stay. A timeout, a cap or replicas of 0 set the
 // server's default, MinInSync of 0 most of the replicas, and partitions of 0 count as absent.
 type AlterRequest struct {
 	RetentionMS   *int64
+	VisibilityMS  *int64
 	MaxInFlight   *int
 	MaxAckedAhead *int
 	Replicas      *int
 	MinInSync     *int
 	Partitions    *int
-	Schema        []byte // the next version of its JSON Schema; nil = none
+	Schema        []byte // the next version of its JSON Schema; nil = none, JSON null removes it
 	SchemaBase    *int   // the version Schema was made from; 0 = there is none
 	Caller        access.Identity
 }
@@ -27,7 +28,7 @@ type AlterRequest struct {
 // group is one step of an alter: it commits on its own.
 type group func(ctx context.Context, v *model.TopicView, r AlterRequest) error
 
-// Alter applies retention, caps, replicas, partitions and schema, in this order, each its own
+// Alter applies retention, visibility, caps, replicas, partitions and schema, in this order, each its own
 // commit: the first failure answers and the earlier groups stay (TA-15). It returns
 // the topic after the change.
 func (m *Manager) Alter(ctx context.Context, name string, r AlterRequest) (*model.TopicView, error) {
@@ -65,6 +66,9 @@ func (m *Manager) groups(r AlterRequest) (groups []group) {
 	if r.RetentionMS != nil {
 		groups = append(groups, m.alterRetention)
 	}
+	if r.VisibilityMS != nil {
+		groups = append(groups, m.alterVisibility)
+	}
 	if r.MaxInFlight != nil || r.MaxAckedAhead != nil {
 		groups = append(groups, m.alterCaps)
 	}
@@ -88,6 +92,14 @@ func (m *Manager) alterRetention(ctx context.Context, v *model.TopicView, r Alte
 		return err
 	}
 	return m.Store.Propose(ctx, catalog.AlterTopic{Name: v.Name, ID: v.ID, RetentionMS: r.RetentionMS})
+}
+
+func (m *Manager) alterVisibility(ctx context.Context, v *model.TopicView, r AlterRequest) error {
+	ms := orDefault(*r.VisibilityMS, m.Defaults.DefaultVisibilityMS)
+	if err := checkRange("visibility_timeout_ms", ms, 1, model.VisibilityMSMax); err != nil {
+		return err
+	}
+	return m.propose(ctx, catalog.AlterVisibility{Name: v.Name, ID: v.ID, TimeoutMS: ms})
 }
 
 func (m *Manager) alterCaps(ctx context.Context, v *model.TopicView, r AlterRequest) error {
@@ -185,11 +197,18 @@ func (m *Manager) alterSchema(ctx context.Context, v *model.TopicView, r AlterRe
 	if r.SchemaBase != nil && *r.SchemaBase != version {
 		return fmt.Errorf("%w: schema_base_version %d does not match the current version %d of %q", model.ErrSchemaVersion, *r.SchemaBase, version, v.Name)
 	}
+	constrained := version > 0 && string(current) != schemaRemoved
+	if string(r.Schema) == "null" {
+		if !constrained {
+			return nil
+		}
+		r.Schema, constrained = []byte(schemaRemoved), false
+	}
 	_, doc, err := schema.Register(v.Name, version+1, r.Schema)
 	if err != nil {
 		return err
 	}
-	if version > 0 {
+	if constrained {
 		if schema.Equivalent(current, doc) {
 			return nil
 		}

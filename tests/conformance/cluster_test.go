@@ -38,7 +38,10 @@ type crew struct {
 // newCrew prepares a cluster of size nodes; none runs yet. env is added to the environment of every node. tb is what the nodes end with.
 func (p *probe) newCrew(size int, tb testing.TB, env ...string) *crew {
 	p.Helper()
-	c := &crew{p: p}
+	return &crew{p: p, nodes: clusterNodes(size, tb, env...)}
+}
+
+func clusterNodes(size int, tb testing.TB, env ...string) (nodes []*testutil.Node) {
 	number := crews.Add(1)
 	addr := func(i int) string { return fmt.Sprintf("127.%d.%d.%d", 192+os.Getpid()%60, number, i+1) }
 	var peers []string
@@ -59,9 +62,9 @@ func (p *probe) newCrew(size int, tb testing.TB, env ...string) *crew {
 			"NARAD_SECURITY_ALLOW_INSECURE_CLUSTER=true",
 			"NARAD_SECURITY_ALLOW_PLAINTEXT_RAFT=true",
 		}, env...)
-		c.nodes = append(c.nodes, n)
+		nodes = append(nodes, n)
 	}
-	return c
+	return nodes
 }
 
 // launch starts nodes; they may not be ready yet.

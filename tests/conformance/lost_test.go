@@ -45,7 +45,7 @@ type lost struct {
 var lostOwner = scenario{
 	ids: []string{
 		"C-14", "C-25", "A-9", "E-502A", "A-15", "P-15", "C-18", "TG-2", "TC-19", "AC-10",
-		"A-8", "E-OWN2",
+		"A-8", "E-OWN2", "Q-38",
 		"C-13", "E-OWN1", "R-7", "A-7", "AB-8",
 		"H-6", "RT-5", "RT-6", "E-CP1", "TD-17", "TC-15", "DC-15", "U-17", "FG-9", "RT-1", "C-19",
 		"RT-7", "TG-6",
@@ -163,6 +163,7 @@ func (l *lost) paused() {
 	consume, poll, replay := p.later(l.s, l.pinned(""), ""), p.later(l.s, l.pinned("&wait=1s"), ""), p.later(l.s, l.pinned("&offset=0"), "")
 	ack, left := p.later(l.s, l.ack(l.lease()), ""), p.later(l.s, l.ack(l.lease()), "")
 	both := p.later(l.s, "POST /v1/topics/"+l.topic+"/ack?extend=1", fmt.Sprintf(`{"receipt_handles":[%q,%q]}`, l.lease(), l.kept.Handle))
+	backlog := l.askBacklog(p)
 	name := p.name()
 	create := p.later(l.s, "POST /v1/topics", fmt.Sprintf(`{"name":%q,"parent":%q}`, name, l.topic))
 	attach := p.later(l.s, childrenLine("POST", l.topic), fmt.Sprintf(`{"child":%q}`, l.single))
@@ -192,6 +193,7 @@ func (l *lost) paused() {
 			p.Errorf("%+v, want 502 of the owner that does not answer only", b.Results)
 		}
 	})
+	p.show("Q-38", backlog)
 	p.show("TC-19", func(p *probe) {
 		create.of(p).is(503, textUnavailable)
 		p.ask(l.s, "GET /v1/topics/"+name, "").is(404, "topic not found")
@@ -266,6 +268,7 @@ func (l *lost) dead() {
 	p.show("TG-2", func(p *probe) { l.liveness(p, "dead") })
 	p.show("P-15", func(p *probe) { p.produce(l.s, l.topic, fmt.Sprint("?partition=", l.gone), "1") })
 	p.show("C-18", l.fromOthers)
+	p.show("Q-38", l.incomplete)
 }
 
 // leaderless: only the asked node is left.

@@ -386,7 +386,7 @@ var notAlone = []unshown{
 	{`^Member\.status_error$`, "needs a node that does not answer"},
 	{`^Topic\.(replicas|min_in_sync)$|^PartitionStats\.(replicas|in_sync|epoch)$`, "needs several nodes to hold copies"},
 	{`^Member\.zone$`, "needs nodes that were given one"},
-	{`^TopicDetails\.partial$|^PartitionStats\.owner_liveness$`, "needs a node that does not answer"},
+	{`^(TopicDetails|ListedTopic)\.partial$|\.missing_partitions$|^PartitionStats\.owner_liveness$`, "needs a node that does not answer"},
 }
 
 // unshown is documented and not seen, by the names that unseen gives.
@@ -446,7 +446,7 @@ func openAPI(p *probe) {
 		"POST /v1/topics": `{"name":"conformance-refused"}`, "PATCH /v1/topics/{topic}": `{"retention_ms":3600000}`,
 		"POST /v1/topics/{topic}/produce": "x", "POST /v1/topics/{topic}/produce/batch": batch(`{"payload":1}`), "POST /v1/topics/{topic}/ack": handles(`"0:0:1"`, 1),
 		"PUT /v1/users/{username}/grants": `{"grants":[]}`, "PUT /v1/users/{username}/password": `{"new_password":"x"}`,
-		"POST /v1/topics/{parent}/children": fmt.Sprintf(`{"child":%q}`, child),
+		"POST /v1/topics/{parent}/children": fmt.Sprintf(`{"child":%q}`, child), "POST /v1/topics/{topic}/seek": `{"to":"oldest"}`,
 	}
 	for route, op := range d.operations() {
 		responses := d.mapAt(op, "responses")

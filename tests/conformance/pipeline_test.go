@@ -99,7 +99,7 @@ func routeMatch(p *probe) {
 	for _, path := range []string{
 		"/", "/v1", "/v2/topics", "/v1/topics/", "//v1/topics", "/v1//topics", "/v1/./topics", "/v1/../v1/topics",
 		"/v1/topics/" + topic + "/", "/v1/topics//" + topic, "/v1/topics/./consume", "/v1/topics/../consume",
-		"/v1/topics/" + topic + "/produce/", "/v1/topics/" + topic + "/purge", "/healthz/", "/V1/topics", "/debug/pprof/",
+		"/v1/topics/" + topic + "/produce/", "/v1/topics/" + topic + "/shred", "/healthz/", "/V1/topics", "/debug/pprof/",
 	} {
 		p.ask(s, "GET "+path, "").is(404, "404 page not found")
 		p.ask(s, "HEAD "+path, "").is(404, "")

@@ -246,7 +246,6 @@ var schemaChecks = map[string]check{
 		p.ask(s, line, `{"schema":{"properties":{"qty":{"type":["integer","string"]}},"required":["note"]}}`).is(400,
 			`invalid argument: schema incompatible with previous version: schema root: required property "note" added`)
 		p.ask(s, line, `{"schema":{"type":"numeric"}}`).is(400, "invalid argument: …")
-		p.ask(s, line, `{"schema":null}`).is(400, "")
 	},
 	"TA-6": sameSchema,
 	"TA-7": func(p *probe) {
@@ -296,7 +295,7 @@ var schemaChecks = map[string]check{
 	"BODY-10": rows(
 		row{"PATCH /v1/topics/{t}", `{"retention_ms":null,"partitions":null}`, 400, "invalid argument: …", nil},
 		row{"PATCH /v1/topics/{t}", `{"retention_ms":3600000,"partitions":null,"max_in_flight_per_partition":null,"schema_base_version":null}`, 200, "", nil},
-		row{"PATCH /v1/topics/{t}", `{"retention_ms":3600000,"schema":null}`, 400, "", nil},
+		row{"PATCH /v1/topics/{t}", `{"retention_ms":3600000,"schema":null}`, 200, "", nil},
 		row{"POST /v1/topics", `{"name":"{t}-nulls","schema":null}`, 400, "", nil},
 		row{"POST /v1/topics", `{"name":"{t}-nulls","partitions":null,"retention_ms":null,"visibility_timeout_ms":null,"max_in_flight_per_partition":null,"max_acked_ahead_per_partition":null,"owner":null}`, 201, "", nil},
 		row{"DELETE /v1/topics/{t}-nulls", "", 204, "", nil},

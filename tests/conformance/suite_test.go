@@ -54,7 +54,7 @@ func checks() map[string]check {
 	all := map[string]check{}
 	for _, part := range []map[string]check{
 		pipelineChecks, commonChecks, limitChecks, healthChecks, topicChecks, produceChecks,
-		batchProduceChecks, consumeChecks, batchConsumeChecks, replayChecks, ackChecks,
+		batchProduceChecks, consumeChecks, batchConsumeChecks, replayChecks, ackChecks, backlogChecks,
 		remoteChecks, accessChecks, userChecks, schemaChecks, compatibilityChecks, linkChecks,
 		remoteChildChecks,
 	} {

@@ -109,7 +109,12 @@ var topicChecks = map[string]check{
 		row{"PATCH /v1/topics/{t}", `{"replicas":6}`, 400, "invalid argument: …", nil},
 		row{"PATCH /v1/topics/{t}", `{"min_in_sync":2}`, 400, "invalid argument: …", nil},
 	),
-	"TA-4": rows(row{"PATCH /v1/topics/{t}", `{"visibility_timeout_ms":1000}`, 400, `invalid json: json: unknown field "visibility_timeout_ms"`, nil}),
+	"TA-4": rows(
+		row{"PATCH /v1/topics/{t}", `{"visibility_timeout_ms":-1}`, 400, "", nil},
+		row{"PATCH /v1/topics/{t}", `{"visibility_timeout_ms":31536000001}`, 400, "", nil},
+		row{"PATCH /v1/topics/{t}", `{"visibility_timeout_ms":31536000000}`, 200, "", nil},
+		row{"PATCH /v1/topics/{t}", `{"visibility_timeout_ms":0}`, 200, "", nil},
+	),
 	"TA-13": rows(
 		row{"PATCH /v1/topics/missing", `{"retention_ms":3600000}`, 404, "topic not found", nil},
 		row{"PATCH /v1/topics/missing", `{"partitions":9,"retention_ms":3600000}`, 404, "topic not found", nil},
@@ -270,7 +275,7 @@ func describeTopic(p *probe) {
 	var d topic
 	a := p.ask(s, "GET /v1/topics/"+name, "").wants(200, &d)
 	fields := slices.DeleteFunc(fieldsOf(a.body), func(f string) bool { return f == "owner" })
-	if want := append(slices.Clone(topicFields), "role", "schema_version", "partition_stats"); !slices.Equal(fields, want) {
+	if want := append(slices.Clone(topicFields), "role", "schema_version", "messages", "partition_stats"); !slices.Equal(fields, want) {
 		p.Errorf("fields %v, want %v", fields, want)
 	}
 	if d.Role != "standalone" || d.SchemaVersion != 0 || d.Partial || len(d.Stats) != 3 {
@@ -280,7 +285,7 @@ func describeTopic(p *probe) {
 		Stats []json.RawMessage `json:"partition_stats"`
 	}
 	a.decode(&raw)
-	want := []string{"index", "segments", "oldest_offset", "next_offset", "high_watermark", "first_unsettled_offset", "size_bytes", "oldest_segment_at", "owner_node", "status"}
+	want := []string{"index", "segments", "oldest_offset", "next_offset", "high_watermark", "first_unsettled_offset", "size_bytes", "oldest_segment_at", "owner_node", "status", "messages"}
 	for i, st := range d.Stats {
 		if st.Index != i || st.Status != "ok" || st.OldestOffset != 0 || st.NextOffset != 1 || st.HighWatermark != 1 || st.SizeBytes <= 0 {
 			p.Errorf("partition %d: %+v", i, st)

@@ -64,7 +64,7 @@ func needs(t *testing.T, tools ...string) {
 func TestCommandsInTheDocuments(t *testing.T) {
 	needs(t, "bash", "curl", "timeout")
 	for _, name := range []string{
-		"README.md", "docs/quickstart.md", "docs/producing.md", "docs/consuming.md", "docs/retries.md", "docs/replay.md", "docs/fan-out.md", "docs/schemas.md",
+		"README.md", "docs/quickstart.md", "docs/producing.md", "docs/consuming.md", "docs/retries.md", "docs/replay.md", "docs/backlog.md", "docs/fan-out.md", "docs/schemas.md",
 		"docs/backup.md",
 	} {
 		t.Run(name, func(t *testing.T) {

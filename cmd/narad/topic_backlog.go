@@ -1,0 +1,160 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+	"unicode/utf8"
+
+	"github.com/spf13/cobra"
+
+	"github.com/narad-mq/narad/client"
+)
+
+func partitionFlag(c *cobra.Command, partition *int) {
+	c.Flags().IntVar(partition, "partition", client.AnyPartition, "this partition alone (-1 = all)")
+}
+
+func topicPeek(r *remote) *cobra.Command {
+	var o client.PeekOptions
+	var partition, limit int
+	c := &cobra.Command{
+		Use: "peek <name>", Short: "Look at the messages that wait, or are leased, without taking any", Args: cobra.ExactArgs(1),
+		Example: "  narad topic peek orders\n  narad topic peek orders --leased --limit 100",
+		RunE: r.ask("peek at topic", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
+			o.Pin = client.Partition(partition)
+			var seen []client.Peeked
+			var failed error
+			for m, err := range cl.Peek(ctx, args[0], o) {
+				if err != nil {
+					failed = errors.Join(failed, err)
+				} else if seen = append(seen, m); len(seen) == limit {
+					break
+				}
+			}
+			if failed != nil && seen == nil {
+				return nil, failed
+			}
+			return nil, errors.Join(r.show(jsonPeeked(seen), func(w io.Writer) { printPeeked(w, seen) }), failed)
+		}),
+	}
+	partitionFlag(c, &partition)
+	c.Flags().BoolVar(&o.Leased, "leased", false, "those that consumers hold, instead of the ready ones")
+	c.Flags().IntVar(&limit, "limit", 20, "messages to show at most (0 = all)")
+	c.Flags().IntVar(&o.PreviewBytes, "preview-bytes", 120, "bytes to show of each payload")
+	return c
+}
+
+func printPeeked(w io.Writer, seen []client.Peeked) {
+	cell := func(b []byte) string {
+		if !utf8.Valid(b) {
+			return hex.EncodeToString(b)
+		}
+		return cmp.Or(printable(strings.Join(strings.Fields(string(b)), " "), true), "-")
+	}
+	fmt.Fprintln(w, "PARTITION\tOFFSET\tAGE\tDELIVERIES\tLEASE ENDS IN\tSIZE\tKEY\tPAYLOAD")
+	for _, m := range seen {
+		payload := cell(m.Payload)
+		if len(m.Payload) < m.Size {
+			payload += "..."
+		}
+		fmt.Fprintf(w, "%d\t%d\t%s\t%d\t%s\t%s\t%s\t%s\n", m.Partition, m.Offset, ageText(m.Age), m.DeliveryCount,
+			ageText(m.LeaseEndsIn), sizeText(int64(m.Size)), cell(m.Key), payload)
+	}
+}
+
+// jsonPeeked is the objects as the server sends them.
+func jsonPeeked(seen []client.Peeked) []map[string]any {
+	list := make([]map[string]any, len(seen))
+	for i, p := range seen {
+		m := jsonMessage(p.Delivery)
+		m["size"], m["payload_truncated"], m["delivery_count"] = p.Size, len(p.Payload) < p.Size, p.DeliveryCount
+		m["age_ms"], m["lease_ends_in_ms"] = p.Age.Milliseconds(), p.LeaseEndsIn.Milliseconds()
+		list[i] = m
+	}
+	return list
+}
+
+func topicPurge(r *remote) *cobra.Command {
+	var o client.PurgeOptions
+	var partition int
+	var force bool
+	c := &cobra.Command{
+		Use: "purge <name>", Short: "Drop the messages that wait, or free the disk of those that are acked", Args: cobra.ExactArgs(1),
+		Example: "  narad topic purge orders\n  narad topic purge orders --storage\n  narad topic purge orders --acked-only",
+		PreRunE: func(_ *cobra.Command, args []string) error {
+			question := "settle every ready message of %q without delivering it?"
+			switch {
+			case force:
+				return nil
+			case o.AckedOnly:
+				question = "remove the acked messages of %q for good?"
+			case o.Storage:
+				question = "remove the ready and the acked messages of %q for good?"
+			}
+			return confirm(r.stdio, fmt.Sprintf(question, args[0]))
+		},
+		RunE: r.ask("purge topic", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
+			o.Pin = client.Partition(partition)
+			done, err := cl.Purge(ctx, args[0], o)
+			if err != nil {
+				return nil, err
+			}
+			return nil, r.show(done, func(w io.Writer) {
+				fmt.Fprintf(w, "%d ready message(s) purged, %s freed\n", done.Messages, sizeText(done.FreedBytes))
+				if done.Kept > 0 {
+					fmt.Fprintf(w, "%d stay on disk: from the first file on with a message that is not settled, or not copied to a child\n", done.Kept)
+				}
+			})
+		}),
+	}
+	partitionFlag(c, &partition)
+	c.Flags().BoolVar(&o.Storage, "storage", false, "also remove them, and the acked ones, from the disks: no replay or seek brings them back")
+	c.Flags().BoolVar(&o.AckedOnly, "acked-only", false, "only remove the acked ones from the disks; what is ready stays")
+	c.Flags().BoolVarP(&force, "force", "f", false, "do not ask")
+	return c
+}
+
+func topicSeek(r *remote) *cobra.Command {
+	var to client.Moment
+	var partition int
+	var force bool
+	c := &cobra.Command{
+		Use: "seek <name> --to <time>", Short: "Deliver again from a time on, or skip to it", Args: cobra.ExactArgs(1),
+		Example: "  narad topic seek orders --to 2h\n  narad topic seek orders --to oldest",
+		PreRunE: func(_ *cobra.Command, args []string) error {
+			if to != client.Oldest && to != client.Newest {
+				at, err := parseSince("to", string(to), time.Now())
+				if err != nil {
+					return fmt.Errorf("%w, or oldest or newest", err)
+				}
+				to = client.At(at.Truncate(time.Millisecond))
+			}
+			if force {
+				return nil
+			}
+			return confirm(r.stdio, fmt.Sprintf("deliver all of %q from %s on, acked or not, and nothing before?", args[0], to))
+		},
+		RunE: r.ask("seek topic", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
+			places, err := cl.Seek(ctx, args[0], to, client.Partition(partition))
+			if err != nil {
+				return nil, err
+			}
+			return nil, r.show(places, func(w io.Writer) {
+				fmt.Fprintln(w, "PARTITION\tGOES ON AT")
+				for _, p := range places {
+					fmt.Fprintf(w, "%d\t%d\n", p.Partition, p.Offset)
+				}
+			})
+		}),
+	}
+	partitionFlag(c, &partition)
+	c.Flags().StringVar((*string)(&to), "to", "", "how long ago, such as 2h; a time, such as 2026-12-31; oldest; or newest")
+	c.Flags().BoolVarP(&force, "force", "f", false, "do not ask")
+	return c
+}

@@ -1,0 +1,44 @@
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/narad-mq/narad/internal/testutil"
+)
+
+// What each command has answered is still so after a kill.
+func TestQ39BacklogCommandsAcrossKills(t *testing.T) {
+	node := testutil.NewNode(t, t.TempDir())
+	node.Start()
+	topic := func(args, pattern string) {
+		t.Helper()
+		t.Setenv("NARAD_ADDR", node.URL)
+		out, _ := must(t, "", strings.Fields("topic "+args)...)
+		want(t, args, out, `(?s)`+pattern)
+	}
+	topic("create orders --schema true", `.*`)
+	topic("alter orders --schema null --visibility 5m", `.*Visibility timeout: +5m\n.*`)
+	must(t, "one\ntwo words\n", "produce", "orders", "--lines", "--partition", "1")
+	testutil.Eventually(t, time.Minute, func() bool {
+		out, _ := must(t, "", "topic", "describe", "orders")
+		return strings.Contains(out, "2 ready, 0 leased")
+	}, "the messages to be counted")
+	topic("peek orders --preview-bytes 3", `PARTITION .*\n1 +0 .* one\n1 +1 .* 9B +- +two\.\.\.\n`)
+	for _, args := range []string{"topic purge orders", "topic seek orders --to newest", "topic seek orders -f"} {
+		if code, _, _ := cli(t, "", strings.Fields(args)...); code == 0 {
+			t.Errorf("%s was done", args)
+		}
+	}
+	for _, step := range []struct{ args, says, ready string }{
+		{"purge orders -f", `2 ready message\(s\) purged, 0B freed\n`, "0"},
+		{"seek orders -f --to 1h --partition 1", `PARTITION +GOES ON AT\n1 +0\n`, "2"},
+	} {
+		topic(step.args, step.says)
+		node.Kill()
+		node.Start()
+		topic("list", `.*\norders +3 +7d +- +`+step.ready+` +0 .*`)
+	}
+	topic("purge orders -f --storage", `2 ready message\(s\) purged, [1-9]\d+B freed\n`)
+}

@@ -1,0 +1,161 @@
+package partition
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"unicode/utf8"
+
+	"github.com/narad-mq/narad/internal/lease"
+	"github.com/narad-mq/narad/internal/model"
+)
+
+// withTable calls f under the lock of the queue, once it is known that this node goes on with it.
+func (p *Partition) withTable(f func(*lease.Table)) error {
+	if err := p.load(); err != nil {
+		return err
+	}
+	s := p.queue.Load()
+	if s == nil {
+		return fmt.Errorf("%w: the consumer position of %s is still being read", model.ErrUnavailable, p.key)
+	}
+	s.lock()
+	defer s.mu.Unlock()
+	switch {
+	case s.moved:
+		return fmt.Errorf("%w: %s went to another node", model.ErrNotOwner, p.key)
+	case s.gone:
+		return model.ErrLogClosed
+	case s.ended:
+		return model.ErrShuttingDown
+	}
+	f(s.table)
+	return nil
+}
+
+// Peek looks at unsettled messages and changes nothing. Damaged records are left out.
+func (p *Partition) Peek(ctx context.Context, q model.PeekRequest) (page model.PeekPage, err error) {
+	var list []lease.Unsettled // one more than is asked for, where the next page begins
+	limit := max(0, min(q.Limit, model.PeekMessagesMax))
+	if err := p.withTable(func(t *lease.Table) {
+		if from := max(q.From, p.log.OldestOffset()); q.Leased {
+			list = t.Leased(p.opts.Now(), from, limit+1)
+		} else {
+			list = t.Ready(from, p.log.HighWatermark(), limit+1)
+		}
+	}); err != nil {
+		return page, err
+	}
+	now := p.clk.Now().UnixMilli()
+	for i, u := range list {
+		if i == limit || q.Full() {
+			page.More, page.Next = true, u.Offset
+			break
+		}
+		m, ok, err := p.Read(u.Offset)
+		switch {
+		case ctx.Err() != nil:
+			return page, ctx.Err()
+		case ok:
+			seen := model.Peeked{Message: m, Size: len(m.Payload), AgeMS: max(0, now-m.CommittedAt), Deliveries: u.Count, LeaseMS: u.Left.Milliseconds()}
+			seen.Key, seen.Payload = bytes.Clone(m.Key), bytes.Clone(preview(m.Payload, q.Preview)) // or a page would hold whole frames
+			q.Take(&seen)
+			page.Messages = append(page.Messages, seen)
+		case err != nil && !errors.Is(err, model.ErrDamaged) && !errors.Is(err, model.ErrOffsetGone):
+			return page, err
+		}
+	}
+	return page, nil
+}
+
+// preview is the first n bytes of a payload, less a character that they would cut in two.
+func preview(payload []byte, n int) []byte {
+	if n = max(n, 0); n >= len(payload) {
+		return payload
+	}
+	for end := n; end >= 0 && end > n-utf8.UTFMax; end-- {
+		if utf8.RuneStart(payload[end]) {
+			return payload[:end]
+		}
+	}
+	return payload[:n]
+}
+
+// OffsetAt is the first retained offset that was committed at a time or later, else the high watermark.
+func (p *Partition) OffsetAt(at int64) int64 {
+	switch at {
+	case model.TimeOldest:
+		return p.log.OldestOffset()
+	case model.TimeNewest:
+		return p.log.HighWatermark()
+	}
+	return p.log.Since(at)
+}
+
+// Seek has the queue begin anew at OffsetAt, durably and on every copy in sync.
+func (p *Partition) Seek(ctx context.Context, at int64) (offset int64, err error) {
+	p.purging.Lock()
+	defer p.purging.Unlock()
+	if err := p.flushCopies(ctx); err != nil {
+		return 0, err
+	}
+	offset = p.OffsetAt(at)
+	return offset, p.rewrite(ctx, func(t *lease.Table) { t.Restart(offset) })
+}
+
+// Purge does what q says, durably and on every copy in sync. Storage is kept from the first
+// unsettled record on, and from the offset that needed answers.
+func (p *Partition) Purge(ctx context.Context, q model.PurgeRequest, needed func() int64) (done model.Purged, err error) {
+	p.purging.Lock()
+	defer p.purging.Unlock()
+	if err := p.flushCopies(ctx); err != nil {
+		return done, err
+	}
+	var end, unsettled int64
+	err = p.rewrite(ctx, func(t *lease.Table) {
+		oldest := p.log.OldestOffset()
+		end = p.log.HighWatermark()
+		if q.Settle {
+			done.Messages = t.Purge(p.opts.Now(), oldest, end)
+		}
+		unsettled = t.Depth(oldest, end).FirstUnsettled
+	})
+	if err != nil || !q.Storage || end == 0 {
+		return done, err
+	}
+	swept, err := p.log.Purge(min(unsettled, needed()))
+	done.FreedBytes, done.Kept = swept.Bytes, max(0, end-p.log.OldestOffset())
+	if l := p.leader.Load(); l != nil && err == nil {
+		err = errors.Join(l.Purged(), l.Flush(ctx))
+	}
+	return done, err
+}
+
+// rewrite changes the queue by f, and waits until no crash and no takeover can undo it.
+func (p *Partition) rewrite(ctx context.Context, f func(*lease.Table)) error {
+	if err := p.withTable(f); err != nil {
+		return err
+	}
+	p.opts.Wake()
+	if err := p.queue.Load().tracked.Flush(ctx); err != nil {
+		return err
+	}
+	return p.flushCopies(ctx)
+}
+
+// flushCopies waits for the copies, if there are any. A node that has just begun to lead knows
+// only then where the log ends.
+func (p *Partition) flushCopies(ctx context.Context) error {
+	l := p.leader.Load()
+	if l == nil {
+		return nil
+	}
+	if err := l.Flush(ctx); err != nil {
+		return err
+	}
+	if !l.Leads() {
+		return fmt.Errorf("%w: %s may be led by another node by now", model.ErrNotOwner, p.key)
+	}
+	return nil
+}

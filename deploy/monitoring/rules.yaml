@@ -278,3 +278,44 @@ groups:
         annotations:
           summary: "Retention failed on a partition of {{ $labels.instance }}."
           runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradretentionpanicked
+
+  - name: narad-remotes
+    rules:
+      - alert: NaradRemoteLinkStalled
+        expr: max by (namespace, job, parent, child, state) (narad_fanout_remote_state{state!~"running|paused|unavailable|throttled|unknown"}) > 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The remote child {{ $labels.child }} has stopped: {{ $labels.state }}."
+          runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradremotelinkstalled
+
+      - alert: NaradRemoteBehind
+        expr: max by (namespace, job, parent, child) (narad_fanout_remote_lag_seconds) > 300
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The target of {{ $labels.child }} is {{ $value | humanizeDuration }} behind."
+          runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradremotebehind
+
+      - alert: NaradRemoteHeadroom
+        expr: min by (namespace, job, parent, child) (narad_fanout_remote_retention_headroom_seconds) < 4 * 3600
+        labels: {severity: critical}
+        annotations:
+          summary: "In {{ $value | humanizeDuration }} retention may take messages that the target of {{ $labels.child }} lacks."
+          runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradremoteheadroom
+
+      - alert: NaradRemoteCredential
+        expr: narad_remote_credential_state{state!="ready"} == 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use the remote {{ $labels.remote }}: {{ $labels.state }}."
+          runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradremotecredential
+
+      - alert: NaradRemoteRotationUnfinished
+        expr: min by (namespace, job, remote) (narad_remote_credential_key_current) == 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The password of {{ $labels.remote }} is still sealed under the previous cluster secret."
+          runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradremoterotationunfinished

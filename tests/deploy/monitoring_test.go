@@ -139,14 +139,24 @@ func TestDEP8_EverySeriesExists(t *testing.T) {
 	ask := c.prometheus()
 	c.start(c.pods...)
 	c.awaitReady(c.pods...)
+	shell := c.pods[0]
+	shell.env["NARAD_USER"], shell.env["NARAD_PASS"] = "admin", password
+	for _, line := range []string{
+		"topic create orders --retention 3d",
+		"topic create later --parent orders --delay 1s",
+		"topic create target",
+		"user add link --grant produce:target --user-password-stdin",
+		"remote add self --username link --remote-password-stdin --url " + shell.env["NARAD_ADDR"] + " --remote-ca-file " + shell.env["NARAD_CA_FILE"],
+		"topic attach orders away --remote self --remote-topic target",
+	} {
+		cmd := shell.narad(line)
+		cmd.Stdin = strings.NewReader(password)
+		succeeds(t, cmd)
+	}
+	refuses(t, shell.narad("topic describe nothing"), "not found")
 	stop(t, c.pods[3].process)
 	cl := c.admin()
 	eventually(t, func() error { return cl.Decommission(ctx, podName(3), false) })
-	shell := c.pods[0]
-	shell.env["NARAD_USER"], shell.env["NARAD_PASS"] = "admin", password
-	succeeds(t, shell.narad("topic create orders"))
-	succeeds(t, shell.narad("topic create later --parent orders --delay 1s"))
-	refuses(t, shell.narad("topic describe nothing"), "not found")
 
 	open := queries(t)
 	eventually(t, func() error {

@@ -21,7 +21,7 @@ import (
 
 const (
 	domain   = "narad-headless.queues.svc.cluster.local"
-	password = "the admin's password"
+	password = "long enough for a remote too"
 	patience = 2 * time.Minute
 )
 

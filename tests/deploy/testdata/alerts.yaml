@@ -72,3 +72,14 @@ NaradDataSetAside:
   narad_quarantined_copies: ["0", "1"]
 NaradRetentionPanicked:
   narad_retention_panics_total: ["0", "0+1"]
+NaradRemoteLinkStalled:
+  narad_fanout_remote_state{parent="a",child="b",state="auth_failed"}: ["_", "1"]
+  narad_fanout_remote_state{parent="a",child="b",state="running"}: ["1", "1"]
+NaradRemoteBehind:
+  narad_fanout_remote_lag_seconds{parent="a",child="b"}: ["1", "400"]
+NaradRemoteHeadroom:
+  narad_fanout_remote_retention_headroom_seconds{parent="a",child="b"}: ["80000", "9000"]
+NaradRemoteCredential:
+  narad_remote_credential_state{remote="west",state="credential_unreadable"}: ["0", "1"]
+NaradRemoteRotationUnfinished:
+  narad_remote_credential_key_current{remote="west"}: ["1", "0"]

@@ -11,7 +11,7 @@ networkPolicy:
   pprofFrom: [{podSelector: {matchLabels: {app: profiler}}}]
   extraIngress: [{ports: [{port: 15090}]}]
 topologySpreadConstraints:
-  - {topologyKey: rack, maxSkew: 1, whenUnsatisfiable: DoNotSchedule}
+  - {topologyKey: rack, maxSkew: 1, whenUnsatisfiable: DoNotSchedule, labelSelector: {matchLabels: {app.kubernetes.io/name: narad}}}
 remotes:
   allowedHosts: ["*.example.com"]
   allowedPorts: [443, 7942]

@@ -9,6 +9,7 @@ narad:
   config:
     storage: {codec: zstd, idle_log_eviction_ms: 3600000, ingress_wal_prealloc: false}
 extraEnv: {NARAD_STORAGE_RESERVE_BYTES: 16777216}
+remotes: {allowedPorts: [17942], allowAddresses: [127.0.0.0/8]}
 service:
   ports: {api: 17942, cluster: 17943, metrics: 19100, pprof: 16060}
 networkPolicy:

@@ -137,7 +137,7 @@ func openNodeWith(t testing.TB, dir string, edit func(*config.HTTP), secured boo
 	authority := users.NewAuthority(store, secured, clock.Real())
 	n.be = Backends{
 		Auth: auth, Schemas: store, Users: users.NewManager(store, auth, authority), Authority: authority,
-		Directory: store, Router: n.router, Produce: in, Health: store, Members: store,
+		Directory: store, Router: n.router, Backlog: n.router, Produce: in, Health: store, Members: store,
 		Topics: manager, Links: manager, Children: n.fanout,
 	}
 	n.api.Begin(n.be)

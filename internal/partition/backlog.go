@@ -95,7 +95,9 @@ func (p *Partition) OffsetAt(at int64) int64 {
 
 // Seek has the queue begin anew at OffsetAt, durably and on every copy in sync.
 func (p *Partition) Seek(ctx context.Context, at int64) (offset int64, err error) {
-	p.purging.Lock()
+	if err := p.purging.LockWithin(ctx); err != nil {
+		return 0, err
+	}
 	defer p.purging.Unlock()
 	if err := p.flushCopies(ctx); err != nil {
 		return 0, err
@@ -107,7 +109,9 @@ func (p *Partition) Seek(ctx context.Context, at int64) (offset int64, err error
 // Purge does what q says, durably and on every copy in sync. Storage is kept from the first
 // unsettled record on, and from the offset that needed answers.
 func (p *Partition) Purge(ctx context.Context, q model.PurgeRequest, needed func() int64) (done model.Purged, err error) {
-	p.purging.Lock()
+	if err := p.purging.LockWithin(ctx); err != nil {
+		return done, err
+	}
 	defer p.purging.Unlock()
 	if err := p.flushCopies(ctx); err != nil {
 		return done, err
@@ -134,6 +138,9 @@ func (p *Partition) Purge(ctx context.Context, q model.PurgeRequest, needed func
 
 // rewrite changes the queue by f, and waits until no crash and no takeover can undo it.
 func (p *Partition) rewrite(ctx context.Context, f func(*lease.Table)) error {
+	if p.log.HighWatermark() == 0 {
+		return nil // nothing to change, and perhaps no directory for a position
+	}
 	if err := p.withTable(f); err != nil {
 		return err
 	}

@@ -66,8 +66,8 @@ type Partition struct {
 	streams  *streams    // guarded by produce; nil = none is known
 	reading  produceLock // held by who reads keys or streams from the log; taken before produce
 
-	purging sync.Mutex // one purge or seek at a time: what a seek made ready again is not removed
-	loading sync.Mutex // held by the one Take that reads the position which Open could not
+	purging produceLock // one purge or seek at a time: what a seek made ready again is not removed
+	loading sync.Mutex  // held by the one Take that reads the position which Open could not
 	queue   atomic.Pointer[queue]
 
 	state sync.Mutex // guards what follows, opts.Caps, and that the queue is set; taken before the queue lock
@@ -99,6 +99,7 @@ func Open(o Options) (*Partition, error) {
 		log:      log,
 		produce:  newProduceLock(),
 		keys:     newKeys(),
+		purging:  newProduceLock(),
 		reading:  newProduceLock(),
 	}
 	p.combiner = combiner{produce: p.produce, buffers: o.Buffers, cycle: p.cycle}

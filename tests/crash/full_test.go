@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/client"
+	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/testutil"
 	"github.com/narad-mq/narad/tests/ledger"
 )
@@ -247,5 +248,29 @@ func TestF14WithoutReserveLatchesAndLosesNothing(t *testing.T) {
 	l.drain()
 	if left := temps(t, l.node.Dir); len(left) > 0 {
 		t.Errorf("O12: temporary files left: %v", left)
+	}
+}
+
+// F14: a purge of storage makes room on a full disk, and the topic goes on.
+func TestQ32PurgeFreesAFullDisk(t *testing.T) {
+	l := newSmallLoad(t)
+	l.boot()
+	ctx := t.Context()
+	if _, err := l.client().CreateTopic(ctx, client.CreateTopic{Name: "bulk"}); err != nil {
+		t.Fatal(err)
+	}
+	l.fill("bulk")
+	testutil.Eventually(t, patience, func() bool {
+		backlog, ok := l.node.Metric("narad_ingress_dispatch_backlog_records")
+		return ok && backlog == 0
+	}, "all to be committed")
+	before, _ := disk.OS{}.Space(l.node.Dir)
+	done, err := l.client().Purge(ctx, "bulk", client.PurgeOptions{Storage: true})
+	after, _ := disk.OS{}.Space(l.node.Dir)
+	if err != nil || done.Kept != 0 || after.Available <= before.Available+uint64(done.FreedBytes/2) {
+		t.Fatalf("%+v, %v; %d bytes free, %d before", done, err, after.Available, before.Available)
+	}
+	if _, err := l.client().ProduceCommitted(ctx, "bulk", client.Message{Payload: []byte("1")}); err != nil {
+		t.Error(err)
 	}
 }

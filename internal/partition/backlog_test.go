@@ -1,0 +1,89 @@
+package partition
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"path"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/narad-mq/narad/internal/clock"
+	"github.com/narad-mq/narad/internal/disk"
+	"github.com/narad-mq/narad/internal/disktest"
+	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/position"
+	"github.com/narad-mq/narad/internal/telemetry"
+)
+
+func neededByNobody() int64 { return math.MaxInt64 }
+
+// ticking runs a test in fake time, in which the committer syncs only what is waited for.
+func ticking(t *testing.T, test func(context.Context, *testing.T, *rig)) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t, func(o *Options) {
+			com := position.NewCommitter(position.Options{FS: o.Log.FS, Clock: clock.Real(), Logger: telemetry.Discard(), Interval: time.Hour})
+			t.Cleanup(func() { com.Close() })
+			o.Committer = com
+		})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		test(ctx, t, r)
+	})
+}
+
+// A log without records has no directory, and a position that is written there is given up for good.
+func TestQ32PurgeAndSeekOfAnEmptyLogStrandNothing(t *testing.T) {
+	ticking(t, func(ctx context.Context, t *testing.T, r *rig) {
+		for want := range int64(2) {
+			_, seek := r.Seek(ctx, model.TimeOldest)
+			done, err := r.Purge(ctx, model.PurgeRequest{Settle: true, Storage: true}, neededByNobody)
+			if err := errors.Join(seek, err); err != nil || done.Messages != want {
+				t.Fatalf("%+v, %v; want %d purged", done, err, want)
+			}
+			r.commit("a")
+		}
+	})
+}
+
+func TestQ39NothingIsConfirmedOrRemovedBeforeThePositionIsSynced(t *testing.T) {
+	ticking(t, func(ctx context.Context, t *testing.T, r *rig) {
+		r.commit("a")
+		if _, err := r.Seek(ctx, model.TimeOldest); err != nil {
+			t.Fatal(err)
+		}
+		r.sim.Fail(disktest.Rule{Op: disktest.OpSync, Path: path.Join(dir, position.FileName), Err: syscall.EIO})
+		_, err := r.Purge(ctx, model.PurgeRequest{Settle: true, Storage: true}, neededByNobody)
+		wantErr(t, err, context.DeadlineExceeded)
+		if _, ok, err := r.Read(0); !ok {
+			t.Errorf("the record is gone: %v", err)
+		}
+	})
+}
+
+// The search for a time meets a damaged record first: what lies before it is not passed over.
+func TestQ35DamageHidesNoOtherRecord(t *testing.T) {
+	r := newRig(t)
+	began := r.clk.Now()
+	for i := range 9 {
+		r.commit(fmt.Sprint("record-", i))
+		r.clk.Advance(time.Second)
+	}
+	r.Close()
+	name := path.Join(dir, disk.NumberedName(0, ".log"))
+	b, err := disk.ReadFile(r.sim, name, 1<<20)
+	if err := errors.Join(err, disk.WriteFileAtomic(r.sim, name, bytes.Replace(b, []byte("record-4"), []byte("damaged!"), 1))); err != nil {
+		t.Fatal(err)
+	}
+	r.open()
+	if got := r.OffsetAt(began.Add(2 * time.Second).UnixMilli()); got != 2 {
+		t.Errorf("offset %d, want 2", got)
+	}
+	if page, err := r.Peek(t.Context(), model.PeekRequest{Limit: 9, Bytes: 1}); err != nil || len(page.Messages) != 8 {
+		t.Errorf("%d messages seen, %v; want all but one", len(page.Messages), err)
+	}
+}

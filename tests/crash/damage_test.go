@@ -69,7 +69,7 @@ func newStock(t *testing.T, records int64, size func(offset int64) int) *stock {
 	l := newLoad(t, t.TempDir())
 	l.topic = stockTopic
 	l.boot()
-	l.create(client.CreateTopic{VisibilityTimeout: 10 * time.Millisecond * time.Minute})
+	l.create(client.CreateTopic{VisibilityTimeout: 10 * time.Minute})
 	s := &stock{t: t, dir: l.node.Dir}
 	for o := range records {
 		s.payloads = append(s.payloads, ledger.Payload(fmt.Sprintf("m-%d", o), size(o)))

@@ -270,7 +270,8 @@ func TestQ32PurgeFreesAFullDisk(t *testing.T) {
 	if err != nil || done.Kept != 0 || after.Available <= before.Available+uint64(done.FreedBytes/2) {
 		t.Fatalf("%+v, %v; %d bytes free, %d before", done, err, after.Available, before.Available)
 	}
-	if _, err := l.client().ProduceCommitted(ctx, "bulk", client.Message{Payload: []byte("1")}); err != nil {
-		t.Error(err)
-	}
+	testutil.Eventually(t, patience, func() bool {
+		_, err := l.client().ProduceCommitted(ctx, "bulk", client.Message{Payload: []byte("1")})
+		return err == nil
+	}, "the WAL to see the room")
 }

@@ -450,6 +450,7 @@ func openAPI(p *probe) {
 	}
 	for route, op := range d.operations() {
 		responses := d.mapAt(op, "responses")
+		route = strings.NewReplacer("{partition}", "0", "/recover", "/recover?from=n1&accept_loss=true").Replace(route)
 		here := strings.NewReplacer("{topic}", topic, "{parent}", topic, "{child}", child, "{username}", s.user).Replace(route)
 		if responses["401"] != nil {
 			p.ask(s.anonymous(), here, "").is(401, textAuthRequired)

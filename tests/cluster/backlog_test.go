@@ -52,13 +52,14 @@ func TestQ39PurgeAndSeekOutliveTheirLeaders(t *testing.T) {
 	holds("after a seek backwards and a takeover", messages)
 
 	repeat("a purge of storage", func() (any, error) { return asked().Purge(ctx, topic, client.PurgeOptions{Storage: true}) })
-	others := c.living()
-	c.kill(others...)()
-	wantNoRecords(t, topic, others...)
+	c.kill(c.living()...)()
 	c.revive(over, c.initial...)
 	c.whole(topic)
 	holds("after a purge of storage that one node missed, and the end of all", 0)
-	wantNoRecords(t, topic, away)
+	wantNoRecords(t, topic, c.initial...)
+	repeat("a commit on the purged copies", func() (any, error) {
+		return asked().ProduceCommitted(ctx, topic, client.Message{Payload: []byte("1")})
+	})
 }
 
 func wantNoRecords(t *testing.T, topic string, nodes ...*node) {

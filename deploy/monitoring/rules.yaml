@@ -290,7 +290,9 @@ groups:
           runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradremotelinkstalled
 
       - alert: NaradRemoteBehind
-        expr: max by (namespace, job, parent, child) (narad_fanout_remote_lag_seconds) > 300
+        expr: | # a child with a delay is behind by that on purpose
+          max by (namespace, job, parent, child) (narad_fanout_remote_lag_seconds) > 300
+            unless max by (namespace, job, parent, child) (narad_fanout_due_lag_seconds) < 300
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -48,7 +48,7 @@ func (a *API) peek(c *call, be *Backends) error {
 	if p[0].set && !q.Leased && p[0].value != "ready" {
 		err = invalid("state must be ready or leased")
 	}
-	view, missing := readable(c, be)
+	view, missing := readableHere(c, be)
 	if err := cmp.Or(c.caller.MayPeek(c.topic), missing, err, badAfter, badLimit, badPreview); err != nil {
 		return err
 	}
@@ -119,7 +119,7 @@ func (a *API) offsets(c *call, be *Backends) error {
 	names := [...]string{"at"}
 	partition, p, err := backlogQuery(c, names[:]...)
 	at, badTime := parseTime("at", p[0].value)
-	view, missing := readable(c, be)
+	view, missing := readableHere(c, be)
 	if err := cmp.Or(c.caller.MayPeek(c.topic), missing, err, badTime); err != nil {
 		return err
 	}
@@ -176,10 +176,19 @@ func managing[T any](a *API, c *call, be *Backends, do func(context.Context, *mo
 	if !ok {
 		return none, model.ErrTopicNotFound
 	}
-	if err := c.caller.MayManage(&view.Topic); err != nil {
+	if err := cmp.Or(c.caller.MayManage(&view.Topic), view.CheckLocal()); err != nil {
 		return none, err
 	}
 	ctx, cancel := a.changeContext(c.req)
 	defer cancel()
 	return do(ctx, view)
+}
+
+// readableHere is readable for a topic that has its messages in this cluster (RC-7).
+func readableHere(c *call, be *Backends) (*model.TopicView, error) {
+	view, err := readable(c, be)
+	if err != nil {
+		return nil, err
+	}
+	return view, view.CheckLocal()
 }

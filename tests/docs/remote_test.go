@@ -38,7 +38,8 @@ func TestTourOfTwoClusters(t *testing.T) {
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, time.Minute // so that the trap runs
 	out, err := cmd.CombinedOutput()
 	t.Logf("%s", out)
-	if err != nil || !strings.Contains(string(out), "orders-west  -      0    west/orders  running, up to date") {
+	if err != nil || !strings.Contains(string(out), "target_has_remote_children") || // RC-6
+		!strings.Contains(string(out), "orders-west  -      0    west/orders  running, up to date") {
 		t.Errorf("the tour ended with %v, or did not print what it says", err)
 	}
 }

@@ -53,7 +53,7 @@ func BenchmarkThroughput(b *testing.B) {
 // Single produces at the source while its child sends, against while it has none, in turns. The target and
 // the link take their share of the same processors. Run with -benchtime 1x.
 func BenchmarkCostToProducers(b *testing.B) {
-	p, ms := newPair(b, 1), numbered(20_000)
+	p, ms := newPair(b, 1), numbered(15_000)
 	produce := func() time.Duration {
 		var group errgroup.Group
 		group.SetLimit(32)

@@ -110,3 +110,30 @@ func TestRS8CutOffLeader(t *testing.T) {
 		})
 	}
 }
+
+// A move that would take 20 s at the rate allowed is aborted, through a node that does not lead.
+func TestMV4MoveIsAborted(t *testing.T) {
+	c := form(t, 3, "NARAD_CLUSTER_REPLICA_CATCHUP_BYTES_PER_SECOND=1048576")
+	cl := c.followers()[0].client()
+	_, err := cl.CreateTopic(t.Context(), client.CreateTopic{Name: "big", Partitions: 4})
+	for i := 0; i < 80 && err == nil; i++ {
+		_, err = cl.ProduceCommitted(t.Context(), "big", client.Message{Payload: make([]byte, 1<<20), Pin: client.Partition(i % 4)})
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.launch(c.add())
+	var moves []client.Move
+	testutil.Eventually(t, patience, func() bool {
+		moves, err = cl.Moves(t.Context(), true)
+		return err == nil && len(moves) == 1 && moves[0].CopiedBytes > 0
+	}, "a partition to be on its way")
+	m := moves[0]
+	if err := cl.AbortMove(t.Context(), "big", m.Partition); err != nil {
+		t.Fatal(err)
+	}
+	all, err := cl.Placements(t.Context())
+	if err != nil || !slices.Equal(all[m.Partition].Replicas, []string{m.From}) {
+		t.Errorf("%+v was aborted: %+v, %v", m, all, err)
+	}
+}

@@ -209,6 +209,7 @@ func seeking(p *probe) {
 	waiting.wait().says(200, `"offset":0,`)
 	p.holds(s, topic, 4, 1)
 	p.ask(s, "GET"+at+"/offsets?at=yesterday", "").is(400, "")
+	p.ask(s, "GET"+at+"/offsets?at=0&partition=2", "").says(200, `{"offsets":[{"partition":2,"offset":0}]}`)
 	p.ask(s, "POST"+at+"/seek", `{}`).is(400, "")
 	p.ask(s, "POST"+at+"/seek", padded(`{}`, 1<<20+1)).is(413, "")
 }

@@ -367,8 +367,9 @@ func (d *document) unseenFields(where string, schema any) (out []string) {
 var notHere = []unshown{
 	{` 500$`, "needs a fault"},
 	{` 503$`, "needs a stop, a full budget or a node that is not ready"},
-	{` 421$|^Move\.|^PartitionStats\.behind_bytes`, "needs partitions that move"},
-	{`/(forget|decommission|rebalance) 501$`, "needs a leader of an older release"},
+	{`/recover 204$`, "needs a partition that has lost its copies"},
+	{` 421$|/abort 204$|^Move\.|^PartitionStats\.behind_bytes`, "needs partitions that move"},
+	{`/(forget|decommission|rebalance|abort|recover) 501$`, "needs a leader of an older release"},
 	{`^POST \S+/decommission 204$|^Member\.decommission_blocked`, "takes a node out of the cluster"},
 	{`/backup 409$`, "needs a dead member, or a backup that lasts"},
 	{`/(children|resume) (412|502)$|^Error\.not_answering$`, "needs a member that does not answer, or a proxy before a target"},

@@ -7,8 +7,10 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -159,6 +161,9 @@ func printArchive(w io.Writer, s backup.Summary) {
 	fmt.Fprintf(w, "messages\t%d in partitions, %d on their way there\nsize\t%s\ndigest\t%s\n", s.Messages, s.Accepted, sizeText(s.Bytes), s.Digest)
 	if s.Unreadable > 0 {
 		fmt.Fprintf(w, "LEFT OUT\t%d messages that are damaged on the original's disks\n", s.Unreadable)
+	}
+	for _, child := range slices.Sorted(maps.Keys(s.Uncopied)) {
+		fmt.Fprintf(w, "LEFT OUT\tup to %d messages of the child %q, which its parent had lost when it was read\n", s.Uncopied[child], child)
 	}
 	if len(s.Without) > 0 {
 		fmt.Fprintf(w, "LEFT OUT\twhat the members %q had accepted and not handed on\n", s.Without)

@@ -94,7 +94,7 @@ type scanner struct {
 	from     *bufio.Reader
 	sum      hash.Hash
 	at       int64 // bytes read
-	metadata int   // bytes of JSON decoded
+	metadata int   // bytes kept
 
 	kind byte
 	body []byte // good until the next entry
@@ -158,10 +158,18 @@ func (s *scanner) next(kinds ...byte) error {
 	return nil
 }
 
+// keep counts bytes of metadata that stay in memory.
+func (s *scanner) keep(n int) error {
+	if s.metadata += n; s.metadata > metadataBytesMax {
+		return s.refuse(fmt.Errorf("more than %d bytes of metadata", metadataBytesMax))
+	}
+	return nil
+}
+
 // decode reads the entry as JSON. What this release does not know is refused, for it would be lost.
 func (s *scanner) decode(v any) error {
-	if s.metadata += len(s.body); s.metadata > metadataBytesMax {
-		return s.refuse(fmt.Errorf("more than %d bytes of metadata", metadataBytesMax))
+	if err := s.keep(len(s.body)); err != nil {
+		return err
 	}
 	d := json.NewDecoder(bytes.NewReader(s.body))
 	d.DisallowUnknownFields()

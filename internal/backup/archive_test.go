@@ -3,6 +3,7 @@ package backup
 import (
 	"bytes"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -124,7 +125,7 @@ func TestBAK5HostileArchivesAreRefused(t *testing.T) {
 		{1, "", "A\x03", "ingress record"},
 		{2, "admin", "", "username"},
 		{4, `"t"`, `"../t"`, "path element"},
-		{4, `"t"`, `"u"`, "behind topic"},
+		{4, `"t"`, `"u"`, "comes twice"},
 		{4, ":4", ":100001", "partitions"},
 		{4, ":4", ":0", "partitions"},
 		{4, ":4", ":5", "want one of"},
@@ -255,5 +256,23 @@ func TestBAK4PartitionsAreSpreadAndChildrenKeptApart(t *testing.T) {
 	const want = "map[child:[[b] [c] [a] [b]] other:[[b c] [c a] [a b] [b c]] parent:[[a] [b] [c] [a]]]"
 	if got := fmt.Sprint(s.copies); got != want {
 		t.Errorf("%s\nwant %s", got, want)
+	}
+}
+
+func TestBAK2ArchiveSaysWhatAChildCannotGetFromItsParent(t *testing.T) {
+	for cursor, want := range map[string]string{
+		`{"epoch":"e","next_offset":4}`: `"uncopied":{"b":3}`,
+		`{"epoch":"f","next_offset":7}`: `"uncopied":{"b":6}`, // from its attach point
+		`{"epoch":"e","next_offset":7}`: `"replicas":1}`,
+	} {
+		g := golden()
+		s, err := verify(t, seal([]string{
+			g[0], g[3], `T{"name":"a","id":"00112233aabbccdd","partitions":1,"children":["b"]}`,
+			extent(2, 7, peer.CopyFile{Name: "fanout-b.offset", Data: []byte(cursor)}), g[8],
+			`T{"name":"b","id":"00112233aabbccee","partitions":1,"parent":"a","attach_epoch":"e","attach_offsets":[1]}`, extent(0, 0), "E",
+		}))
+		if said, _ := json.Marshal(s); err != nil || !strings.Contains(string(said), want) {
+			t.Errorf("cursor %s: %s, %v; want %s", cursor, said, err, want)
+		}
 	}
 }

@@ -12,7 +12,8 @@
 //  3. The metadata, once it is as far as any member's: it has every partition that 1 and 2 speak of.
 //  4. The ends of the children's logs, then of all others. A child knows its copies by the offsets of
 //     its parent, so it must have none that the restored parent gives out again.
-//  5. The logs up to those ends, frame by frame, from whoever leads them at that moment.
+//  5. The logs up to those ends, frame by frame, from whoever leads them at that moment. Parents come
+//     first: what a child still needs of them must not expire while other logs are read.
 //
 // A record may be met twice on its way. The dispatcher and the cursors of the restored cluster ask
 // for it before they store it, as after any crash.
@@ -39,7 +40,7 @@
 //	A  a record of a WAL, as package ingress has it; any number
 //	U  JSON of model.Account; any number
 //	M  JSON of manifest
-//	T  JSON of catalog.TopicContents; any number, by name, and behind it for each partition:
+//	T  JSON of catalog.TopicContents; any number, each once, and behind it for each partition:
 //	   P  a peer.Extent, and until its end
 //	   F  a peer.Frames
 //	E  nothing: the end

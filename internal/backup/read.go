@@ -9,6 +9,7 @@ import (
 	"io"
 
 	"github.com/narad-mq/narad/internal/catalog"
+	"github.com/narad-mq/narad/internal/fanout"
 	"github.com/narad-mq/narad/internal/ingress"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/noderpc"
@@ -29,6 +30,10 @@ type Summary struct {
 	Unreadable     int64    `json:"unreadable"`                // that the original could not read from its disks
 	Replicas       int      `json:"replicas"`                  // of the topic that has most
 	RemoteChildren []string `json:"remote_children,omitempty"` // left out
+
+	// Uncopied is how many messages a child may lack, at most: its parent had lost them, to retention
+	// or a purge, when it was read, and the child's cursor was not past them when the backup began.
+	Uncopied map[string]int64 `json:"uncopied,omitempty"`
 }
 
 // Progress is told how many of an archive's messages were read, and in how many bytes.
@@ -64,8 +69,19 @@ type reader struct {
 	done     int64 // of its offsets
 	contents catalog.Contents
 	deleted  []string
+	starts   map[string][]logStart // of each topic so far; empty for one without children
 	summary  Summary
 }
+
+// logStart is where a partition of a parent begins once it is restored, and where its cursors do.
+type logStart struct {
+	partition int
+	oldest    int64
+	cursors   fanout.Positions
+}
+
+// logStartBytes is what one costs in memory without its cursors.
+const logStartBytes = 128
 
 // errDeleted: the topic was deleted while the backup was taken.
 var errDeleted = errors.New("topic was deleted during the backup")
@@ -74,6 +90,7 @@ func (r *reader) read(ctx context.Context, archive io.Reader) (err error) {
 	if r.scanner, err = newScanner(archive); err != nil {
 		return err
 	}
+	r.starts = map[string][]logStart{}
 	for kinds := []byte{kindHead}; r.kind != kindEnd; {
 		if err := cmp.Or(ctx.Err(), r.next(kinds...)); err != nil {
 			return err
@@ -99,8 +116,20 @@ func (r *reader) read(ctx context.Context, archive io.Reader) (err error) {
 	r.contents.Drop(r.deleted)
 	s := &r.summary
 	s.Digest, s.Bytes, s.RemoteChildren = hex.EncodeToString(r.sum.Sum(nil)), r.at, r.manifest.RemoteChildren
-	s.Topics, s.Users = len(r.contents.Topics), len(r.contents.Users)
+	s.Topics, s.Users, s.Uncopied = len(r.contents.Topics), len(r.contents.Users), r.uncopied()
 	return cmp.Or(r.refuse(r.contents.Check()), r.end())
+}
+
+func (r *reader) uncopied() map[string]int64 {
+	lacks := map[string]int64{}
+	for _, child := range r.contents.Topics {
+		for _, s := range r.starts[child.Parent] {
+			if n := s.oldest - s.cursors.Needed(s.partition, &child.Topic); n > 0 {
+				lacks[child.Name] += n
+			}
+		}
+	}
+	return lacks
 }
 
 func (r *reader) head() error {
@@ -125,9 +154,10 @@ func (r *reader) topic(ctx context.Context) error {
 	if err := cmp.Or(r.decode(&t), r.refuse(t.Check())); err != nil {
 		return err
 	}
-	if before := r.contents.Topics; len(before) > 0 && before[len(before)-1].Name >= t.Name {
-		return r.refuse(fmt.Errorf("topic %q behind topic %q", t.Name, before[len(before)-1].Name))
+	if _, again := r.starts[t.Name]; again {
+		return r.refuse(fmt.Errorf("topic %q comes twice", t.Name))
 	}
+	r.starts[t.Name] = nil
 	r.contents.Topics = append(r.contents.Topics, t)
 	r.summary.Replicas = max(r.summary.Replicas, t.Copies())
 	without := r.summary
@@ -163,6 +193,12 @@ func (r *reader) partition(ctx context.Context, t *model.Topic, p int) error {
 	if err := r.to.partition(t, p, x); err != nil {
 		return err
 	}
+	start, size := logStart{p, x.Oldest, fanout.Positions{}}, logStartBytes
+	for _, f := range x.Files {
+		if start.cursors.Add(f.Name, f.Data) {
+			size += len(f.Name) + len(f.Data)
+		}
+	}
 	for at := x.Oldest; at < x.End; {
 		f, err := part(ctx, r, kindFrames, peer.DecodeFrames)
 		if err != nil {
@@ -179,13 +215,19 @@ func (r *reader) partition(ctx context.Context, t *model.Topic, p int) error {
 		if err := r.to.frames(f); err != nil {
 			return err
 		}
-		if r.summary.Messages += records; !f.Expired {
+		if r.summary.Messages += records; f.Expired {
+			start.oldest = next
+		} else {
 			r.summary.Unreadable += next - at - records
 		}
 		r.done, at = r.done+next-at, next
 		r.progress(r.done, r.manifest.Offsets, r.at)
 	}
-	return nil
+	if len(t.Children) == 0 || start.oldest == 0 {
+		return nil
+	}
+	r.starts[t.Name] = append(r.starts[t.Name], start)
+	return r.keep(size)
 }
 
 func checkExtent(x peer.Extent) error {

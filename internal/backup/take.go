@@ -40,6 +40,7 @@ func (t *taker) take(ctx context.Context, head Head) error {
 	if err != nil {
 		return err
 	}
+	slices.SortStableFunc(all.Topics, func(a, b catalog.TopicContents) int { return len(b.Children) - len(a.Children) }) // parents first
 	offsets, err := t.readEnds(ctx, all.Topics)
 	if err != nil {
 		return err
@@ -70,7 +71,7 @@ func (t *taker) readPositions(ctx context.Context) error {
 
 func (t *taker) readEnds(ctx context.Context, topics []catalog.TopicContents) (offsets int64, err error) {
 	topics = slices.Clone(topics)
-	slices.SortStableFunc(topics, func(a, b catalog.TopicContents) int { return len(a.Children) - len(b.Children) }) // parents last
+	slices.Reverse(topics) // parents last
 	err = t.eachExtent(ctx, topics, func(r peer.LogRange, x peer.Extent) {
 		x.Files = t.extents[r].Files
 		t.extents[r] = x

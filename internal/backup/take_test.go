@@ -141,3 +141,16 @@ func TestBK2ADeadMemberIsLeftOutOnlyByName(t *testing.T) {
 		t.Errorf("%+v, %v, %v; read %v", sum, err, failed, s.reads)
 	}
 }
+
+// A child with a long history takes longer to read than its parent keeps what it has not copied.
+func TestBAK2ParentsAreReadFirst(t *testing.T) {
+	s := newStage()
+	child, parent := &s.all.Topics[0], &s.all.Topics[1]
+	child.Parent, child.Children, parent.Parent, parent.Children = "b", nil, "", []string{"a"}
+	var archive bytes.Buffer
+	_, failed := s.Take(t.Context(), &archive, nil)
+	_, err := verify(t, archive.Bytes())
+	if got := strings.Join(s.reads, ", "); err != nil || !strings.HasSuffix(got, "extent a, extent b, frames b, frames a") {
+		t.Errorf("read %s: %v, %v", got, failed, err)
+	}
+}

@@ -101,12 +101,32 @@ func Reached(fsys disk.FS, dir string) (next int64) {
 // Needed is the first offset of a parent's partition, whose directory is dir, that a child may
 // still have to copy: where its cursor would begin after a crash.
 func Needed(fsys disk.FS, dir string, partition int, child *model.Topic) int64 {
-	var have *record
-	f := cursorFile{fs: fsys, name: path.Join(dir, fileName(child.Name))}
-	if r, err := f.read(); err == nil {
-		have = &r
+	positions, name := Positions{}, fileName(child.Name)
+	if b, err := readUpTo(fsys, path.Join(dir, name)); err == nil {
+		positions.Add(name, b)
 	}
-	return decide(have, &link{epoch: child.AttachEpoch, offsets: child.AttachOffsets}, partition).next
+	return positions.Needed(partition, child)
+}
+
+// Positions is what the cursor files of one partition hold, by child.
+type Positions map[string]*record
+
+// Add takes a file from beside the log, unless it is damaged or no cursor's.
+func (p Positions) Add(name string, content []byte) (taken bool) {
+	child, ok := childOf(name)
+	if !ok {
+		return false
+	}
+	r, _, err := decodeRecord(content)
+	if err == nil {
+		p[child] = &r
+	}
+	return err == nil
+}
+
+// Needed is where the cursor of a child would begin with these files.
+func (p Positions) Needed(partition int, child *model.Topic) int64 {
+	return decide(p[child.Name], &link{epoch: child.AttachEpoch, offsets: child.AttachOffsets}, partition).next
 }
 
 // anchor makes r the durable position whatever the file held before: a new file by

@@ -31,7 +31,7 @@ var floors = map[string]floor{
 	"internal/controller": {level: 5},
 	"internal/membership": {level: 5},
 	"internal/fanout":     {level: 5},
-	"internal/backup":     {level: 5},
+	"internal/backup":     {level: 5, also: []string{"internal/fanout"}},
 	"internal/reclaim":    {level: 5},
 
 	"internal/sender":  {level: 4, also: []string{"internal/remote"}},

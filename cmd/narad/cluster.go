@@ -13,7 +13,7 @@ import (
 )
 
 func clusterCommand(r *remote) *cobra.Command {
-	return group("cluster", "Run a playground cluster, look at one, or bring one back (for admins)",
+	return group("cluster", "Run a playground cluster; look at one, take a node out, or bring it back (for admins)",
 		clusterDev(r.stdio), clusterMembers(r), clusterWait(r), clusterPartitions(r), clusterMoves(r), clusterRebalance(r), clusterDecommission(r), clusterScaleIn(r), clusterRecover(r))
 }
 

@@ -126,7 +126,7 @@ func leaving(ctx context.Context, cl *client.Client, id string) (departure, erro
 func (d departure) String() string {
 	m := d.Member
 	if m == nil {
-		return d.ID + " is no member any more: stop it, and keep or remove its volume as you like."
+		return d.ID + " is no member any more: stop it, take its address out of --server, contexts and clients, and keep or remove its volume as you like."
 	}
 	text := fmt.Sprintf("%s leads %d partitions and has %d other copies", d.ID, m.OwnedPartitions, m.Copies)
 	if s := m.NodeStatus; s != nil {

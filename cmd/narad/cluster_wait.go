@@ -20,8 +20,9 @@ func clusterWait(r *remote) *cobra.Command {
 	var timeout time.Duration
 	c := &cobra.Command{
 		Use: "wait", Short: "Wait until all members are up and all copies in sync", Args: cobra.NoArgs,
-		Long: "Wait until every node of --server is ready, every member answers, and every copy of every\n" +
-			"partition is in sync: exit code 0, or 1 after --timeout. Run it between the restarts of two nodes.",
+		Long: "Wait until every node of --server is ready, every member answers and votes, and every copy of\n" +
+			"every partition is in sync: exit code 0, or 1 after --timeout. Run it between the restarts of two nodes.\n" +
+			"Name a node that joins in --server or the context, and no node that was taken out.",
 		Example: "  systemctl restart narad && narad cluster wait",
 		RunE: r.ask("wait for the cluster", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
 			for deadline, last := time.Now().Add(timeout), ""; ; {
@@ -72,6 +73,8 @@ func membersLack(members []client.Member) string {
 			return fmt.Sprintf("member %s is %s", m.ID, m.Status)
 		case m.NodeStatus == nil:
 			return fmt.Sprintf("member %s does not answer: %s", m.ID, m.StatusError)
+		case !m.Voter && !m.Draining: // with its vote missing, the next node to stop may be the quorum
+			return fmt.Sprintf("member %s does not vote yet", m.ID)
 		}
 	}
 	return ""

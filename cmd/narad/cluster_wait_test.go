@@ -8,7 +8,7 @@ import (
 )
 
 func TestCLI20WhatClusterWaitWaitsFor(t *testing.T) {
-	up := client.Member{ID: "n1", Status: "alive", NodeStatus: &client.NodeStatus{}}
+	up := client.Member{ID: "n1", Status: "alive", Voter: true, NodeStatus: &client.NodeStatus{}}
 	copies := func(leader string, inSync ...string) string {
 		return copiesLack([]client.Placement{{Topic: "t", Leader: leader, Replicas: []string{"n1", "n2"}, InSync: inSync}})
 	}
@@ -16,6 +16,8 @@ func TestCLI20WhatClusterWaitWaitsFor(t *testing.T) {
 		{membersLack([]client.Member{up}), ""},
 		{membersLack([]client.Member{up, {ID: "n2", Status: "dead"}}), "member n2 is dead"},
 		{membersLack([]client.Member{up, {ID: "n2", Status: "alive", StatusError: "timeout"}}), "member n2 does not answer: timeout"},
+		{membersLack([]client.Member{up, {ID: "n2", Status: "alive", NodeStatus: up.NodeStatus}}), "member n2 does not vote yet"},
+		{membersLack([]client.Member{up, {ID: "n2", Status: "alive", NodeStatus: up.NodeStatus, Draining: true}}), ""},
 		{copies("n1", "n2", "n1"), ""},
 		{copies("n1", "n1", "n3"), "the copy of t/0 on n2 is not in sync"},
 		{copies(""), "t/0 has no leader"},

@@ -109,8 +109,8 @@ var contextName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
 
 func contextAdd(r *remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "add <name> --server <url>", Short: "Add a context, or change one", Args: cobra.ExactArgs(1),
-		Long:    "Add a context from --server, --ca-file, --user and --password or --password-stdin, or change the one of\nthat name. The first one added is selected.",
+		Use: "add <name> --server <url>", Short: "Add a context, or replace one", Args: cobra.ExactArgs(1),
+		Long:    "Add a context from --server, --ca-file, --user and --password or --password-stdin, or replace the one of\nthat name: what is not given again is forgotten. The first one added is selected.",
 		Example: "  narad ctx add prod --server https://narad.example.com --user orders --password-stdin < password.txt",
 		RunE: func(_ *cobra.Command, args []string) error {
 			if !contextName.MatchString(args[0]) {

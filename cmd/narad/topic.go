@@ -17,7 +17,7 @@ import (
 )
 
 func topicCommand(r *remote) *cobra.Command {
-	c := group("topic", "Create, list, describe, alter, link and delete topics",
+	c := group("topic", "Create, list, alter, link and delete topics; peek, purge and seek in them",
 		topicCreate(r), topicList(r), topicDescribe(r), topicAlter(r), topicSchema(r), topicDelete(r),
 		topicAttach(r), topicDetach(r), topicChildren(r), topicWait(r), topicPause(r), topicResume(r), topicSkip(r),
 		topicPeek(r), topicPurge(r), topicSeek(r))
@@ -256,7 +256,7 @@ func confirm(io stdio, question string) error {
 	fmt.Fprintf(io.err, "%s [y/N] ", question)
 	line, err := bufio.NewReader(io.in).ReadString('\n')
 	if err != nil && line == "" {
-		return fmt.Errorf("no answer: %w", err)
+		return fmt.Errorf("no answer (%w), so nothing was changed: in a script, pass --force", err)
 	}
 	switch strings.ToLower(strings.TrimSpace(line)) {
 	case "y", "yes":

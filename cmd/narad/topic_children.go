@@ -161,7 +161,10 @@ func (w waitFlags) wait(ctx context.Context, cl lister, parent, child string) er
 			if w.drained {
 				what = "the parent was not drained"
 			}
-			return errors.Join(fmt.Errorf("%s for %s within %s", what, w.stable, w.timeout), last)
+			if w.stable > 0 {
+				what += " for " + w.stable.String()
+			}
+			return errors.Join(fmt.Errorf("%s within %s: see 'narad topic children %s'", what, w.timeout, parent), last)
 		}
 		select {
 		case <-ctx.Done():

@@ -168,7 +168,7 @@ func (d *Departure) judgeVoters(servers []metastore.Server, members []model.Memb
 		}
 	}
 	if left < votersMin {
-		d.block(blockedVoters, "%d voters would be left, and %d are the least", left, votersMin)
+		d.block(blockedVoters, "%d voters would be left, and %d are the least: have another node join, and wait until it votes", left, votersMin)
 	}
 	if 2*alive <= left {
 		d.block(blockedMajority, "%d of the %d voters that would be left are alive, which is no majority", alive, left)

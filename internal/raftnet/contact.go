@@ -8,7 +8,7 @@ import (
 )
 
 // silenceMax is how long a node goes by what it knows without hearing from the others. Raft's
-// requests arrive every 50 to 200 ms. It is shorter than what a leader waits for a node to show a
+// heartbeats arrive every 100 to 200 ms. It is shorter than what a leader waits for a node to show a
 // change, so a node that stood still meanwhile knows that it may have missed one.
 const silenceMax = 700 * time.Millisecond
 

@@ -291,7 +291,6 @@ func (s *Store) startRaft(o Options, rd raftDisk, action restartAction, logger h
 	conf.TrailingLogs = o.TrailingLogs
 	conf.NoSnapshotRestoreOnStart = action != restoreSnapshot
 	conf.NoLegacyTelemetry = true
-	conf.CommitTimeout = idleAppendEvery
 	if o.Tune != nil {
 		o.Tune(conf)
 	}
@@ -336,7 +335,3 @@ func (s *Store) register(r prometheus.Registerer) error {
 	s.collector = newCollector(s)
 	return r.Register(s.collector)
 }
-
-// idleAppendEvery to twice that is how often a leader sends its followers an append without entries.
-// They learn of commits without it (raftnet), and at Raft's 50 ms it is half of what an idle cluster does.
-const idleAppendEvery = 250 * time.Millisecond

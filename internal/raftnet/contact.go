@@ -8,7 +8,8 @@ import (
 )
 
 // silenceMax is how long a node goes by what it knows without hearing from the others. Raft's
-// heartbeats arrive every 100 to 200 ms. It is shorter than what a leader waits for a node to show a
+// appends, empty or not, arrive every 50 to 100 ms (its CommitTimeout); heartbeats do not count for a follower.
+// It is shorter than what a leader waits for a node to show a
 // change, so a node that stood still meanwhile knows that it may have missed one.
 const silenceMax = 700 * time.Millisecond
 

@@ -11,7 +11,7 @@ import (
 // to date. Two things are added to it.
 //
 // The follower learns at once what is committed. Raft tells it with the next entries, or,
-// when there are none, after its commit timeout. announce has the very
+// when there are none, after its commit timeout of 50 to 100 ms. announce has the very
 // request sent that Raft would send then: no entries, after the last one that went this way.
 // It keeps its place in the stream, so the follower has that entry when it reads it, and its
 // answer goes to Raft like every other.

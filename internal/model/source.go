@@ -49,7 +49,7 @@ func StreamOrigin(name string, partitions int) uint64 {
 }
 
 // StreamSource is the source of a record in a stream. These come in order, so a partition tells a repeat
-// by the last one it has. The time (Unix ms) counts before the offset, because a log that was lost
+// by the last one it has. The time (Unix ms) counts beside the offset, because a log that was lost
 // gives out its offsets again.
 func StreamSource(origin uint64, at, offset int64) Source {
 	return Source{Origin: origin, Seq: inStream | uint64(at/1000)<<streamOffsetBits | uint64(offset)%(1<<streamOffsetBits)}
@@ -58,13 +58,10 @@ func StreamSource(origin uint64, at, offset int64) Source {
 // InStream reports whether the source is a StreamSource.
 func (s Source) InStream() bool { return !s.HasKey() && s.Seq&inStream != 0 }
 
-// Follows reports whether s is later in its stream than t. Within a second, offsets are compared as serial
-// numbers (RFC 1982).
+// Follows reports whether s may be later in its stream than t: by its second, or by its offset, for a
+// clock may have been set back. Offsets are compared as serial numbers (RFC 1982).
 func (s Source) Follows(t Source) bool {
-	if s.Seq>>streamOffsetBits != t.Seq>>streamOffsetBits {
-		return s.Seq > t.Seq
-	}
-	return int64((s.Seq-t.Seq)<<(64-streamOffsetBits)) > 0
+	return s.Seq>>streamOffsetBits > t.Seq>>streamOffsetBits || int64((s.Seq-t.Seq)<<(64-streamOffsetBits)) > 0
 }
 
 // HasKey reports whether the source stands for an idempotency key.

@@ -116,6 +116,8 @@ var remoteChecks = map[string]check{
 		p.ask(s, "PATCH /v1/topics/"+topic, `{"partitions":4}`).is(200, "")
 		p.ask(s, line, streamed("a", 1000, 0, 100)).is(202, "")
 		p.hasCommitted(s, topic, 300)
+		p.ask(s, line, streamed("a", 0, 100, 200)).is(202, "") // the source's clock was set back
+		p.hasCommitted(s, topic, 400)
 	},
 }
 

@@ -95,6 +95,7 @@ func TestBK3ABackupThatFailsHasNoEnd(t *testing.T) {
 	t.Setenv("NARAD_ADDR", n.URL)
 	cl := n.Client()
 	must(t, "", "topic", "create", "big")
+	must(t, "", "topic", "create", "later", "--parent", "big", "--delay", "1h") // parents are read first, by name
 	must(t, "", "topic", "create", "parent")
 	must(t, "", "topic", "create", "child", "--parent", "parent")
 	noise := make([]byte, 1_000_000)

@@ -128,6 +128,8 @@ func TestMetricsOfAClosedPartitionComeFromDisk(t *testing.T) {
 	if err := r.b.Recover(context.Background(), r.topic.all()); err != nil {
 		t.Fatal(err)
 	}
+	inventory := newInventory(r.b)
+	inventory.pass()                                          // here, for one in the background shows the lag while it still reads
 	r.scrapeUntil("narad_consumer_lag_messages{0,orders}", 2) // the stored frontier, never 0
 	if n := r.b.openLogs.Load(); n != 0 {
 		t.Errorf("a scrape opened %d logs", n)
@@ -138,6 +140,7 @@ func TestMetricsOfAClosedPartitionComeFromDisk(t *testing.T) {
 	calls := r.sim.Calls()
 	for range 10 {
 		r.series()
+		inventory.pass()
 		r.clk.Advance(inventoryEvery)
 	}
 	if n := r.sim.Calls() - calls; n != 0 {

@@ -1,6 +1,9 @@
 package ingress
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // Records that cannot leave stay in the WAL, and the checkpoint stands before them. So
 // that the WAL does not keep everything behind them, they are appended to it again now
@@ -16,6 +19,14 @@ type moving struct {
 	at    time.Time // not before
 	taken int64     // bytes taken from the WAL since the last time
 	runs  int       // as many waited in the WAL after the last time
+}
+
+// missed has records of a failed flight follow those that were appended again while it was under way.
+// Else the one that probes a dead owner, again and again, would keep the checkpoint where it is.
+func (m *moving) missed(f *flight) {
+	if f.items[0].seq < m.until && !slices.Contains(m.left, f.from) {
+		m.left = append(m.left, f.from)
+	}
 }
 
 // waits reports whether its records may not leave for a while.

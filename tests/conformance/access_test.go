@@ -328,7 +328,9 @@ var accessChecks = map[string]check{
 		}
 	},
 	"DM-2": func(p *probe) {
-		s, path := p.secured(), "POST /v1/cluster/members/"+leaderID(p)+"/decommission"
+		p.oursOnly() // of four voters one would leave
+		s, id := p.tooFewToShrink()
+		path := "POST /v1/cluster/members/" + id + "/decommission"
 		p.ask(s, path, "").is(409, "…voters would be left, and 3 are the least…")
 		p.ask(s, path+"?accept_loss=true", "").is(409, "…voters would be left, and 3 are the least…")
 		p.ask(s, path+"?dry_run=true", "").is(200, `…"would_decommission":false,"reasons":[{"code":"…`)

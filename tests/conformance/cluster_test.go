@@ -165,6 +165,27 @@ func (p *probe) formBystander(tb testing.TB, env ...string) *server {
 	return s
 }
 
+// tooFewToShrink is a node to ask and a voter that must not leave. The bystander's cluster will not do:
+// its fourth member gets a vote while the checks run.
+func (p *probe) tooFewToShrink() (ask *server, voter string) {
+	p.Helper()
+	if !p.suite.cluster {
+		return p.secured(), leaderID(p)
+	}
+	c := p.newCrew(3, p)
+	c.start(c.nodes...)
+	p.listed(reach(c.nodes[0]), "n1", "n2", "n3")
+	for i, m := range p.members(reach(c.nodes[0])) {
+		if m.Leader {
+			ask, voter = reach(c.nodes[(i+1)%3]), m.ID
+			ask.mates = c.nodes
+			return ask, voter
+		}
+	}
+	p.Fatal("no member leads")
+	return nil, ""
+}
+
 // moved reports, of a change that was refused and did nothing, that the leadership has moved
 // since the cluster was formed: a busy machine does that, and then the change is to be
 // asked for again.

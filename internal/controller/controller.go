@@ -69,6 +69,8 @@ type Store interface {
 
 	// LastAnswer is when a server last answered a heartbeat of Raft, zero when it never has.
 	LastAnswer(id string) time.Time
+	// Predecessor is who led before this node, and for how long neither this node nor any has heard it.
+	Predecessor() (id string, unheard, unheardByAll time.Duration)
 
 	Members() []model.Member
 	Servers() []metastore.Server

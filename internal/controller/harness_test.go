@@ -63,6 +63,9 @@ type seam struct {
 
 	clk   *clock.Fake
 	quiet map[string]time.Time // members that fell silent, and when
+
+	former                string // who led before
+	unheard, unheardByAll time.Duration
 }
 
 func (s *seam) set(f func(*seam)) {
@@ -109,6 +112,12 @@ func (s *seam) LastAnswer(id string) time.Time {
 		return at
 	}
 	return s.clk.Now()
+}
+
+func (s *seam) Predecessor() (string, time.Duration, time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.former, s.unheard, s.unheardByAll
 }
 
 func (s *seam) OrphanPlacements(limit int) ([]model.PartitionKey, error) {

@@ -139,7 +139,7 @@ func (c *Controller) failOver(ctx context.Context) {
 }
 
 // listen notes who answers this leader's heartbeats of Raft. Silence is counted as that of
-// member records is: in this loop's own time, from the beginning of the term at the earliest.
+// member records is: in this loop's own time, from the beginning of the term at the earliest (but see silentBefore).
 // While most voters are silent it is this node that is cut off, and all is as it was.
 func (c *Controller) listen() present {
 	r := c.term
@@ -152,6 +152,9 @@ func (c *Controller) listen() present {
 		h, ok := r.watched.heard[m.ID]
 		if !ok || !h.at.Equal(at) {
 			h = hearing{at: at, since: r.ran}
+		}
+		if !ok && at.IsZero() {
+			h.since -= c.silentBefore(m.ID)
 		}
 		heard[m.ID] = h
 		// One that is marked dead answers Raft, and nothing that messages need.
@@ -173,6 +176,17 @@ func (c *Controller) listen() present {
 		return r.watched.present
 	}
 	return now
+}
+
+// silentBefore is how much of a member's silence lies before the loop's first look. Only of the former
+// leader is that known, and its partitions would else wait for the election and failoverAfter on top. Others
+// may have heard it longer than this node: it is not replaced before it has stopped serving (RS-8).
+func (c *Controller) silentBefore(id string) time.Duration {
+	former, unheard, unheardByAll := c.store.Predecessor()
+	if id != former {
+		return 0
+	}
+	return min(unheard, unheardByAll+failoverAfter-replica.LeadMax)
 }
 
 // findHeirs is findLost where each new leader has said itself which volume it has. A node that comes

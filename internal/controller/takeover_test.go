@@ -117,6 +117,27 @@ func TestRS7SilenceBeginsWithTheTerm(t *testing.T) {
 	}
 }
 
+// The election counts as silence of who led before, as far as that one cannot be serving any more (RS-8).
+func TestRS7SilenceOfTheFormerLeaderBeganBeforeTheTerm(t *testing.T) {
+	t.Parallel()
+	for unheard, after := range map[time.Duration]time.Duration{1500 * time.Millisecond: 1500 * time.Millisecond, time.Hour: time.Second} {
+		r, leader, quiet, next := ofThree(t)
+		r.copied("t", 1, 0, model.ReplicaSet{Leader: quiet, Replicas: []string{quiet, next, leader.id}, InSync: volumes(quiet, next, leader.id)})
+		leader.seam.set(func(s *seam) {
+			s.quiet[quiet], s.former, s.unheard, s.unheardByAll = time.Time{}, quiet, unheard, time.Second
+		})
+		r.govern()
+		r.pass(after - watchEvery)
+		if got := r.set("t", 0).Leader; got != quiet {
+			t.Fatalf("unheard for %v: %s leads before %v of the term", unheard, got, after)
+		}
+		r.pass(watchEvery)
+		if got := r.set("t", 0).Leader; got != next {
+			t.Errorf("unheard for %v: %s leads after %v, want %s", unheard, got, after, next)
+		}
+	}
+}
+
 // A loop that stood still heard nobody meanwhile: that is no silence of theirs.
 func TestRS7StalledLoopReplacesNobody(t *testing.T) {
 	t.Parallel()

@@ -59,6 +59,21 @@ func (s *Store) LedFor() time.Duration {
 	return s.clock.Now().Sub(r.since)
 }
 
+// Predecessor is who led before this node ("" = not known), for how long this node has not heard it,
+// and for how long at least nobody has: voters elect another only after a heartbeat timeout, and a
+// leader that is left with a minority of them steps down after its lease.
+func (s *Store) Predecessor() (id string, unheard, unheardByAll time.Duration) {
+	r := s.leading.Load()
+	if r == nil || r.after.ID == "" {
+		return "", 0, 0
+	}
+	unheard, unheardByAll = s.clock.Now().Sub(r.after.Heard), s.LedFor()+s.elections.heartbeat
+	if len(s.Servers()) > 3 { // of three, any other makes a majority with it
+		unheardByAll -= s.elections.lease
+	}
+	return r.after.ID, unheard, min(unheard, unheardByAll)
+}
+
 // HeartbeatFailing is why this node's heartbeats, as the leader, do not reach a
 // server; nil when the last one did, or none failed in the last 12 s.
 func (s *Store) HeartbeatFailing(id string) error { return s.transport.HeartbeatFailing(id) }

@@ -94,7 +94,7 @@ func (s *Store) prepareToLead() {
 func (s *Store) beginTerm(term uint64) {
 	if r := s.leading.Load(); r == nil || r.term != term {
 		s.transport.ForgetHeartbeats()
-		s.leading.Store(&ledTerm{term: term, since: s.clock.Now()})
+		s.leading.Store(&ledTerm{term: term, since: s.clock.Now(), after: s.transport.TakeLastLeader()})
 	}
 }
 

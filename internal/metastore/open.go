@@ -291,6 +291,7 @@ func (s *Store) startRaft(o Options, rd raftDisk, action restartAction, logger h
 	conf.TrailingLogs = o.TrailingLogs
 	conf.NoSnapshotRestoreOnStart = action != restoreSnapshot
 	conf.NoLegacyTelemetry = true
+	conf.CommitTimeout = conf.HeartbeatTimeout / 10 // as often as heartbeats: raftnet announces commits
 	if o.Tune != nil {
 		o.Tune(conf)
 	}
@@ -304,7 +305,7 @@ func (s *Store) startRaft(o Options, rd raftDisk, action restartAction, logger h
 	if err != nil {
 		return err
 	}
-	s.elections = electionTimers{conf.HeartbeatTimeout, conf.ElectionTimeout}
+	s.elections = electionTimers{conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout}
 	if votes {
 		s.transport.AllowVotes()
 	} else {

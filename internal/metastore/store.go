@@ -50,6 +50,7 @@ type Store struct {
 type ledTerm struct {
 	term  uint64
 	since time.Time
+	after raftnet.Leader // whom this node followed until then
 }
 
 // background holds the goroutines of a Store.

@@ -97,7 +97,7 @@ func readVote(o Options, rd raftDisk) (votes, back bool, err error) {
 const never = 10 * 365 * 24 * time.Hour
 
 // electionTimers are Raft's, of a node that votes.
-type electionTimers struct{ heartbeat, election time.Duration }
+type electionTimers struct{ heartbeat, election, lease time.Duration }
 
 // allowVote makes the mark durable, then lets this node vote.
 func (s *Store) allowVote() error {

@@ -25,16 +25,12 @@ import (
 	"github.com/narad-mq/narad/internal/wal"
 )
 
-// leadMax is how long this node leads partitions with copies without word from the Raft leader,
-// which may have others take over after controller.SilentAfter (RS-8).
-const leadMax = 2 * time.Second
-
 // inTouch reports whether nobody else can lead this node's partitions by now. If that is not certain it
 // finds out in the background, and consumers look again.
 func (n *Node) inTouch() bool {
-	follows := n.store.Contact().Follows(leadMax) || n.store.IsLeader() && len(n.store.Servers()) == 1
+	follows := n.store.Contact().Follows(replica.LeadMax) || n.store.IsLeader() && len(n.store.Servers()) == 1
 	if !follows {
-		n.members.CatchUpSoon(leadMax, n.broker.WakeAll)
+		n.members.CatchUpSoon(replica.LeadMax, n.broker.WakeAll)
 	}
 	return follows
 }

@@ -1,14 +1,15 @@
 package raftnet
 
 import (
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/narad-mq/narad/internal/clock"
 )
 
-// silenceMax is how long a node goes by what it knows without hearing from the others. Raft's
-// appends, empty or not, arrive every 50 to 100 ms (its CommitTimeout); heartbeats do not count for a follower.
+// silenceMax is how long a node goes by what it knows without hearing from the others. A leader
+// says what is committed with every append and every heartbeat, so each 200 ms at least.
 // It is shorter than what a leader waits for a node to show a
 // change, so a node that stood still meanwhile knows that it may have missed one.
 const silenceMax = 700 * time.Millisecond
@@ -29,6 +30,7 @@ type Contact struct {
 	caughtUp atomic.Uint64           // silences after which it has caught up
 	cutOff   atomic.Int64            // the value of last after which nobody could be asked; 0 = none
 
+	telling sync.Mutex           // one word at a time: heartbeats come beside appends
 	silent  chan struct{}        // holds one while there is a silence after which it may not have caught up
 	unshown atomic.Pointer[word] // the leader's that the replica did not show when it came; nil = none
 }
@@ -57,8 +59,9 @@ func (c *Contact) heard(at int64) {
 }
 
 // told notes what a leader says is committed. It counts as heard, as of now, once the replica shows it.
-// Only who receives Raft's requests calls it.
 func (c *Contact) told(commit uint64) {
+	c.telling.Lock()
+	defer c.telling.Unlock()
 	now := c.now()
 	if c.last.Load() == 0 {
 		c.heard(now) // from here on a silence counts

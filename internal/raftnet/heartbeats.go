@@ -1,6 +1,7 @@
 package raftnet
 
 import (
+	"encoding/binary"
 	"errors"
 	"sync/atomic"
 	"time"
@@ -64,11 +65,49 @@ func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req
 	sent := t.clock.Now()
 	to := *req
 	to.Addr = addressed(req.RPCHeader, id)
+	heartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
+	if heartbeat {
+		*commitField(&to) = binary.BigEndian.AppendUint64(nil, t.committedIndex())
+	}
 	err := t.NetworkTransport.AppendEntries(id, addr, &to, resp)
-	if heartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0; heartbeat || err == nil {
+	if heartbeat || err == nil {
 		t.recordHeartbeat(id, addr, sent, err)
 	}
 	return err
+}
+
+// commitField is where a heartbeat says what is committed, in 8 bytes. With a LeaderCommitIndex Raft
+// would take it for an append; this field it reads only of senders whose header has no address.
+func commitField(heartbeat *raft.AppendEntriesRequest) *[]byte {
+	//lint:ignore SA1019 it is free because it is deprecated
+	return &heartbeat.Leader
+}
+
+// observeHeartbeat notes who leads, and what it says is committed. Contact begins with an append: before
+// one has come, the replica cannot follow.
+func (t *Transport) observeHeartbeat(command any) {
+	request, ok := command.(*raft.AppendEntriesRequest)
+	if !ok {
+		return
+	}
+	t.followed.Store(&Leader{string(request.ID), t.clock.Now()})
+	if said, known := *commitField(request), t.leaderCommit.Load(); len(said) == 8 && known > 0 {
+		t.contact.told(max(known, binary.BigEndian.Uint64(said)))
+	}
+}
+
+// Leader is a server that this node followed.
+type Leader struct {
+	ID    string
+	Heard time.Time // last
+}
+
+// TakeLastLeader is whom this node followed last since the call before; zero = nobody.
+func (t *Transport) TakeLastLeader() Leader {
+	if l := t.followed.Swap(nil); l != nil {
+		return *l
+	}
+	return Leader{}
 }
 
 func (t *Transport) recordHeartbeat(id raft.ServerID, addr raft.ServerAddress, sent time.Time, err error) {

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/narad-mq/narad/internal/clock"
 )
 
@@ -58,5 +60,23 @@ func TestAnsweredSince(t *testing.T) {
 	tr.ForgetHeartbeats()
 	if tr.AnsweredSince("n", "a:1", t0) {
 		t.Error("an answer of an earlier term counts")
+	}
+}
+
+// A follower that only heartbeats reach learns from them that it is behind, and whom it follows.
+func TestHeartbeatSaysWhatIsCommitted(t *testing.T) {
+	leader := listen(t, Options{NodeID: "a"})
+	follower := listen(t, Options{NodeID: "b", Shows: func(index uint64) bool { return index <= 7 }})
+	follower.SetHeartbeatHandler(func(rpc raft.RPC) { rpc.Respond(&raft.AppendEntriesResponse{Success: true}, nil) })
+	follower.observe(&raft.AppendEntriesRequest{LeaderCommitIndex: 5})
+	for commit := uint64(7); commit <= 8; commit++ {
+		leader.AnnounceCommit(commit, 1)
+		must(t, leader.AppendEntries("b", follower.LocalAddr(), &raft.AppendEntriesRequest{RPCHeader: leader.header(), Term: 1}, new(raft.AppendEntriesResponse)))
+		if behind := follower.Contact().Behind() > 0; behind != (commit > 7) {
+			t.Errorf("shows 7 of %d: behind = %v", commit, behind)
+		}
+	}
+	if first, second := follower.TakeLastLeader(), follower.TakeLastLeader(); first.ID != "a" || second.ID != "" {
+		t.Errorf("followed %q, and since then %q", first.ID, second.ID)
 	}
 }

@@ -3,15 +3,22 @@ package raftnet
 import (
 	"net"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
 
+// When a request that says nothing new is sent all the same.
+const (
+	repeatEvery      = 2 * time.Second        // only a request shows that a pipeline is broken
+	repeatUnanswered = 200 * time.Millisecond // without any answer: the longest pause between two heartbeats
+)
+
 // pipeline is one of Raft's pipelines: how a leader sends the log to a follower that is up
-// to date. Two things are added to it.
+// to date. Three things are added to it.
 //
 // The follower learns at once what is committed. Raft tells it with the next entries, or,
-// when there are none, after its commit timeout of 50 to 100 ms. announce has the very
+// when there are none, after its commit timeout of 100 to 200 ms. announce has the very
 // request sent that Raft would send then: no entries, after the last one that went this way.
 // It keeps its place in the stream, so the follower has that entry when it reads it, and its
 // answer goes to Raft like every other.
@@ -20,6 +27,9 @@ import (
 // once one of them is committed, by whomever, this leader's log is committed up to it; and a
 // follower that takes a request has this log up to where the request ends. A committed entry of
 // any other term says nothing about this log, and is not announced.
+//
+// What says nothing new is not sent while heartbeats are answered. Raft repeats its last word after
+// every commit timeout, which would be half of what an idle cluster costs.
 //
 // There is always room for another request. Raft reads no more answers after the first that is no
 // success, and may be sending into the same pipeline then: the sender would wait for room that
@@ -35,7 +45,8 @@ type pipeline struct {
 	done    chan struct{}
 	once    sync.Once
 
-	mu   sync.Mutex                // one request at a time; guards last
+	mu   sync.Mutex                // one request at a time; guards the rest
+	sent time.Time                 // when Raft's newest request was
 	last raft.AppendEntriesRequest // the newest request, as one that comes after its entries
 }
 
@@ -106,11 +117,24 @@ func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 	}
 	next.LeaderCommitIndex = max(req.LeaderCommitIndex, p.t.committedIn(&next))
 	req.LeaderCommitIndex = next.LeaderCommitIndex
+	now := p.t.clock.Now()
+	if p.needless(req, now) {
+		return nil, nil // Raft reads answers from Consumer alone
+	}
 	future, err := p.AppendPipeline.AppendEntries(req, resp)
 	if err == nil {
-		p.last = next
+		p.last, p.sent = next, now
 	}
 	return future, err
+}
+
+// needless reports whether a request repeats the last one to a follower that has been in touch since.
+func (p *pipeline) needless(req *raft.AppendEntriesRequest, now time.Time) bool {
+	if len(req.Entries) > 0 || req.LeaderCommitIndex != p.last.LeaderCommitIndex || now.Sub(p.sent) >= repeatEvery {
+		return false
+	}
+	h := p.t.heartbeatsTo(string(p.to))
+	return h.failedAt.Before(p.sent) && now.Sub(h.answered) < repeatUnanswered
 }
 
 // announce tells the follower of every commit that no request of Raft's has told it of.
@@ -157,6 +181,13 @@ func (t *Transport) committedIn(r *raft.AppendEntriesRequest) uint64 {
 		return 0
 	}
 	return min(t.committed.index, r.PrevLogEntry)
+}
+
+// committedIndex is that of the newest entry that this node can have answered for.
+func (t *Transport) committedIndex() uint64 {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.committed.index
 }
 
 // AnnounceCommit has every follower told that an entry is committed. It does not wait.

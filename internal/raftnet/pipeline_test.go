@@ -148,3 +148,40 @@ func TestSenderFindsRoomWhenNobodyReadsAnswers(t *testing.T) {
 	}
 	must(t, p.Close())
 }
+
+// Raft's last word is repeated only where heartbeats do not stand in for it, and now and then.
+func TestWhatSaysNothingNewIsNotSentWhileHeartbeatsAreAnswered(t *testing.T) {
+	clk := clock.NewFake(time.Unix(1000, 0))
+	w := newTransport(Options{Clock: clk})
+	inner := &sent{requests: make(chan raft.AppendEntriesRequest, 16)}
+	p := newPipeline(w, "b", "b:1", inner)
+	refused := errors.New("refused")
+	for _, step := range []struct {
+		name       string
+		after      time.Duration
+		heartbeats []error
+		commit     uint64
+		entries    []*raft.Log
+		sent       bool
+	}{
+		{"the first", 0, []error{nil}, 5, nil, true},
+		{"a repeat", repeatUnanswered - 1, nil, 5, nil, false},
+		{"without a heartbeat", 1, nil, 5, nil, true},
+		{"a late repeat", repeatEvery - 1, []error{nil}, 5, nil, false},
+		{"now and then", 1, nil, 5, nil, true},
+		{"a commit", 1, nil, 6, nil, true},
+		{"an entry", 1, nil, 6, []*raft.Log{{Index: 7, Term: 3}}, true},
+		{"to a follower that was away", 1, []error{refused, nil}, 6, nil, true},
+	} {
+		clk.Advance(step.after)
+		for _, err := range step.heartbeats {
+			w.recordHeartbeat("b", "b:1", clk.Now(), err)
+		}
+		before := len(inner.requests)
+		_, err := p.AppendEntries(&raft.AppendEntriesRequest{Term: 3, PrevLogEntry: 6, LeaderCommitIndex: step.commit, Entries: step.entries}, nil)
+		must(t, err)
+		if got := len(inner.requests) > before; got != step.sent {
+			t.Errorf("%s: sent = %v", step.name, got)
+		}
+	}
+}

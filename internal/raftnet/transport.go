@@ -56,6 +56,7 @@ type Transport struct {
 	replicaWrite writeTimer
 	leaderCommit atomic.Uint64          // highest commit index a leader told this node
 	called       atomic.Pointer[Caller] // the last one; nil = none
+	followed     atomic.Pointer[Leader] // nil = none
 
 	quit      chan struct{}
 	closeOnce sync.Once
@@ -127,6 +128,7 @@ func (t *Transport) observe(command any) {
 	if !ok {
 		return
 	}
+	t.followed.Store(&Leader{string(request.ID), t.clock.Now()})
 	if request.LeaderCommitIndex > t.leaderCommit.Load() {
 		t.leaderCommit.Store(request.LeaderCommitIndex)
 	}
@@ -140,6 +142,7 @@ func (t *Transport) Consumer() <-chan raft.RPC { return t.received }
 func (t *Transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
 		if !t.refuse(rpc) {
+			t.observeHeartbeat(rpc.Command)
 			handle(rpc)
 		}
 	})

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -119,16 +120,24 @@ func TestRS15RecoverFromACopyThatFellBehind(t *testing.T) {
 	_, err := c.leader().client().CreateTopic(t.Context(), client.CreateTopic{Name: "orders", Partitions: 3, Replicas: 2, MinInSync: 1})
 	check(err)
 	third := c.leader().client() // has no copy, and is never harmed
+	var at client.Placement
 	testutil.Eventually(t, patience, func() bool {
-		planned, err := third.Rebalance(t.Context(), true)
-		moving, err2 := third.Moves(t.Context(), false)
-		return err == nil && err2 == nil && len(planned)+len(moving) == 0
-	}, "each node to have two of the six copies")
-	all, err := third.Placements(t.Context())
-	check(err)
-	at := all[slices.IndexFunc(all, func(p client.Placement) bool { return !slices.Contains(p.Replicas, c.leader().ID) })]
+		all, err := third.Placements(t.Context())
+		check(err)
+		held, led := map[string]int{}, map[string]bool{}
+		for _, p := range all {
+			for _, id := range p.Replicas {
+				held[id]++
+			}
+			if led[p.Replicas[0]] = true; !slices.Contains(p.Replicas, c.leader().ID) {
+				at = p
+			}
+		}
+		moving, err := third.Moves(t.Context(), false)
+		return err == nil && len(moving) == 0 && len(led) == 3 && slices.Max(slices.Collect(maps.Values(held))) == 2
+	}, "each node to have two of the six copies, and to lead one")
 	lost, behind := c.followers()[0], c.followers()[1]
-	if lost.ID != at.Leader {
+	if lost.ID != at.Replicas[0] {
 		lost, behind = behind, lost
 	}
 	put := func(texts ...string) {

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/narad-mq/narad/internal/loadgen"
 	"github.com/narad-mq/narad/internal/testutil"
 )
 
@@ -220,11 +221,11 @@ func TestBenchVerbs(t *testing.T) {
 		{"produce", "-c", "2", "-b", "50", "--batching"}, {"consume", "-c", "2", "-b", "10", "--fill", "500", "--handlers"},
 	} {
 		out, _ := must(t, "", append(append([]string{"bench"}, args...), "-s", node.URL, "--json", "-d", "500ms")...)
-		var r benchResult
+		var r loadgen.Result
 		if err := json.Unmarshal([]byte(out), &r); err != nil {
 			t.Fatal(err)
 		}
-		if r.Benchmark != args[0] || r.Messages == 0 || r.PerSecond <= 0 || r.Max < r.P99 || r.Errors != 0 {
+		if string(r.Benchmark) != args[0] || r.Messages == 0 || r.PerSecond <= 0 || r.Max < r.P99 || r.Errors != 0 {
 			t.Errorf("bench %v: %s", args, out)
 		}
 	}

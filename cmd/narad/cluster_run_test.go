@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math/rand/v2"
+	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -99,19 +101,24 @@ func (p *playground) nodes(t *testing.T) (urls []string, pids []int) {
 func freeBase(t *testing.T, nodes int) int {
 	t.Helper()
 	for range 50 {
-		var s portSet
-		port, err := s.take(0)
-		s.release()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err = s.takeFrom(port, 2*nodes); err == nil {
-			s.release()
-			return port
+		if base := 20000 + rand.N(10000); free(base, 2*nodes) { // below those that the system hands out
+			return base
 		}
 	}
 	t.Fatal("no free ports in a row")
 	return 0
+}
+
+// free reports whether n ports in a row are.
+func free(base, n int) bool {
+	for i := range n {
+		l, err := net.Listen("tcp", fmt.Sprint("127.0.0.1:", base+i))
+		if err != nil {
+			return false
+		}
+		l.Close()
+	}
+	return true
 }
 
 // A scratch cluster: one cluster of three, its logs prefixed, a killed node reported, and
@@ -151,12 +158,11 @@ func TestClusterDevScratch(t *testing.T) {
 	if err := syscall.Kill(pids[1], syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	start := time.Now()
 	if err := p.stop(t); err != nil {
 		t.Errorf("it ended with %v\n%s", err, p.err.String())
 	}
-	if took := time.Since(start); took >= stopWait {
-		t.Errorf("stopping took %s, with one node killed and one paused", took)
+	if said := p.err.String(); strings.Contains(said, "they are killed") {
+		t.Errorf("a paused node did not stop gracefully: %s", said)
 	}
 	if left, err := os.ReadDir(tmp); err != nil || len(left) > 0 {
 		t.Errorf("left behind: %v, %v", left, err)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"strings"
@@ -15,9 +16,12 @@ import (
 // has stopped gracefully: exit code 0, at once.
 func TestStopWhileProbing(t *testing.T) {
 	base := freeBase(t, 3)
-	first := devLayout{Initial: 3, Nodes: []devNode{{"n1", base, base + 1}, {"n2", base + 2, base + 3}, {"n3", base + 4, base + 5}}}
-	cmd := exec.Command(testutil.Binary(t), "serve")
-	cmd.Env = first.environment(first.Nodes[0], devOptions{dir: t.TempDir(), logLevel: "info"}, "secret")
+	cmd := exec.Command(testutil.Binary(t), "serve", "--node-id", "n1", "--data-dir", t.TempDir())
+	cmd.Env = []string{
+		fmt.Sprint("NARAD_HTTP_ADDR=127.0.0.1:", base), fmt.Sprint("NARAD_CLUSTER_ADDR=127.0.0.1:", base+1),
+		fmt.Sprintf("NARAD_CLUSTER_PEERS=n1@127.0.0.1:%d/%d,n2@127.0.0.1:%d/%d,n3@127.0.0.1:%d/%d", base+1, base, base+3, base+2, base+5, base+4),
+		"NARAD_CLUSTER_SECRET=secret", "NARAD_SECURITY_ENABLED=false", "NARAD_SECURITY_ALLOW_INSECURE_CLUSTER=true",
+	}
 	var out output
 	cmd.Stdout, cmd.Stderr = &out, &out
 	if err := cmd.Start(); err != nil {

@@ -17,7 +17,7 @@ func checkTime(files []*source) []finding {
 	var out []finding
 	used := map[string]bool{}
 	for _, f := range files {
-		free := f.test() || f.under("internal/clock", "internal/testutil", "cmd", "client", "bench", "tests")
+		free := f.test() || f.under("internal/clock", "internal/testutil", "internal/devcluster", "internal/loadgen", "cmd", "client", "bench", "tests")
 		bubbles := f.bubbles()
 		ast.Inspect(f.ast, func(n ast.Node) bool {
 			e, ok := n.(ast.Expr)
@@ -88,7 +88,7 @@ var osFileNames = []string{
 
 // filePackages may call package os for files: the seam, the metastore (raft and
 // bbolt open their own), and what runs beside a node.
-var filePackages = []string{"internal/disk", "internal/metastore", "internal/testutil", "cmd", "bench", "tests", "client"}
+var filePackages = []string{"internal/disk", "internal/metastore", "internal/testutil", "internal/devcluster", "cmd", "bench", "tests", "client"}
 
 // checkFiles: files come from internal/disk, and trees go only through reclaim.
 func checkFiles(files []*source) []finding {

@@ -23,7 +23,7 @@ var packageVars = map[string]string{
 // sleeps are the files that call time.Sleep outside a synctest bubble.
 var sleeps = map[string]string{}
 
-// wallClocks are the files outside internal/clock, cmd, client, bench and tests that
+// wallClocks are the files of a node, outside internal/clock, that
 // read the time or make timers.
 var wallClocks = map[string]string{}
 
@@ -35,5 +35,5 @@ var fileUsers = map[string]string{
 
 // removers are the files outside internal/reclaim and tests that call os.RemoveAll.
 var removers = map[string]string{
-	"cmd/narad/cluster_dev.go": "a scratch directory it made itself, of nodes it ran itself",
+	"internal/devcluster/devcluster.go": "a scratch directory it made itself, of nodes it ran itself",
 }

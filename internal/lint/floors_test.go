@@ -3,6 +3,7 @@ package lint
 import (
 	"fmt"
 	"path"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -10,7 +11,7 @@ import (
 const modulePath = "github.com/narad-mq/narad"
 
 // floor is the place of a package in the house: it imports from lower floors only,
-// and from its own what also lists.
+// and what also lists.
 type floor struct {
 	level int
 	also  []string
@@ -18,9 +19,11 @@ type floor struct {
 
 // floors is the table of ARCHITECTURE.md, by directory.
 var floors = map[string]floor{
-	"cmd/narad": {level: 8},
+	"cmd/narad": {level: 8, also: []string{"client"}},
 
-	"internal/node": {level: 7},
+	"internal/node":       {level: 7},
+	"internal/devcluster": {level: 7},
+	"internal/loadgen":    {level: 7, also: []string{"client"}},
 
 	"internal/preflight": {level: 6},
 	"internal/httpapi":   {level: 6},
@@ -119,7 +122,7 @@ func refuseImport(f *source, from floor, to string) string {
 		return "only tests import " + to + ": move what product code needs to the package that owns it"
 	case isBeside(f.dir()):
 		return ""
-	case f.dir() == "cmd/narad" && to == "client":
+	case slices.Contains(from.also, to):
 		return ""
 	case isBeside(to):
 		return fmt.Sprintf("%s imports %s, which stands beside the house: nothing of the house stands on it", f.dir(), to)
@@ -130,11 +133,6 @@ func refuseImport(f *source, from floor, to string) string {
 	}
 	if target.level < from.level {
 		return ""
-	}
-	for _, also := range from.also {
-		if also == to {
-			return ""
-		}
 	}
 	return fmt.Sprintf("%s (floor %d) imports %s (floor %d): declare the interface you need in %s and have internal/node pass the value in, or move the shared part to a lower floor",
 		f.dir(), from.level, to, target.level, path.Base(f.dir()))

@@ -1,26 +1,30 @@
-package main
+package loadgen
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/narad-mq/narad/client"
+	"github.com/narad-mq/narad/internal/clock"
 )
 
-// benchRun is one measurement under way.
-type benchRun struct {
-	stdio
-	verb  string
-	flags *benchFlags
-	cl    *client.Client
-	taker *client.Client // whom messages are consumed from and acked to; cl, or one of another node
-	topic string
+const (
+	consumeBatchMax = 100                   // messages that a node leases at once
+	failurePause    = 50 * time.Millisecond // of a worker whose request failed
+	progressEvery   = 500 * time.Millisecond
+)
+
+// run is one measurement under way.
+type run struct {
+	Options
+	producer, consumer *client.Client
 	// senders is how many workers share the rate.
 	senders int
 
@@ -36,27 +40,23 @@ type benchRun struct {
 	latency histogram
 }
 
-func newBenchRun(verb string, f *benchFlags, cl *client.Client, io stdio) *benchRun {
-	return &benchRun{stdio: io, verb: verb, flags: f, cl: cl, taker: cl, topic: f.topic, senders: f.connections}
-}
-
 // prepare makes the run's topic; the function it returns deletes it again.
-func (b *benchRun) prepare(ctx context.Context) (cleanup func() error, err error) {
-	if b.topic != "" {
-		_, err := b.cl.DescribeTopic(ctx, b.topic)
+func (b *run) prepare(ctx context.Context) (cleanup func() error, err error) {
+	if b.Topic != "" {
+		_, err := b.producer.DescribeTopic(ctx, b.Topic)
 		if err != nil {
-			return nil, fmt.Errorf("bench topic %q: %w", b.topic, err)
+			return nil, fmt.Errorf("bench topic %q: %w", b.Topic, err)
 		}
 		return func() error { return nil }, nil
 	}
-	b.topic = fmt.Sprintf("bench-%08x", rand.Uint32())
-	_, err = b.cl.CreateTopic(ctx, client.CreateTopic{Name: b.topic, Partitions: b.flags.partitions})
+	b.Topic = fmt.Sprintf("bench-%08x", rand.Uint32())
+	_, err = b.producer.CreateTopic(ctx, client.CreateTopic{Name: b.Topic, Partitions: b.Partitions})
 	if err != nil {
-		return nil, fmt.Errorf("create bench topic %q: %w", b.topic, err)
+		return nil, fmt.Errorf("create bench topic %q: %w", b.Topic, err)
 	}
 	return func() error {
-		if err := b.cl.DeleteTopic(context.WithoutCancel(ctx), b.topic); err != nil {
-			return fmt.Errorf("delete bench topic %q: %w", b.topic, err)
+		if err := b.producer.DeleteTopic(context.WithoutCancel(ctx), b.Topic); err != nil {
+			return fmt.Errorf("delete bench topic %q: %w", b.Topic, err)
 		}
 		return nil
 	}, nil
@@ -64,7 +64,7 @@ func (b *benchRun) prepare(ctx context.Context) (cleanup func() error, err error
 
 // worker is one connection of a run.
 type worker struct {
-	run     *benchRun
+	run     *run
 	latency histogram
 	next    time.Time     // when a paced worker may send again
 	period  time.Duration // between requests; 0 = no pacing
@@ -74,8 +74,8 @@ type worker struct {
 
 // measure runs n workers until the duration is over, then merges what they measured.
 // loop is called again and again; it returns false to end its worker.
-func (b *benchRun) measure(ctx context.Context, n int, loop func(context.Context, *worker, int) bool) {
-	ctx, cancel := context.WithTimeout(ctx, b.flags.duration)
+func (b *run) measure(ctx context.Context, n int, loop func(context.Context, *worker, int) bool) {
+	ctx, cancel := context.WithTimeout(ctx, b.Duration)
 	defer cancel()
 	var wg sync.WaitGroup
 	b.start = time.Now()
@@ -95,18 +95,18 @@ func (b *benchRun) measure(ctx context.Context, n int, loop func(context.Context
 	b.took = time.Since(b.start)
 }
 
-func (b *benchRun) newWorker() *worker {
-	w := &worker{run: b, tmpl: b.flags.message.copy(), next: time.Now()}
-	if b.flags.rate > 0 {
-		w.period = time.Duration(float64(b.senders*b.flags.batch) / b.flags.rate * float64(time.Second))
+func (b *run) newWorker() *worker {
+	w := &worker{run: b, tmpl: slices.Clone(b.Message), next: time.Now()}
+	if b.Rate > 0 {
+		w.period = time.Duration(float64(b.senders*b.Batch) / b.Rate * float64(time.Second))
 		w.next = w.next.Add(time.Duration(rand.Int64N(int64(w.period) + 1)))
 	}
 	return w
 }
 
 // progress prints a line every half second on a terminal until done.
-func (b *benchRun) progress(done <-chan struct{}) {
-	if !interactive(b.err) {
+func (b *run) progress(done <-chan struct{}) {
+	if b.Terminal == nil {
 		<-done
 		return
 	}
@@ -116,11 +116,11 @@ func (b *benchRun) progress(done <-chan struct{}) {
 	for {
 		select {
 		case <-done:
-			fmt.Fprint(b.err, "\r"+strings.Repeat(" ", 70)+"\r")
+			fmt.Fprint(b.Terminal, "\r"+strings.Repeat(" ", 70)+"\r")
 			return
 		case <-tick.C:
 			n := b.messages.Load()
-			fmt.Fprintf(b.err, "\r%s: %6.1f s  %9d messages  %8.0f msg/s  %d errors ", b.verb,
+			fmt.Fprintf(b.Terminal, "\r%s: %6.1f s  %9d messages  %8.0f msg/s  %d errors ", b.Workload,
 				time.Since(b.start).Seconds(), n, float64(n-last)/progressEvery.Seconds(), b.failed.Load())
 			last = n
 		}
@@ -132,7 +132,7 @@ func (w *worker) pace(ctx context.Context) bool {
 	if w.period == 0 {
 		return true
 	}
-	if d := time.Until(w.next); d > 0 && !pause(ctx, d) {
+	if d := time.Until(w.next); d > 0 && !clock.Sleep(ctx, clock.Real(), d) {
 		return false
 	}
 	w.next = w.next.Add(w.period)
@@ -147,7 +147,7 @@ func (w *worker) fail(ctx context.Context, err error) {
 	}
 	w.run.failed.Add(1)
 	w.run.lastErr.Store(&err)
-	pause(ctx, retryDelayFirst)
+	clock.Sleep(ctx, clock.Real(), failurePause)
 }
 
 // produceOnce sends one request's worth of messages.
@@ -157,22 +157,22 @@ func (w *worker) produceOnce(ctx context.Context) (n int, err error) {
 	m := client.Message{Payload: w.tmpl}
 	// A request that was sent is waited for: the count must be of answered messages.
 	ctx = context.WithoutCancel(ctx)
-	if b.flags.batch == 1 {
-		return 1, b.cl.Produce(ctx, b.topic, m)
+	if b.Batch == 1 {
+		return 1, b.producer.Produce(ctx, b.Topic, m)
 	}
 	w.batch = w.batch[:0]
-	for range b.flags.batch {
+	for range b.Batch {
 		w.batch = append(w.batch, m)
 	}
-	return len(w.batch), b.cl.ProduceBatch(ctx, b.topic, w.batch)
+	return len(w.batch), b.producer.ProduceBatch(ctx, b.Topic, w.batch)
 }
 
-// produce measures narad bench produce.
-func (f *benchFlags) produce(ctx context.Context, b *benchRun) error {
-	if f.batching {
-		return f.produceBatching(ctx, b)
+// produce is the workload Produce.
+func (b *run) produce(ctx context.Context) error {
+	if b.Batching {
+		return b.produceBatching(ctx)
 	}
-	b.measure(ctx, f.connections, func(ctx context.Context, w *worker, _ int) bool {
+	b.measure(ctx, b.Connections, func(ctx context.Context, w *worker, _ int) bool {
 		if !w.pace(ctx) {
 			return false
 		}
@@ -190,21 +190,21 @@ func (f *benchFlags) produce(ctx context.Context, b *benchRun) error {
 }
 
 // fill stores n messages in batches before a consume run.
-func (b *benchRun) fill(ctx context.Context, n int) error {
+func (b *run) fill(ctx context.Context, n int) error {
 	var left atomic.Int64
 	left.Store(int64(n))
 	var wg sync.WaitGroup
 	var failed atomic.Pointer[error]
 	for range 8 {
 		wg.Go(func() {
-			m := client.Message{Payload: b.flags.message.copy()}
-			size := max(1, min(100, (4<<20)/b.flags.size))
+			m := client.Message{Payload: slices.Clone(b.Message)}
+			size := max(1, min(100, (4<<20)/len(b.Message)))
 			for failed.Load() == nil && left.Add(int64(-size)) > int64(-size) {
 				ms := make([]client.Message, size)
 				for i := range ms {
 					ms[i] = m
 				}
-				if err := b.cl.ProduceBatch(ctx, b.topic, ms); err != nil {
+				if err := b.producer.ProduceBatch(ctx, b.Topic, ms); err != nil {
 					failed.Store(&err)
 				}
 			}
@@ -212,23 +212,20 @@ func (b *benchRun) fill(ctx context.Context, n int) error {
 	}
 	wg.Wait()
 	if err := failed.Load(); err != nil {
-		return fmt.Errorf("fill topic %q: %w", b.topic, *err)
+		return fmt.Errorf("fill topic %q: %w", b.Topic, *err)
 	}
 	return nil
 }
 
-// consume measures narad bench consume.
-func (f *benchFlags) consume(ctx context.Context, b *benchRun) error {
-	if f.fill < 0 {
-		return usageError{fmt.Errorf("--fill %d: want 0 or more", f.fill)}
+// consume is the workload Consume.
+func (b *run) consume(ctx context.Context) error {
+	if b.Handlers {
+		return b.consumeHandlers(ctx)
 	}
-	if f.handlers {
-		return f.consumeHandlers(ctx, b)
-	}
-	if err := b.fill(ctx, f.fill); err != nil {
+	if err := b.fill(ctx, b.Fill); err != nil {
 		return err
 	}
-	b.measure(ctx, f.connections, func(ctx context.Context, w *worker, _ int) bool {
+	b.measure(ctx, b.Connections, func(ctx context.Context, w *worker, _ int) bool {
 		if !w.pace(ctx) {
 			return false
 		}
@@ -253,7 +250,7 @@ func (f *benchFlags) consume(ctx context.Context, b *benchRun) error {
 // take leases one request's worth of messages.
 func (w *worker) take(ctx context.Context, wait time.Duration) ([]client.Delivery, error) {
 	b := w.run
-	return b.taker.Receive(ctx, b.topic, client.ReceiveOptions{Wait: wait, Max: min(b.flags.batch, consumeBatchMax)})
+	return b.consumer.Receive(ctx, b.Topic, client.ReceiveOptions{Wait: wait, Max: min(b.Batch, consumeBatchMax)})
 }
 
 // settle acks what take leased and counts it.
@@ -261,14 +258,14 @@ func (w *worker) settle(ctx context.Context, ds []client.Delivery) (err error) {
 	b := w.run
 	ctx = context.WithoutCancel(ctx)
 	if len(ds) == 1 {
-		err = b.taker.Ack(ctx, b.topic, ds[0].Handle)
+		err = b.consumer.Ack(ctx, b.Topic, ds[0].Handle)
 	} else {
 		handles := make([]string, len(ds))
 		for i := range ds {
 			handles[i] = ds[i].Handle
 		}
 		var each []error
-		if each, err = b.taker.AckBatch(ctx, b.topic, handles); err == nil {
+		if each, err = b.consumer.AckBatch(ctx, b.Topic, handles); err == nil {
 			err = errors.Join(each...)
 		}
 	}
@@ -278,13 +275,10 @@ func (w *worker) settle(ctx context.Context, ds []client.Delivery) (err error) {
 	return err
 }
 
-// e2e measures narad bench e2e: even workers produce, odd ones consume and ack.
-func (f *benchFlags) e2e(ctx context.Context, b *benchRun) error {
-	if f.connections < 2 {
-		return usageError{fmt.Errorf("--connections %d: e2e needs at least 2", f.connections)}
-	}
-	b.senders = (f.connections + 1) / 2
-	b.measure(ctx, f.connections, func(ctx context.Context, w *worker, i int) bool {
+// e2e is the workload EndToEnd: even workers produce, odd ones consume and ack.
+func (b *run) e2e(ctx context.Context) error {
+	b.senders = (b.Connections + 1) / 2
+	b.measure(ctx, b.Connections, func(ctx context.Context, w *worker, i int) bool {
 		if i%2 == 1 {
 			return w.consumeTimed(ctx)
 		}

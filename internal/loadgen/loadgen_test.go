@@ -1,4 +1,4 @@
-package main
+package loadgen
 
 import (
 	"encoding/json"
@@ -49,8 +49,8 @@ func TestHistogramEveryDurationFallsInItsBucket(t *testing.T) {
 }
 
 func TestTemplateIsJSONOfTheAskedSizeAndCarriesItsStamp(t *testing.T) {
-	for _, size := range []int{benchSizeMin, 41, 1024} {
-		p := newTemplate(size)
+	for _, size := range []int{SizeMin, 41, 1024} {
+		p := template(NewMessage(size))
 		ns := time.Now().UnixNano()
 		p.stamp(ns)
 		if len(p) != size || !json.Valid(p) {

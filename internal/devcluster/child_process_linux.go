@@ -1,6 +1,4 @@
-//go:build unix && !linux
-
-package main
+package devcluster
 
 import (
 	"os"
@@ -8,8 +6,10 @@ import (
 )
 
 // ownProcessGroup starts a child in a process group of its own, so that Ctrl-C reaches this process
-// alone, which stops the child.
-func ownProcessGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+// alone, which stops the child; and ends it when the thread that started it ends.
+func ownProcessGroup() *syscall.SysProcAttr {
+	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
+}
 
 // terminate asks a child to stop gracefully, also one that was paused to see what the
 // others do.

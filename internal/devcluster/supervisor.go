@@ -1,4 +1,4 @@
-package main
+package devcluster
 
 import (
 	"bytes"
@@ -24,7 +24,7 @@ const (
 	stopWait   = 30 * time.Second       // for graceful stops; then they are killed
 	outputWait = 2 * time.Second        // for what a process printed last
 	oneSignal  = time.Second            // in which several signals count as one: some tools send two
-	comesBack  = 15 * time.Second       // a node that ended is away: others take over in 5
+	ComesBack  = 15 * time.Second       // a node that ended is away: others take over in 5
 )
 
 // supervisor runs the nodes of a playground cluster and passes their logs on. Its
@@ -41,7 +41,7 @@ type supervisor struct {
 }
 
 type process struct {
-	node  devNode
+	node  node
 	cmd   *exec.Cmd
 	ended bool
 	due   time.Time // it starts again, once it has ended
@@ -55,11 +55,11 @@ type exit struct {
 
 func newSupervisor(out io.Writer, quiet bool) *supervisor {
 	runtime.LockOSThread() // a child ends with the thread that started it: see ownProcessGroup
-	return &supervisor{out: &syncWriter{w: out}, exits: make(chan exit, devNodesMax), http: http.Client{Timeout: readyProbe}, quiet: quiet}
+	return &supervisor{out: &syncWriter{w: out}, exits: make(chan exit, NodesMax), http: http.Client{Timeout: readyProbe}, quiet: quiet}
 }
 
 // start runs "narad serve" with an environment.
-func (s *supervisor) start(n devNode, binary string, env []string) error {
+func (s *supervisor) start(n node, binary string, env []string) error {
 	p := &process{node: n}
 	if err := s.run(p, binary, env); err != nil {
 		return err
@@ -130,7 +130,7 @@ func (s *supervisor) awaitReady(ctx context.Context) error {
 }
 
 // notReady is why a node does not say it is ready; "" = it does.
-func (s *supervisor) notReady(ctx context.Context, n devNode) string {
+func (s *supervisor) notReady(ctx context.Context, n node) string {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.api()+"/readyz", nil)
 	if err != nil {
 		return err.Error()
@@ -159,8 +159,8 @@ func (s *supervisor) watch(ctx context.Context, errOut io.Writer) error {
 		select {
 		case e := <-s.exits:
 			s.note(e)
-			e.p.due = time.Now().Add(comesBack)
-			fmt.Fprintf(errOut, "narad: %s; %d of %d nodes are running. It starts again in %s.\n", e, s.running, len(s.processes), comesBack)
+			e.p.due = time.Now().Add(ComesBack)
+			fmt.Fprintf(errOut, "narad: %s; %d of %d nodes are running. It starts again in %s.\n", e, s.running, len(s.processes), ComesBack)
 		case now := <-tick.C:
 			for _, p := range s.processes {
 				if !p.ended || now.Before(p.due) {

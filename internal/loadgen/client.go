@@ -1,4 +1,4 @@
-package main
+package loadgen
 
 import (
 	"context"
@@ -16,10 +16,10 @@ const batchingSenders = 4
 // produceBatching measures the client's batching Producer: as many batches under way
 // as there are connections; the latency is that of one message, from its Send to its
 // outcome, time in the producer's buffer included.
-func (f *benchFlags) produceBatching(ctx context.Context, b *benchRun) error {
-	p, err := b.cl.NewProducer(b.topic, client.ProducerOptions{BatchMessages: f.batch, InFlight: f.connections})
+func (b *run) produceBatching(ctx context.Context) error {
+	p, err := b.producer.NewProducer(b.Topic, client.ProducerOptions{BatchMessages: b.Batch, InFlight: b.Connections})
 	if err != nil {
-		return usageError{err}
+		return OptionsError{err}
 	}
 	b.senders = batchingSenders
 	b.measure(ctx, batchingSenders, func(ctx context.Context, w *worker, _ int) bool {
@@ -51,23 +51,23 @@ func (f *benchFlags) produceBatching(ctx context.Context, b *benchRun) error {
 
 // consumeHandlers measures the client's Consume: as many handlers as connections, each
 // returning at once; no latency, as a handler sees no request.
-func (f *benchFlags) consumeHandlers(ctx context.Context, b *benchRun) error {
-	if err := b.fill(ctx, f.fill); err != nil {
-		return err
+func (b *run) consumeHandlers(ctx context.Context) error {
+	if err := b.fill(ctx, b.Fill); err != nil {
+		return OptionsError{err}
 	}
-	ctx, stop := context.WithTimeout(ctx, f.duration)
+	ctx, stop := context.WithTimeout(ctx, b.Duration)
 	defer stop()
 	var last atomic.Int64 // when the last message came, nanoseconds since the start
 	var once sync.Once
 	b.start = time.Now()
 	handler := func(context.Context, client.Delivery) error {
 		last.Store(int64(time.Since(b.start)))
-		if b.messages.Add(1) >= int64(f.fill) {
+		if b.messages.Add(1) >= int64(b.Fill) {
 			once.Do(stop)
 		}
 		return nil
 	}
-	err := b.cl.Consume(ctx, b.topic, handler, client.ConsumeOptions{Workers: f.connections, InFlight: f.connections * min(f.batch, consumeBatchMax)})
+	err := b.producer.Consume(ctx, b.Topic, handler, client.ConsumeOptions{Workers: b.Connections, InFlight: b.Connections * min(b.Batch, consumeBatchMax)})
 	b.took = time.Duration(max(last.Load(), 1))
 	return err
 }

@@ -1,4 +1,4 @@
-package main
+package devcluster
 
 import (
 	"encoding/json"
@@ -11,58 +11,58 @@ import (
 	"strconv"
 )
 
-// devNode is one node of a playground cluster. Its addresses are part of what the
+// node is one node of a playground cluster. Its addresses are part of what the
 // cluster remembers, so they stay what they were at its first start.
-type devNode struct {
+type node struct {
 	ID       string `json:"id"`
 	APIPort  int    `json:"api_port"` // TCP and UDP
 	RaftPort int    `json:"raft_port"`
 }
 
-func (n devNode) api() string  { return net.JoinHostPort("127.0.0.1", strconv.Itoa(n.APIPort)) }
-func (n devNode) raft() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(n.RaftPort)) }
+func (n node) api() string  { return net.JoinHostPort("127.0.0.1", strconv.Itoa(n.APIPort)) }
+func (n node) raft() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(n.RaftPort)) }
 
-// devLayout is which nodes a directory holds: its file cluster.json. The first ones
+// layout is which nodes a directory holds: its file cluster.json. The first ones
 // formed the cluster; later ones joined.
-type devLayout struct {
-	Initial int       `json:"initial"`
-	Nodes   []devNode `json:"nodes"`
+type layout struct {
+	Initial int    `json:"initial"`
+	Nodes   []node `json:"nodes"`
 }
 
 const layoutFile = "cluster.json"
 
-// openLayout reads the layout of o.dir and grows it to o.nodes, or makes a new one.
-func openLayout(o devOptions) (devLayout, error) {
-	if err := os.MkdirAll(o.dir, 0o700); err != nil {
-		return devLayout{}, err
+// openLayout reads the layout of o.Dir and grows it to o.Nodes, or makes a new one.
+func openLayout(o Options) (layout, error) {
+	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
+		return layout{}, err
 	}
-	l, err := readLayout(o.dir)
+	l, err := readLayout(o.Dir)
 	if err != nil {
-		return devLayout{}, err
+		return layout{}, err
 	}
 	had := len(l.Nodes)
-	want := max(o.nodes, had)
+	want := max(o.Nodes, had)
 	switch {
-	case o.nodes != 0 && o.nodes < had:
-		return devLayout{}, usageError{fmt.Errorf("--nodes %d: %s holds a cluster of %d; the nodes left out would count as dead", o.nodes, o.dir, had)}
-	case had > 0 && o.basePort != 0 && o.basePort != l.Nodes[0].APIPort:
-		return devLayout{}, usageError{fmt.Errorf("--base-port %d: the cluster in %s began on port %d, which its nodes know each other by", o.basePort, o.dir, l.Nodes[0].APIPort)}
+	case o.Nodes != 0 && o.Nodes < had:
+		return layout{}, MismatchError{fmt.Errorf("--nodes %d: %s holds a cluster of %d; the nodes left out would count as dead", o.Nodes, o.Dir, had)}
+	case had > 0 && o.BasePort != 0 && o.BasePort != l.Nodes[0].APIPort:
+		return layout{}, MismatchError{fmt.Errorf("--base-port %d: the cluster in %s began on port %d, which its nodes know each other by", o.BasePort, o.Dir, l.Nodes[0].APIPort)}
 	case had == 0:
-		want = max(want, devNodesMin)
+		want = max(want, NodesMin)
 		l.Initial = want
 	}
-	ports, err := choosePorts(l.ports(), 2*(want-had), o.basePort)
+	ports, err := choosePorts(l.ports(), 2*(want-had), o.BasePort)
 	if err != nil {
-		return devLayout{}, err
+		return layout{}, err
 	}
 	for i := had; i < want; i++ {
 		at := 2 * (i - had)
-		l.Nodes = append(l.Nodes, devNode{ID: "n" + strconv.Itoa(i+1), APIPort: ports[at], RaftPort: ports[at+1]})
+		l.Nodes = append(l.Nodes, node{ID: "n" + strconv.Itoa(i+1), APIPort: ports[at], RaftPort: ports[at+1]})
 	}
-	return l, l.write(o.dir)
+	return l, l.write(o.Dir)
 }
 
-func readLayout(dir string) (l devLayout, err error) {
+func readLayout(dir string) (l layout, err error) {
 	b, err := os.ReadFile(filepath.Join(dir, layoutFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return l, nil
@@ -73,14 +73,14 @@ func readLayout(dir string) (l devLayout, err error) {
 	if err := json.Unmarshal(b, &l); err != nil {
 		return l, fmt.Errorf("%s: %w", filepath.Join(dir, layoutFile), err)
 	}
-	if len(l.Nodes) < devNodesMin || len(l.Nodes) > devNodesMax || l.Initial < devNodesMin || l.Initial > len(l.Nodes) {
+	if len(l.Nodes) < NodesMin || len(l.Nodes) > NodesMax || l.Initial < NodesMin || l.Initial > len(l.Nodes) {
 		return l, fmt.Errorf("%s lists %d nodes, of which %d formed the cluster: no cluster of this command", filepath.Join(dir, layoutFile), len(l.Nodes), l.Initial)
 	}
 	return l, nil
 }
 
 // write replaces the file whole: a start that was cut short leaves the old one.
-func (l *devLayout) write(dir string) error {
+func (l *layout) write(dir string) error {
 	b, err := json.MarshalIndent(l, "", "  ")
 	if err != nil {
 		return err
@@ -93,7 +93,7 @@ func (l *devLayout) write(dir string) error {
 }
 
 // ports are the ports the nodes have, the API port of each before its Raft port.
-func (l *devLayout) ports() []int {
+func (l *layout) ports() []int {
 	var out []int
 	for _, n := range l.Nodes {
 		out = append(out, n.APIPort, n.RaftPort)

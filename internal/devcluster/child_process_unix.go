@@ -1,4 +1,6 @@
-package main
+//go:build unix && !linux
+
+package devcluster
 
 import (
 	"os"
@@ -6,10 +8,8 @@ import (
 )
 
 // ownProcessGroup starts a child in a process group of its own, so that Ctrl-C reaches this process
-// alone, which stops the child; and ends it when the thread that started it ends.
-func ownProcessGroup() *syscall.SysProcAttr {
-	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
-}
+// alone, which stops the child.
+func ownProcessGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
 // terminate asks a child to stop gracefully, also one that was paused to see what the
 // others do.

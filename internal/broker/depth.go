@@ -134,7 +134,7 @@ func (b *Broker) gauges(v *model.TopicView, p int) (partition.Gauges, error) {
 
 // depth is that of a partition in the state g, with exact ages; nil = not known.
 func (b *Broker) depth(v *model.TopicView, p int, g *partition.Gauges) *model.Depth {
-	if !g.Loaded {
+	if !g.Loaded || g.EndOpen {
 		return nil
 	}
 	if g.Ready+g.Leased == 0 {

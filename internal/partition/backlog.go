@@ -2,6 +2,7 @@ package partition
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,17 +35,29 @@ func (p *Partition) withTable(f func(*lease.Table)) error {
 	return nil
 }
 
+// checkEnd refuses to take a high watermark for the end of the log while a new leader waits for
+// its copies: what its predecessor has answered last is not visible yet.
+func (p *Partition) checkEnd(hwm int64) error {
+	if l := p.leader.Load(); l != nil && hwm < l.Inherited() {
+		return fmt.Errorf("%w: the copies of %s have not confirmed offset %d", model.ErrNotEnoughReplicas, p.key, hwm)
+	}
+	return nil
+}
+
 // Peek looks at unsettled messages and changes nothing. Damaged records are left out.
 func (p *Partition) Peek(ctx context.Context, q model.PeekRequest) (page model.PeekPage, err error) {
 	var list []lease.Unsettled // one more than is asked for, where the next page begins
-	limit := max(0, min(q.Limit, model.PeekMessagesMax))
+	limit, end := max(0, min(q.Limit, model.PeekMessagesMax)), p.log.HighWatermark()
 	if err := p.withTable(func(t *lease.Table) {
 		if from := max(q.From, p.log.OldestOffset()); q.Leased {
 			list = t.Leased(p.opts.Now(), from, limit+1)
 		} else {
-			list = t.Ready(from, p.log.HighWatermark(), limit+1)
+			list = t.Ready(from, end, limit+1)
 		}
 	}); err != nil {
+		return page, err
+	}
+	if err := p.checkEnd(end); err != nil && !q.Leased && len(list) <= limit {
 		return page, err
 	}
 	now := p.clk.Now().UnixMilli()
@@ -83,14 +96,17 @@ func preview(payload []byte, n int) []byte {
 }
 
 // OffsetAt is the first retained offset that was committed at a time or later, else the high watermark.
-func (p *Partition) OffsetAt(at int64) int64 {
-	switch at {
-	case model.TimeOldest:
-		return p.log.OldestOffset()
-	case model.TimeNewest:
-		return p.log.HighWatermark()
+func (p *Partition) OffsetAt(at int64) (int64, error) {
+	if at == model.TimeOldest {
+		return p.log.OldestOffset(), nil
 	}
-	return p.log.Since(at)
+	end := p.log.HighWatermark()
+	if at != model.TimeNewest {
+		if offset := p.log.Since(at); offset < end {
+			return offset, nil
+		}
+	}
+	return end, p.checkEnd(end)
 }
 
 // Seek has the queue begin anew at OffsetAt, durably and on every copy in sync.
@@ -99,11 +115,13 @@ func (p *Partition) Seek(ctx context.Context, at int64) (offset int64, err error
 		return 0, err
 	}
 	defer p.purging.Unlock()
-	if err := p.flushCopies(ctx); err != nil {
+	if err := p.flushSuccessors(ctx); err != nil {
 		return 0, err
 	}
-	offset = p.OffsetAt(at)
-	return offset, p.rewrite(ctx, func(t *lease.Table) { t.Restart(offset) })
+	if offset, err = p.OffsetAt(at); err != nil {
+		return 0, err
+	}
+	return offset, p.rewrite(ctx, p.flushSuccessors, func(t *lease.Table) { t.Restart(offset) })
 }
 
 // Purge does what q says, durably and on every copy in sync. Storage is kept from the first
@@ -113,11 +131,15 @@ func (p *Partition) Purge(ctx context.Context, q model.PurgeRequest, needed func
 		return done, err
 	}
 	defer p.purging.Unlock()
-	if err := p.flushCopies(ctx); err != nil {
+	flush := p.flushSuccessors
+	if !q.Settle {
+		flush = p.flushCopies // full disks may be why copies are missing, and this is the way out
+	}
+	if err := flush(ctx); err != nil {
 		return done, err
 	}
 	var end, unsettled int64
-	err = p.rewrite(ctx, func(t *lease.Table) {
+	err = p.rewrite(ctx, flush, func(t *lease.Table) {
 		oldest := p.log.OldestOffset()
 		end = p.log.HighWatermark()
 		if q.Settle {
@@ -136,8 +158,8 @@ func (p *Partition) Purge(ctx context.Context, q model.PurgeRequest, needed func
 	return done, err
 }
 
-// rewrite changes the queue by f, and waits until no crash and no takeover can undo it.
-func (p *Partition) rewrite(ctx context.Context, f func(*lease.Table)) error {
+// rewrite changes the queue by f, and waits for this node's disk and, by flush, for the copies.
+func (p *Partition) rewrite(ctx context.Context, flush func(context.Context) error, f func(*lease.Table)) error {
 	if p.log.HighWatermark() == 0 {
 		return nil // nothing to change, and perhaps no directory for a position
 	}
@@ -148,10 +170,20 @@ func (p *Partition) rewrite(ctx context.Context, f func(*lease.Table)) error {
 	if err := p.queue.Load().tracked.Flush(ctx); err != nil {
 		return err
 	}
-	return p.flushCopies(ctx)
+	return flush(ctx)
 }
 
-// flushCopies waits for the copies, if there are any. A node that has just begun to lead knows
+// flushSuccessors is flushCopies, and fails where a takeover could still undo what the queue is now,
+// or bring back messages that it does not show.
+func (p *Partition) flushSuccessors(ctx context.Context) error {
+	l := p.leader.Load()
+	if l == nil {
+		return nil
+	}
+	return cmp.Or(p.flushCopies(ctx), l.CheckSuccessors(), p.checkEnd(p.log.HighWatermark()))
+}
+
+// flushCopies waits for the copies in sync, if any. A node that has just begun to lead knows
 // only then where the log ends.
 func (p *Partition) flushCopies(ctx context.Context) error {
 	l := p.leader.Load()

@@ -80,8 +80,8 @@ func TestQ35DamageHidesNoOtherRecord(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.open()
-	if got := r.OffsetAt(began.Add(2 * time.Second).UnixMilli()); got != 2 {
-		t.Errorf("offset %d, want 2", got)
+	if got, err := r.OffsetAt(began.Add(2 * time.Second).UnixMilli()); err != nil || got != 2 {
+		t.Errorf("offset %d, %v; want 2", got, err)
 	}
 	if page, err := r.Peek(t.Context(), model.PeekRequest{Limit: 9, Bytes: 1}); err != nil || len(page.Messages) != 8 {
 		t.Errorf("%d messages seen, %v; want all but one", len(page.Messages), err)

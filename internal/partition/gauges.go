@@ -14,11 +14,13 @@ type Gauges struct {
 	InFlight    int   // live leases
 	Gaps        int   // what was left behind, see lease.Table.Gaps
 	Loaded      bool  // queue state is known; else all but Stats is zero
+	EndOpen     bool  // more may be committed than the high watermark says, see checkEnd
 }
 
 // Gauges reads the state from memory, without I/O.
 func (p *Partition) Gauges() Gauges {
 	g := Gauges{Stats: p.log.Stats()}
+	g.EndOpen = p.checkEnd(g.HighWatermark) != nil
 	if s := p.queue.Load(); s != nil {
 		s.mu.Lock()
 		s.gauges(&g)

@@ -7,9 +7,10 @@ import (
 	"slices"
 
 	"github.com/narad-mq/narad/internal/disk"
+	"github.com/narad-mq/narad/internal/model"
 )
 
-// Flush waits until every copy that could take over has what lies beside the log now, and has
+// Flush waits until every copy in sync has what lies beside the log now, and has
 // dropped what was trimmed. No other copy comes into sync without it.
 func (l *Leader) Flush(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() {
@@ -32,6 +33,23 @@ func (l *Leader) Flush(ctx context.Context) error {
 		l.moved.Wait()
 	}
 	return l.ended
+}
+
+// CheckSuccessors is ErrNotEnoughReplicas while a copy may take over that Flush does not wait for (RS-7a).
+func (l *Leader) CheckSuccessors() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if away := l.lead.Set.Eligible; len(away) > 0 {
+		return fmt.Errorf("%w: the copy of %s on %q is not in sync, and may take over", model.ErrNotEnoughReplicas, l.key, away[0].Node)
+	}
+	return nil
+}
+
+// Inherited is where the log ended when this stint began. An earlier leader may have committed all of that.
+func (l *Leader) Inherited() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.lead.Began
 }
 
 // purgedFile lies beside a log whose storage was purged: a disk.EncodeFact of the oldest offset that

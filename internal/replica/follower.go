@@ -93,6 +93,7 @@ func (f *follower) step() (s peer.CopyStep, ok bool, err error) {
 		s.Oldest = oldest // nothing is left here that it could go on from
 	}
 	placed, cut, most := f.placed, f.cut, chunkMax
+	f.telling = f.told // unless the step carries the files
 	if f.aim = end; f.awaited() {
 		most = liveMax
 	}
@@ -108,7 +109,7 @@ func (f *follower) step() (s peer.CopyStep, ok bool, err error) {
 		s.Cut, s.To = true, *cut
 		return s, true, nil
 	}
-	if f.telling = f.told; f.told != news {
+	if f.told != news {
 		if s.Files, err = f.files(); err != nil {
 			return s, false, err
 		}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/narad-mq/narad/client"
 	"github.com/narad-mq/narad/internal/testutil"
 )
 
@@ -41,4 +42,10 @@ func TestQ39BacklogCommandsAcrossKills(t *testing.T) {
 		topic("list", `.*\norders +3 +7d +- +`+step.ready+` +0 .*`)
 	}
 	topic("purge orders -f --storage", `2 ready message\(s\) purged, [1-9]\d+B freed\n`)
+}
+
+func TestQ30AListCallsNoTopicEmptyThatLacksPartitions(t *testing.T) {
+	var out strings.Builder
+	printTopics(&out, []client.Topic{{Name: "orders", Partial: true, Messages: &client.Depth{Leased: 2}}})
+	want(t, "the list", out.String(), `NAME.*\norders.*\t\?\t2\+\t\? .*topic describe orders.*\n`)
 }

@@ -17,8 +17,20 @@ func printTopics(w io.Writer, topics []client.Topic) {
 			fmt.Fprintf(w, "%s\t-\t-\tchild on remote %s\t-\t-\t-\n", t.Name, t.Remote.Name)
 			continue
 		}
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s%s\n", t.Name, t.Partitions, durationText(t.Retention), roleText(t.Role), depthColumns(t.Messages), partialText(t))
+		depth := depthColumns(t.Messages)
+		if d := t.Messages; d != nil && t.Partial {
+			depth = atLeast(d.Ready) + "\t" + atLeast(d.Leased) + "\t? (some partitions did not answer: see 'narad topic describe " + t.Name + "')"
+		}
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\n", t.Name, t.Partitions, durationText(t.Retention), roleText(t.Role), depth)
 	}
+}
+
+// atLeast is a count that lacks some partitions.
+func atLeast(n int64) string {
+	if n == 0 {
+		return "?"
+	}
+	return fmt.Sprintf("%d+", n)
 }
 
 // depthColumns are READY, LEASED and OLDEST READY.

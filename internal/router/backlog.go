@@ -3,7 +3,6 @@ package router
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 
@@ -35,46 +34,9 @@ type Page struct {
 	Missing  []int  // partitions that it passed over
 }
 
-// tour takes one request to the owners of the partitions of a topic. It stays with the life of the
-// topic that the caller's rights were checked against, and waits once for an owner that is silent.
-type tour struct {
-	r      *Router
-	view   *model.TopicView
-	silent sync.Map // owner id -> its error
-}
-
-// visitor is what a tour does at one partition.
-type visitor func(peer.QueueManager, model.PartitionID) error
-
-func (t *tour) visit(ctx context.Context, p int, do visitor) error {
-	r, id := t.r, model.PartitionID{Topic: t.view.Name, Incarnation: t.view.ID, Partition: p}
-	return r.atOwner(ctx, id.Topic, p, func(view *model.TopicView) error {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		if view.OwnerOf(p) == r.Table.node {
-			return do(r.Local, id)
-		}
-		owner, err := r.other(view, p)
-		if err != nil {
-			return err
-		}
-		if before, ok := t.silent.Load(owner.ID); ok {
-			return before.(error)
-		}
-		if err = do(r.Peers.QueueManager(owner.Addr), id); err != nil {
-			err = r.ownerError(ctx, view, p, owner, model.ErrOwnerUnreachable, err)
-		}
-		if errors.Is(err, model.ErrOwnerUnreachable) {
-			t.silent.Store(owner.ID, err)
-		}
-		return err
-	})
-}
-
 // visitAll visits partitions side by side. It answers those that failed, and why the first did.
 func (r *Router) visitAll(ctx context.Context, view *model.TopicView, first, end int, do visitor) (failed []int, why error) {
-	t, errs := tour{r: r, view: view}, make([]error, end)
+	t, errs := r.newTour(view), make([]error, end)
 	var calls errgroup.Group
 	calls.SetLimit(partitionsAtOnce)
 	for p := first; p < end; p++ {
@@ -99,13 +61,13 @@ func (r *Router) Peek(ctx context.Context, view *model.TopicView, partition int,
 	if err != nil {
 		return page, err
 	}
-	t := tour{r: r, view: view}
+	t := r.newTour(view)
 	q.Bytes = model.PeekBytesMax
 	for p := max(first, from.Partition); p < end && page.Next == nil; p++ {
 		if q.From = 0; p == from.Partition {
 			q.From = from.Offset
 		}
-		err := t.visit(ctx, p, func(b peer.QueueManager, id model.PartitionID) error {
+		err := t.visit(ctx, p, func(ctx context.Context, b peer.QueueManager, id model.PartitionID) error {
 			got, err := b.Peek(ctx, id, q)
 			if err != nil {
 				return err
@@ -130,7 +92,9 @@ func (r *Router) Peek(ctx context.Context, view *model.TopicView, partition int,
 
 // Offsets finds a time in one partition or in all (-1); errors are as with Peek.
 func (r *Router) Offsets(ctx context.Context, view *model.TopicView, partition int, at int64) (Offsets, error) {
-	found, err := r.places(ctx, view, partition, func(b peer.QueueManager, id model.PartitionID) (int64, error) { return b.OffsetAt(ctx, id, at) })
+	found, err := r.places(ctx, view, partition, func(ctx context.Context, b peer.QueueManager, id model.PartitionID) (int64, error) {
+		return b.OffsetAt(ctx, id, at)
+	})
 	if partition < 0 {
 		err = ctx.Err()
 	}
@@ -140,18 +104,20 @@ func (r *Router) Offsets(ctx context.Context, view *model.TopicView, partition i
 // Seek has one partition or all (-1) deliver from a time on. Each does so by itself:
 // model.ErrIncomplete names those that may not have.
 func (r *Router) Seek(ctx context.Context, view *model.TopicView, partition int, at int64) (Offsets, error) {
-	found, err := r.places(ctx, view, partition, func(b peer.QueueManager, id model.PartitionID) (int64, error) { return b.Seek(ctx, id, at) })
+	found, err := r.places(ctx, view, partition, func(ctx context.Context, b peer.QueueManager, id model.PartitionID) (int64, error) {
+		return b.Seek(ctx, id, at)
+	})
 	return found, r.incomplete(view, found.Missing, err)
 }
 
-func (r *Router) places(ctx context.Context, view *model.TopicView, partition int, find func(peer.QueueManager, model.PartitionID) (int64, error)) (Offsets, error) {
+func (r *Router) places(ctx context.Context, view *model.TopicView, partition int, find func(context.Context, peer.QueueManager, model.PartitionID) (int64, error)) (Offsets, error) {
 	first, end, err := span(view, partition)
 	if err != nil {
 		return Offsets{}, err
 	}
 	all := make([]*Place, end)
-	missing, err := r.visitAll(ctx, view, first, end, func(b peer.QueueManager, id model.PartitionID) error {
-		offset, err := find(b, id)
+	missing, err := r.visitAll(ctx, view, first, end, func(ctx context.Context, b peer.QueueManager, id model.PartitionID) error {
+		offset, err := find(ctx, b, id)
 		if err == nil {
 			all[id.Partition] = &Place{id.Partition, offset}
 		}
@@ -174,7 +140,7 @@ func (r *Router) Purge(ctx context.Context, view *model.TopicView, partition int
 		return sum, err
 	}
 	var mu sync.Mutex // guards sum
-	missing, err := r.visitAll(ctx, view, first, end, func(b peer.QueueManager, id model.PartitionID) error {
+	missing, err := r.visitAll(ctx, view, first, end, func(ctx context.Context, b peer.QueueManager, id model.PartitionID) error {
 		done, err := b.Purge(ctx, id, q)
 		mu.Lock()
 		defer mu.Unlock()

@@ -164,6 +164,7 @@ func (c *cluster) start(m *member) {
 	ops := served{}
 	server := peer.Server{RPC: ops}
 	server.ServeQueue(r.Inbound())
+	server.ServeQueueManager(b)
 	server.ServeTokens(r.Inbound())
 	server.ServeStats(r.Inbound(), b)
 	c.wire.mu.Lock()

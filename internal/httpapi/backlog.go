@@ -1,11 +1,13 @@
 package httpapi
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -33,6 +35,20 @@ func backlogQuery(c *call, names ...string) (partition int, p []param, err error
 	p = make([]param, len(names)+1)
 	if err = onceEach(c.query, append(names, "partition"), p); err == nil {
 		partition, err = partitionParam(p[len(names)])
+	}
+	return partition, p, err
+}
+
+// changeQuery is backlogQuery for purge and seek. It ignores no parameter: without one that was
+// misspelt they would take more than was meant (BODY-9).
+func changeQuery(c *call, names ...string) (partition int, p []param, err error) {
+	partition, p, err = backlogQuery(c, names...)
+	names = append(names, "partition")
+	for pair := range strings.SplitSeq(c.query, "&") {
+		raw, _, _ := strings.Cut(pair, "=")
+		if name, _ := unescapeQuery(raw); pair != "" && !slices.Contains(names, name) {
+			return partition, p, invalid(fmt.Sprintf("unknown query parameter %.40q, want %s", raw, strings.Join(names, ", ")))
+		}
 	}
 	return partition, p, err
 }
@@ -133,7 +149,10 @@ func (a *API) offsets(c *call, be *Backends) error {
 // purge serves POST /v1/topics/{topic}/purge (Q-32).
 func (a *API) purge(c *call, be *Backends) error {
 	names := [...]string{"storage", "acked_only"}
-	partition, p, err := backlogQuery(c, names[:]...)
+	partition, p, err := changeQuery(c, names[:]...)
+	if body, unread := readBody(c.req, bodyMax, errBodyTooLarge, nil); unread != nil || len(bytes.Trim(body, "{} \t\r\n")) > 0 {
+		err = invalid("a purge takes no body: storage, acked_only and partition are query parameters")
+	}
 	storage, badStorage := boolParam("storage", p[0])
 	ackedOnly, badAckedOnly := boolParam("acked_only", p[1])
 	if err := cmp.Or(err, badStorage, badAckedOnly); err != nil {
@@ -155,7 +174,7 @@ func (a *API) seek(c *call, be *Backends) error {
 	var b struct {
 		To string `json:"to"`
 	}
-	partition, _, err := backlogQuery(c)
+	partition, _, err := changeQuery(c)
 	badBody := a.readJSON(c, errBodyTooLarge, &b)
 	at, badTime := parseTime("to", b.To)
 	if err := cmp.Or(err, badBody, badTime); err != nil {

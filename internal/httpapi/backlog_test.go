@@ -20,3 +20,13 @@ func TestQ32Q35PurgeAndSeekAreAudited(t *testing.T) {
 		}
 	}
 }
+
+func TestBODY9PurgeAndSeekIgnoreNothing(t *testing.T) {
+	n := newNode(t, nil)
+	n.create(t, "t")
+	n.do(t, "POST", "/v1/topics/t/produce?committed=true", "1").expect(t, 200, "{")
+	n.do(t, "POST", "/v1/topics/t/purge?acked-only=true", "").expect(t, 400, "acked_only")
+	n.do(t, "POST", "/v1/topics/t/purge", `{"acked_only":true}`).expect(t, 400, "no body")
+	n.do(t, "POST", "/v1/topics/t/seek?partitions=1", `{"to":"newest"}`).expect(t, 400, "want partition")
+	n.do(t, "POST", "/v1/topics/t/purge", "{}").expect(t, 200, `"purged":1`)
+}

@@ -68,13 +68,30 @@ func createWhole(name string, write func(io.Writer) error) error {
 	if err != nil {
 		return err
 	}
-	if err = cmp.Or(write(f), f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), name)
-	}
-	if err != nil {
+	if err = cmp.Or(write(f), f.Sync(), f.Close()); err != nil {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
+	if err := renameNew(f.Name(), name); err != nil {
+		return fmt.Errorf("%w; the backup is whole in %s: give that another name", err, f.Name())
+	}
 	return disk.SyncDir(disk.OS{}, filepath.Dir(name))
+}
+
+// renameNew is a rename that replaces nothing. Where there are no hard links, an empty file
+// holds the name for a moment.
+func renameNew(from, to string) error {
+	if os.Link(from, to) == nil {
+		return os.Remove(from)
+	}
+	f, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_ = f.Close() // nothing was written
+	if err := os.Rename(from, to); err != nil {
+		return errors.Join(err, os.Remove(to))
+	}
+	return nil
 }
 
 func restoreCommand(r *remote) *cobra.Command {
@@ -163,7 +180,7 @@ func printArchive(w io.Writer, s backup.Summary) {
 		fmt.Fprintf(w, "LEFT OUT\t%d messages that are damaged on the original's disks\n", s.Unreadable)
 	}
 	for _, child := range slices.Sorted(maps.Keys(s.Uncopied)) {
-		fmt.Fprintf(w, "LEFT OUT\tup to %d messages of the child %q, which its parent had lost when it was read\n", s.Uncopied[child], child)
+		fmt.Fprintf(w, "LEFT OUT\tup to %d messages of the child %q, which the original had lost already\n", s.Uncopied[child], child)
 	}
 	if len(s.Without) > 0 {
 		fmt.Fprintf(w, "LEFT OUT\twhat the members %q had accepted and not handed on\n", s.Without)

@@ -13,7 +13,8 @@
 //  4. The ends of the children's logs, then of all others. A child knows its copies by the offsets of
 //     its parent, so it must have none that the restored parent gives out again.
 //  5. The logs up to those ends, frame by frame, from whoever leads them at that moment. Parents come
-//     first: what a child still needs of them must not expire while other logs are read.
+//     first: what a child still needs of them must not expire while other logs are read. Where
+//     it does all the same, or is purged, the backup fails.
 //
 // A record may be met twice on its way. The dispatcher and the cursors of the restored cluster ask
 // for it before they store it, as after any crash.

@@ -31,8 +31,8 @@ type Summary struct {
 	Replicas       int      `json:"replicas"`                  // of the topic that has most
 	RemoteChildren []string `json:"remote_children,omitempty"` // left out
 
-	// Uncopied is how many messages a child may lack, at most: its parent had lost them, to retention
-	// or a purge, when it was read, and the child's cursor was not past them when the backup began.
+	// Uncopied is how many messages a child may lack, at most: its parent had lost them before the
+	// backup began, and the child's cursor was not past them. The original cannot read them either.
 	Uncopied map[string]int64 `json:"uncopied,omitempty"`
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/catalog"
+	"github.com/narad-mq/narad/internal/fanout"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
 )
@@ -24,6 +25,7 @@ type taker struct {
 	Options
 	out     *writer
 	extents map[peer.LogRange]peer.Extent // the files of step 1, the offsets of step 4
+	oldest  map[peer.LogRange]int64       // at step 1
 }
 
 func (t *taker) take(ctx context.Context, head Head) error {
@@ -53,8 +55,12 @@ func (t *taker) take(ctx context.Context, head Head) error {
 	if err := t.out.putJSON(kindManifest, manifest{Offsets: offsets, RemoteChildren: remote}); err != nil {
 		return err
 	}
+	children := map[string][]*model.Topic{}
+	for i, topic := range all.Topics {
+		children[topic.Parent] = append(children[topic.Parent], &all.Topics[i].Topic)
+	}
 	for _, topic := range all.Topics {
-		if err := t.copyTopic(ctx, topic); err != nil {
+		if err := t.copyTopic(ctx, topic, children[topic.Name]); err != nil {
 			return err
 		}
 	}
@@ -66,7 +72,7 @@ func (t *taker) readPositions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return t.eachExtent(ctx, all.Topics, func(r peer.LogRange, x peer.Extent) { t.extents[r] = x })
+	return t.eachExtent(ctx, all.Topics, func(r peer.LogRange, x peer.Extent) { t.extents[r], t.oldest[r] = x, x.Oldest })
 }
 
 func (t *taker) readEnds(ctx context.Context, topics []catalog.TopicContents) (offsets int64, err error) {
@@ -143,10 +149,10 @@ func (t *taker) copyBacklog(ctx context.Context, m model.Member) error {
 	return fmt.Errorf("member %s accepts messages faster than the backup is received: take it over a faster link", m.ID)
 }
 
-func (t *taker) copyTopic(ctx context.Context, topic catalog.TopicContents) error {
+func (t *taker) copyTopic(ctx context.Context, topic catalog.TopicContents, children []*model.Topic) error {
 	err := t.out.putJSON(kindTopic, topic)
 	for p := 0; err == nil && p < topic.Partitions; p++ {
-		err = t.copyPartition(ctx, peer.LogRange{Topic: topic.Name, Incarnation: topic.ID, Partition: p})
+		err = t.copyPartition(ctx, children, peer.LogRange{Topic: topic.Name, Incarnation: topic.ID, Partition: p})
 	}
 	switch {
 	case !errors.Is(err, errDeleted):
@@ -157,11 +163,11 @@ func (t *taker) copyTopic(ctx context.Context, topic catalog.TopicContents) erro
 	return t.out.put(kindDeleted, nil)
 }
 
-func (t *taker) copyPartition(ctx context.Context, r peer.LogRange) error {
+func (t *taker) copyPartition(ctx context.Context, children []*model.Topic, r peer.LogRange) error {
 	if _, err := t.view(r); err != nil {
 		return err
 	}
-	x := t.extents[r]
+	x, before := t.extents[r], t.oldest[r]
 	if err := t.out.put(kindPartition, x.Encode()); err != nil {
 		return err
 	}
@@ -173,7 +179,25 @@ func (t *taker) copyPartition(ctx context.Context, r peer.LogRange) error {
 		if err := t.out.put(kindFrames, f.Encode()); err != nil {
 			return err
 		}
-		r.From = f.Chunk.Next
+		if r.From = f.Chunk.Next; f.Expired {
+			x.Oldest = r.From
+		}
+	}
+	return checkChildren(children, r.Partition, before, x)
+}
+
+// checkChildren fails where a parent's partition has lost records since step 1, when it began at
+// before, that a restored child would have to copy. x is what the archive has of it.
+func checkChildren(children []*model.Topic, partition int, before int64, x peer.Extent) error {
+	cursors := fanout.Positions{}
+	for _, f := range x.Files {
+		cursors.Add(f.Name, f.Data)
+	}
+	for _, child := range children {
+		if lost := x.Oldest - max(before, cursors.Needed(partition, child)); lost > 0 {
+			return fmt.Errorf("retention or a purge took %d messages from %s/%d meanwhile that its child %s may lack: take the backup again",
+				lost, child.Parent, partition, child.Name)
+		}
 	}
 	return nil
 }

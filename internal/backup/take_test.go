@@ -27,13 +27,15 @@ type stage struct {
 	reads   []string
 	at      map[string]func(*stage) error
 	anew    uint64 // pages at which a WAL overtakes its reader
+	oldest  int64  // of the logs
+	cursor  int64  // of b
 }
 
 func newStage() *stage {
 	s := &stage{members: []model.Member{{ID: "n1"}, {ID: "n2", Draining: true}}, anew: 1}
 	s.all.Topics = []catalog.TopicContents{
 		{Topic: model.Topic{Name: "a", ID: model.NewIncarnation(), Partitions: 1, Children: []string{"b"}}},
-		{Topic: model.Topic{Name: "b", ID: model.NewIncarnation(), Partitions: 1, Parent: "a"}},
+		{Topic: model.Topic{Name: "b", ID: model.NewIncarnation(), Partitions: 1, Parent: "a", AttachEpoch: "e"}},
 	}
 	s.Service = New(Options{
 		Metadata: s, Clock: clock.Real(), Logger: quiet, Cluster: func() (model.ID, error) { return model.NewID(), nil },
@@ -71,11 +73,14 @@ func (m member) Backlog(_ context.Context, from uint64) (peer.Backlog, error) {
 
 func (m member) Extent(_ context.Context, r peer.LogRange) (peer.Extent, error) {
 	position := peer.CopyFile{Name: "consumer.position", Data: fmt.Appendf(nil, "%s at read %d.", r.Topic, len(m.reads))}
-	return peer.Extent{End: 1, Files: []peer.CopyFile{position}}, m.read("extent " + r.Topic)
+	cursor := peer.CopyFile{Name: "fanout-b.offset", Data: fmt.Appendf(nil, `{"epoch":"e","next_offset":%d}`, m.cursor)}
+	x := peer.Extent{Oldest: m.oldest, End: 1, Files: []peer.CopyFile{position, cursor}}
+	return x, m.read("extent " + r.Topic)
 }
 
 func (m member) Frames(_ context.Context, r peer.LogRange) (peer.Frames, error) {
-	return peer.Frames{Chunk: commitlog.Chunk{Next: r.Until}}, m.read("frames " + r.Topic)
+	err := m.read("frames " + r.Topic)
+	return peer.Frames{Chunk: commitlog.Chunk{Next: r.Until}, Expired: r.From < m.oldest}, err
 }
 
 func TestBAK2AllIsReadBeforeThePlaceItMovesTo(t *testing.T) {
@@ -93,6 +98,7 @@ func TestBAK2AllIsReadBeforeThePlaceItMovesTo(t *testing.T) {
 
 func TestBAK3WhatHappensDuringABackup(t *testing.T) {
 	down := func(*stage) error { return errors.New("down") }
+	purge := func(s *stage) error { s.cursor, s.oldest = 1, 1; return nil }
 	recreate := func(i int) func(*stage) error {
 		return func(s *stage) error { s.all.Topics[i].ID = model.NewIncarnation(); return model.ErrTopicChanged }
 	}
@@ -107,6 +113,10 @@ func TestBAK3WhatHappensDuringABackup(t *testing.T) {
 		{"frames b", recreate(1), "1 topics"},
 		{"extent b", recreate(1), "1 topics"},
 		{"frames a", recreate(0), "its children may lack messages"},
+		{"wal n1", purge, "1 messages from a/0 meanwhile that its child b may lack"},
+		{"frames a", purge, "its child b may lack"},
+		{"metadata", func(s *stage) error { s.cursor, s.at["frames a"] = 1, purge; return nil }, "2 topics"}, // b had it before
+		{"metadata", func(s *stage) error { s.oldest = 1; return nil }, "2 topics"},                          // the original has lost it
 		{"wal n1", func(s *stage) error { s.members[0].Draining = true; return nil }, "came or went"},
 		{"metadata", func(s *stage) error { s.anew = restartsMax; return nil }, "34 accepted"},
 		{"metadata", func(s *stage) error { s.anew = restartsMax + 1; return nil }, "faster link"},

@@ -26,10 +26,11 @@ func (b *Broker) Extent(ctx context.Context, r peer.LogRange) (x peer.Extent, er
 	if err != nil {
 		return x, err
 	}
+	x.Oldest = pt.Log().OldestOffset() // first: a cursor below it has lost those records here too
 	if x.Files, err = replica.ReadBeside(b.opts.FS, pt.Dir()); err != nil {
 		return x, err
 	}
-	x.Oldest, x.End = pt.Log().OldestOffset(), pt.Log().End()
+	x.End = pt.Log().End()
 	ctx, cancel := context.WithTimeout(ctx, extentWait)
 	defer cancel()
 	for {

@@ -93,7 +93,8 @@ type API struct {
 	batchBudget byteBudget
 
 	serving  atomic.Pointer[Backends] // nil until Begin
-	stopping atomic.Bool
+	stopping context.Context          // done from Stop on
+	stop     context.CancelFunc
 
 	calls    sync.Pool // *call
 	buffers  buffers
@@ -128,6 +129,7 @@ func New(o Options) *API {
 	}
 	a.batchBudget.max = o.Config.MaxBatchBodyBytesInFlight
 	a.batchBudget.rejected = a.metrics.budgetRejections.Inc
+	a.stopping, a.stop = context.WithCancel(context.Background())
 	a.calls.New = func() any { return new(call) }
 	return a
 }
@@ -136,8 +138,8 @@ func New(o Options) *API {
 func (a *API) Begin(be Backends) { a.serving.Store(&be) }
 
 // Stop marks the beginning of a graceful stop. Requests are served on, each
-// answer closing its connection.
-func (a *API) Stop() { a.stopping.Store(true) }
+// answer closing its connection; a backup ends.
+func (a *API) Stop() { a.stop() }
 
 // ServeHTTP answers one request on the API port.
 func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) { a.serve(w, r, false) }
@@ -150,7 +152,7 @@ func (a *API) OpsHandler() http.Handler {
 
 func (a *API) serve(w http.ResponseWriter, r *http.Request, ops bool) {
 	c := a.calls.Get().(*call)
-	*c = call{req: r, resp: w, stopping: &a.stopping, start: a.clock.Now(), route: &unmatched}
+	*c = call{req: r, resp: w, stopping: a.stopping, start: a.clock.Now(), route: &unmatched}
 	c.path, c.query = target(r)
 	a.metrics.inFlight.Inc()
 	defer a.finish(c)

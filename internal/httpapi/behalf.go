@@ -26,7 +26,7 @@ func (a *API) Change(ctx context.Context, op noderpc.Op, ch peer.Change) peer.An
 	answer := recorder{header: http.Header{}}
 	req := (&http.Request{Body: io.NopCloser(bytes.NewReader(ch.JSON)), ContentLength: int64(len(ch.JSON))}).WithContext(ctx)
 	c := &call{
-		req: req, resp: &answer, stopping: &a.stopping, start: a.clock.Now(), onBehalf: true,
+		req: req, resp: &answer, stopping: a.stopping, start: a.clock.Now(), onBehalf: true,
 		caller: access.OnBehalf(ch.Caller), topic: ch.Topic, child: ch.Child, route: &unmatched,
 	}
 	if ch.Force {

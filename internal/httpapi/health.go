@@ -18,7 +18,7 @@ type Health interface {
 }
 
 func (a *API) healthz(c *call, _ *Backends) error {
-	if a.stopping.Load() {
+	if a.stopping.Err() != nil {
 		return model.ErrShuttingDown
 	}
 	_ = c.send(200, typeJSON, []byte("{\"status\":\"ok\"}\n"))
@@ -26,7 +26,7 @@ func (a *API) healthz(c *call, _ *Backends) error {
 }
 
 func (a *API) readyz(c *call, be *Backends) error {
-	if a.stopping.Load() {
+	if a.stopping.Err() != nil {
 		return model.ErrShuttingDown
 	}
 	if be == nil {

@@ -2,11 +2,11 @@ package httpapi
 
 import (
 	"bytes"
+	"context"
 	"net"
 	"net/http"
 	"strconv"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"github.com/narad-mq/narad/internal/access"
@@ -22,9 +22,9 @@ const (
 type call struct {
 	req      *http.Request
 	resp     http.ResponseWriter
-	path     string       // as sent, percent-encoded, without the query
-	query    string       // as sent, without the question mark
-	stopping *atomic.Bool // of the API
+	path     string          // as sent, percent-encoded, without the query
+	query    string          // as sent, without the question mark
+	stopping context.Context // of the API
 	start    time.Time
 	caller   *access.Caller // nil only where no credentials are needed
 	identity string         // whom limits count against
@@ -46,7 +46,7 @@ func (c *call) send(status int, contentType string, body []byte) error {
 	c.status = status
 	c.waitUntilShown()
 	h := c.resp.Header()
-	if c.stopping.Load() {
+	if c.stopping.Err() != nil {
 		h.Set("Connection", "close")
 	}
 	if len(body) == 0 { // net/http sets the length

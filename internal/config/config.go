@@ -63,6 +63,7 @@ type Cluster struct {
 	TrailingLogs      int
 	Zone              string // what fails as one with the node: copies go to different ones; "" = not said
 	CatchUpRate       int64  // bytes a second that it sends to copies which are not in sync; 0 = unlimited
+	AutoRebalance     bool   // while it leads, partitions move for balance without being asked to
 }
 
 // Storage is what the node keeps on disk. Fields ending in MS are milliseconds.
@@ -145,7 +146,7 @@ func Default() Config {
 		},
 		Cluster: Cluster{
 			NodeID: host, Addr: ":7943",
-			SnapshotThreshold: 8192, SnapshotInterval: 2 * time.Minute, TrailingLogs: 10240,
+			SnapshotThreshold: 8192, SnapshotInterval: 2 * time.Minute, TrailingLogs: 10240, AutoRebalance: true,
 		},
 		Storage: Storage{
 			DataDir: "data", Codec: "none", CompressionLevel: "fastest",
@@ -199,6 +200,7 @@ func (c *Config) keys() []key {
 		{"cluster.raft_trailing_logs", "NARAD_CLUSTER_RAFT_TRAILING_LOGS", &c.Cluster.TrailingLogs},
 		{"cluster.zone", "NARAD_CLUSTER_ZONE", &c.Cluster.Zone},
 		{"cluster.replica_catchup_bytes_per_second", "NARAD_CLUSTER_REPLICA_CATCHUP_BYTES_PER_SECOND", &c.Cluster.CatchUpRate},
+		{"cluster.auto_rebalance", "NARAD_CLUSTER_AUTO_REBALANCE", &c.Cluster.AutoRebalance},
 		{"storage.data_dir", "NARAD_DATA_DIR", &c.Storage.DataDir},
 		{"storage.codec", "", &c.Storage.Codec},
 		{"storage.compression_level", "", &c.Storage.CompressionLevel},

@@ -92,6 +92,8 @@ type Options struct {
 	Registry prometheus.Registerer // nil = unregistered
 	// VolumeOf asks the node at an address which data directory it has.
 	VolumeOf func(ctx context.Context, addr string) (model.ID, error)
+	// ManualBalance leaves moves for the sake of balance to Rebalance (RS-14a).
+	ManualBalance bool
 }
 
 // Controller does the leader's duties on one node. Place is safe for concurrent use.
@@ -101,6 +103,7 @@ type Controller struct {
 	clock    clock.Clock
 	log      *slog.Logger
 	metrics  *metrics
+	manual   bool // see Options.ManualBalance
 	volumeOf func(ctx context.Context, addr string) (model.ID, error)
 	assign   *semaphore.Weighted // the assignment lock, see Place
 	turn     *semaphore.Weighted // held by each look, and by who else needs the term
@@ -122,6 +125,7 @@ func New(o Options) *Controller {
 	return &Controller{
 		store: o.Store, self: o.Self, clock: o.Clock, log: o.Logger, metrics: newMetrics(o.Registry), volumeOf: o.VolumeOf,
 		assign: semaphore.NewWeighted(assignWhole), turn: semaphore.NewWeighted(1), pending: map[string]share{}, quit: quit, stop: stop,
+		manual: o.ManualBalance,
 	}
 }
 

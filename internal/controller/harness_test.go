@@ -31,6 +31,8 @@ const clusterWait = 20 * time.Second
 // rig is n nodes: real stores over real Raft on the real clock, and a controller each.
 // The controllers share a clock that moves when the test says so.
 type rig struct {
+	manual bool // balance, of the controllers that govern starts
+
 	t     testing.TB
 	clk   *clock.Fake
 	nodes []*rigNode
@@ -227,7 +229,7 @@ func (r *rig) govern() {
 		if n.store == nil || n.duties != nil {
 			continue
 		}
-		duties := New(Options{Store: n.seam, Self: n.id, Clock: r.clk, Logger: slog.New(slog.NewTextHandler(&r.log, nil)), VolumeOf: r.volumeOf})
+		duties := New(Options{Store: n.seam, Self: n.id, Clock: r.clk, Logger: slog.New(slog.NewTextHandler(&r.log, nil)), VolumeOf: r.volumeOf, ManualBalance: r.manual})
 		n.duties = duties
 		duties.Start()
 		r.t.Cleanup(func() { duties.Close() })

@@ -70,6 +70,13 @@ type planner struct {
 // underWay partitions are on their way at a time, those that cannot commit first. Of a partition that is
 // sick members answer that should have a copy, and do not get one: true has them replaced.
 func plan(hosts []host, topics []*model.TopicView, sick map[model.PartitionKey]bool, underWay int) []wish {
+	p := planMending(hosts, topics, sick, underWay)
+	p.balance()
+	return p.out
+}
+
+// planMending is the first half of plan: what partitions need.
+func planMending(hosts []host, topics []*model.TopicView, sick map[model.PartitionKey]bool, underWay int) *planner {
 	p := newPlanner(hosts, topics)
 	p.sick = sick
 	for i := range p.parts {
@@ -80,12 +87,16 @@ func plan(hosts []host, topics []*model.TopicView, sick map[model.PartitionKey]b
 	p.left, p.crowded = max(underWay, 0), underWay < 0
 	p.mend(true)
 	p.mend(false)
-	if p.left > 0 && !slices.ContainsFunc(hosts, func(h host) bool { return h.condition == silent }) {
+	return p
+}
+
+// balance is the second half: what members need.
+func (p *planner) balance() {
+	if p.left > 0 && !slices.ContainsFunc(p.hosts, func(h host) bool { return h.condition == silent }) {
 		p.spreadZones()
 		p.balanceCopies()
 		p.balanceLeaders()
 	}
-	return p.out
 }
 
 func newPlanner(hosts []host, topics []*model.TopicView) *planner {

@@ -36,7 +36,7 @@ func (c *Controller) replan(ctx context.Context) {
 	r.planned = planned{done: true, at: r.ran, version: version, hosts: hosts}
 	ctx, cancel := context.WithTimeout(ctx, passTimeout)
 	defer cancel()
-	if _, err := c.setOut(ctx, hosts); err != nil {
+	if _, err := c.setOut(ctx, hosts, !c.manual); err != nil {
 		r.planned.hosts = nil // the next pass looks again
 		c.log.Debug("controller: planning ended early", "err", err)
 	}
@@ -77,8 +77,12 @@ func (c *Controller) topics() (views []*model.TopicView) {
 }
 
 // setOut changes the wishes that the planner wants changed now, and returns what moves by that.
-func (c *Controller) setOut(ctx context.Context, hosts []host) ([]Move, error) {
-	wishes := plan(hosts, c.topics(), c.term.watched.sick, movesMax)
+func (c *Controller) setOut(ctx context.Context, hosts []host, balance bool) ([]Move, error) {
+	p := planMending(hosts, c.topics(), c.term.watched.sick, movesMax)
+	if balance {
+		p.balance()
+	}
+	wishes := p.out
 	if len(wishes) == 0 {
 		return nil, nil
 	}
@@ -148,7 +152,7 @@ func (c *Controller) Rebalance(ctx context.Context, dryRun bool) ([]Move, error)
 	if err := c.store.Applies(catalog.ChangeReplicas{}); err != nil {
 		return nil, fmt.Errorf("%w: %w", model.ErrConflict, err)
 	}
-	moves, err := c.setOut(ctx, c.hosts())
+	moves, err := c.setOut(ctx, c.hosts(), true)
 	if errors.Is(err, model.ErrConflict) { // the records changed meanwhile, which the loop sees to
 		return nil, fmt.Errorf("%w: %w", model.ErrUnavailable, err)
 	}

@@ -55,6 +55,27 @@ func TestNewcomerGetsItsShare(t *testing.T) {
 	r.wantLines(2, "controller: a partition sets out")
 }
 
+func TestRS14aManualBalanceWaitsToBeAsked(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1, 1)
+	r.manual = true
+	leader := r.leader()
+	r.beat("narad-8")
+	r.propose(catalog.CreateTopic{Topic: topicOf("t", 4), Owners: []string{leader.id, leader.id, leader.id, leader.id}})
+	r.govern()
+	r.pass(5 * time.Second)
+	r.wantLines(0, "controller: a partition sets out")
+	if moves, err := leader.duties.Rebalance(t.Context(), false); err != nil || len(moves) != 2 {
+		t.Fatalf("asked to: %+v, %v; want two of four partitions to move", moves, err)
+	}
+	r.arrive("t")
+	r.propose(catalog.MarkDraining{ID: "narad-8"})
+	r.pass(2 * time.Second)
+	if s := r.set("t", 0); s.Reason != model.MoveDrain {
+		t.Errorf("%+v, want it to move off a member that leaves, unasked", s)
+	}
+}
+
 // A new leader of the metadata sends nothing to a member that it has not heard yet.
 func TestNothingMovesToWhoWasNotHeard(t *testing.T) {
 	t.Parallel()

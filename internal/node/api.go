@@ -76,7 +76,7 @@ func (n *Node) callers() access.Reader {
 
 func (n *Node) openRoutes(context.Context) error {
 	n.controller = controller.New(controller.Options{
-		Store: n.store, Self: n.cfg.Cluster.NodeID, Clock: n.clk, Logger: n.log, Registry: n.reg,
+		Store: n.store, Self: n.cfg.Cluster.NodeID, Clock: n.clk, Logger: n.log, Registry: n.reg, ManualBalance: !n.cfg.Cluster.AutoRebalance,
 		VolumeOf: func(ctx context.Context, addr string) (model.ID, error) {
 			s, err := n.peers.NodeStatus(ctx, addr)
 			return s.Instance, err

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"encoding/json"
 	"errors"
-	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -73,8 +72,9 @@ type Node struct {
 	cmd  *exec.Cmd
 	done chan struct{} // closed once the process was waited for
 
-	mu    sync.Mutex // guards lines
+	mu    sync.Mutex // guards the rest
 	lines []string
+	pipe  *logPipe // of the latest process
 }
 
 // NewNode prepares a node; Start runs it. Whatever still runs at the end of the test
@@ -106,14 +106,17 @@ func (n *Node) Launch() bool {
 	n.cmd = exec.Command(argv[0], argv[1:]...)
 	n.cmd.Env = append(append(os.Environ(), "NARAD_SECURITY_ENABLED=false", "NARAD_CLUSTER_ADDR=127.0.0.1:0"), n.Env...)
 	n.cmd.SysProcAttr = processGroup()
-	pipe, err := n.cmd.StdoutPipe()
+	pipe, err := newLogPipe()
 	if err != nil {
 		n.t.Fatal(err)
 	}
-	n.cmd.Stderr = n.cmd.Stdout
+	n.cmd.Stdout, n.cmd.Stderr = pipe.w, pipe.w
 	if err := n.cmd.Start(); err != nil {
 		n.t.Fatalf("start node: %v", err)
 	}
+	n.mu.Lock()
+	n.pipe = pipe
+	n.mu.Unlock()
 	n.done = make(chan struct{})
 	listening := make(chan string, 1)
 	go n.watch(n.cmd, pipe, listening)
@@ -131,23 +134,26 @@ func (n *Node) Launch() bool {
 }
 
 // watch keeps the log and waits for the process.
-func (n *Node) watch(cmd *exec.Cmd, pipe io.Reader, listening chan<- string) {
+func (n *Node) watch(cmd *exec.Cmd, pipe *logPipe, listening chan<- string) {
 	defer close(n.done)
-	sc := bufio.NewScanner(pipe)
-	sc.Buffer(nil, 1<<20)
-	for sc.Scan() {
+	var exit sync.WaitGroup
+	defer exit.Wait()
+	exit.Go(func() {
+		_ = cmd.Wait() // the exit code is read from ProcessState
+		_ = pipe.w.Close()
+	})
+	for text := range pipe.lines {
 		var line struct{ Msg, Addr string }
-		if json.Unmarshal(sc.Bytes(), &line) == nil && line.Msg == "http listening" {
+		if json.Unmarshal([]byte(text), &line) == nil && line.Msg == "http listening" {
 			listening <- line.Addr
 		}
 		n.mu.Lock()
-		n.lines = append(n.lines, sc.Text())
+		n.lines = append(n.lines, text)
 		if len(n.lines) > nodeLogLinesMax {
 			n.lines = n.lines[nodeLogLinesMax/2:]
 		}
 		n.mu.Unlock()
 	}
-	_ = cmd.Wait() // the exit code is read from ProcessState
 }
 
 // Start runs the node and waits until it is ready.
@@ -234,8 +240,15 @@ func (n *Node) ExitCode() int { return n.cmd.ProcessState.ExitCode() }
 // Logged reports whether the log holds a line with all these texts.
 func (n *Node) Logged(texts ...string) bool { return len(n.LogLines(texts...)) > 0 }
 
-// LogLines are the log's lines that hold all these texts, over all runs of the node.
+// LogLines are the log's lines that hold all these texts, over all runs of the node. What the node has
+// written by now is among them.
 func (n *Node) LogLines(texts ...string) (lines []string) {
+	n.mu.Lock()
+	pipe := n.pipe
+	n.mu.Unlock()
+	if pipe != nil {
+		pipe.flush()
+	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, l := range n.lines {

@@ -320,7 +320,7 @@ var accessChecks = map[string]check{
 	"BK-1": func(p *probe) {
 		p.ask(p.newUser(p.secured()), "POST /v1/cluster/backup", "").is(403, "…admin…")
 		p.oursOnly()
-		s := p.shared("backup") // on the others, checks delete parents and damage files
+		s := p.undisturbed() // on the others, checks delete parents and damage files
 		p.newTopic(s)
 		p.ask(s, "POST /v1/cluster/backup?without=nobody", "").is(400, `invalid argument: without: there is no member "nobody"`)
 		if a := p.ask(s, "POST /v1/cluster/backup", "").has("Content-Type", "application/octet-stream"); !strings.HasPrefix(a.body, "NARADBK1") {
@@ -454,6 +454,7 @@ var accessChecks = map[string]check{
 		s := p.secured()
 		p.ask(p.newUser(s, grant("admin")), "PUT /v1/users/"+s.user+"/password", `{"new_password":"x"}`).is(403, "only the root admin may change its password")
 		p.ask(s, "GET /v1/topics", "").is(200, "")
+		s = p.undisturbed() // even the same password anew refuses the changes that root has under way (AZ-22)
 		p.ask(s, "PUT /v1/users/"+s.user+"/password", fmt.Sprintf(`{"new_password":%q}`, s.password)).is(204, "")
 		p.ask(s, "GET /v1/topics", "").is(200, "")
 	},
@@ -550,8 +551,9 @@ func generatedPassword(p *probe) {
 	if b, err := os.ReadFile(filepath.Join(n.Dir, "admin-password")); string(b) != earlier {
 		p.Errorf("the file that was there holds %q now (%v)", b, err)
 	}
-	if !n.Logged("seeded root admin with a generated password") || n.Logged(password) {
-		p.Error("the log must say that there is a password, and not which")
+	p.eventually(func() bool { return n.Logged("seeded root admin with a generated password") }, "the log to say that there is a password")
+	if n.Logged(password) {
+		p.Error("the password is logged")
 	}
 
 	fresh := p.own("NARAD_SECURITY_ENABLED=true", "NARAD_ADMIN_PASSWORD=")

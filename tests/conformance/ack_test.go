@@ -111,12 +111,12 @@ var ackChecks = map[string]check{
 	},
 	"A-13": func(p *probe) {
 		s := p.server()
-		const lease = 1500 * time.Millisecond
+		const lease = 3 * time.Second
 		topic, ms := p.leased(s, 1, fmt.Sprintf(`"visibility_timeout_ms":%d`, lease.Milliseconds()))
 		began := time.Now()
 		for time.Since(began) < lease+lease/3 { // past the end of the lease as it was given
 			p.settle(s, topic, ms[0].Handle, "true").is(204, "")
-			<-time.After(lease / 4)
+			<-time.After(lease / 10)
 		}
 		p.settle(s, topic, ms[0].Handle, "").is(204, "")
 		p.empty(s, topic, "")

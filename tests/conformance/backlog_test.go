@@ -69,7 +69,8 @@ var backlogChecks = map[string]check{
 	"Q-31": peeking,
 	"Q-32": purging,
 	"Q-34": func(p *probe) {
-		s := p.files()
+		p.ourFiles()
+		s := p.undisturbed() // the series of many topics are merged (MET-7)
 		topic, _ := p.leased(s, 1, `"visibility_timeout_ms":600000`)
 		for _, key := range []string{"a", "a", "b"} {
 			p.ask(s, "POST /v1/topics/"+topic+"/produce?partition=0", "1", "Idempotency-Key: "+key).is(202, "")
@@ -189,7 +190,7 @@ func purging(p *probe) {
 func seeking(p *probe) {
 	s := p.server()
 	topic, handle := p.mixed(s)
-	at, between := " /v1/topics/"+topic, time.Now().Add(time.Millisecond)
+	at, between := " /v1/topics/"+topic, time.Now().Add(time.Millisecond).Truncate(time.Millisecond)
 	p.eventually(func() bool { return time.Now().After(between) }, "the next millisecond")
 	p.produce(s, topic, "?partition=0", "5")
 	p.stored(s, topic, 0, 5)

@@ -59,6 +59,7 @@ func clusterNodes(size int, tb testing.TB, env ...string) (nodes []*testutil.Nod
 			"NARAD_CLUSTER_PEERS=" + strings.Join(peers, ","),
 			"NARAD_CLUSTER_SECRET=" + clusterSecret,
 			"NARAD_CLUSTER_ZONE=zone-" + n.ID,
+			"NARAD_CLUSTER_AUTO_REBALANCE=false", // checks rely on who owns what, and ballast would be shared out
 			"NARAD_SECURITY_ALLOW_INSECURE_CLUSTER=true",
 			"NARAD_SECURITY_ALLOW_PLAINTEXT_RAFT=true",
 		}, env...)

@@ -88,7 +88,7 @@ var commonChecks = map[string]check{
 		p.parked()
 		p.ask(s, "DELETE /v1/topics/"+topic, "").is(204, "")
 		for _, poll := range []*pending{any, pinned} {
-			if a := poll.wait().within(3 * time.Second); a.status != 404 {
+			if a := poll.woken(); a.status != 404 {
 				a.is(204, "")
 			}
 		}

@@ -143,7 +143,7 @@ var consumeChecks = map[string]check{
 		poll := p.later(s, "GET /v1/topics/"+topic+"/consume?wait=10s", "")
 		p.parked()
 		p.ask(s, "DELETE /v1/topics/"+topic, "").is(204, "")
-		if a := poll.wait().within(3 * time.Second); a.status != 204 {
+		if a := poll.woken(); a.status != 204 {
 			a.is(404, "topic not found")
 		}
 	},
@@ -324,7 +324,7 @@ func backToTheQueue(p *probe) {
 	p.parked()
 	p.settle(s, topic, m.Handle, "0").is(204, "")
 	var again message
-	poll.wait().within(3*time.Second).wants(200, &again)
+	poll.woken().wants(200, &again)
 	if again.Offset != m.Offset || again.Count != 2 || again.Handle == m.Handle {
 		p.Errorf("after the nack: %+v, before: %+v", again, m)
 	}
@@ -393,6 +393,10 @@ func clamped(p *probe) {
 	}
 }
 
+// largeBatch asks for megabytes. It names the partition: else an owner that takes half a second to send
+// them is passed by (C-18).
+const largeBatch = "&max=100&partition=0"
+
 // batchConsumeChecks are CB.
 var batchConsumeChecks = map[string]check{
 	"CB-1": func(p *probe) {
@@ -430,10 +434,10 @@ var batchConsumeChecks = map[string]check{
 			p.produce(s, topic, "?partition=0", `"`+long(1<<20-2)+`"`)
 		}
 		p.stored(s, topic, 0, 6)
-		if ms := p.takeBatch(s, topic, "&max=100"); len(ms) != 4 {
+		if ms := p.takeBatch(s, topic, largeBatch); len(ms) != 4 {
 			p.Errorf("%d messages of 1 MiB, want 4", len(ms))
 		}
-		if ms := p.takeBatch(s, topic, "&max=100"); len(ms) != 2 || ms[0].Count != 1 {
+		if ms := p.takeBatch(s, topic, largeBatch); len(ms) != 2 || ms[0].Count != 1 {
 			p.Errorf("then %d messages, delivery %d; want the other 2, first delivery", len(ms), ms[0].Count)
 		}
 	},
@@ -444,8 +448,8 @@ var batchConsumeChecks = map[string]check{
 			p.produce(s, topic, "?partition=0", strings.Repeat("\x01", 1<<20)) // 6 MiB as a JSON string
 		}
 		p.stored(s, topic, 0, 2)
-		first := p.takeBatch(s, topic, "&max=2")
-		second := p.takeBatch(s, topic, "&max=2")
+		first := p.takeBatch(s, topic, largeBatch)
+		second := p.takeBatch(s, topic, largeBatch)
 		if len(first) != 1 || len(second) != 1 || first[0].Offset != 0 || second[0].Offset != 1 {
 			p.Errorf("%d and %d messages, want one each: the second is given back before the answer", len(first), len(second))
 		}

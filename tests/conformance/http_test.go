@@ -11,6 +11,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -105,15 +106,19 @@ func (p *probe) ask(s *server, line, body string, headers ...string) *answer {
 	return a
 }
 
-// later sends a request in the background.
+// later sends a request, and leaves its answer to the background.
 func (p *probe) later(s *server, line, body string, headers ...string) *pending {
 	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout)
 	f := &pending{p: p, cancel: cancel, done: make(chan struct{})}
+	written, wrote := context.WithCancel(ctx)
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteRequest: func(httptrace.WroteRequestInfo) { wrote() }})
 	go func() {
 		defer close(f.done)
+		defer wrote()
 		f.answer, f.err = s.send(ctx, line, body, headers)
 	}()
 	p.Cleanup(func() { cancel(); <-f.done })
+	<-written.Done()
 	return f
 }
 
@@ -129,6 +134,18 @@ type pending struct {
 func (f *pending) wait() *answer {
 	f.p.Helper()
 	return f.of(f.p)
+}
+
+// woken is wait for a poll that what was just answered has to end, however long that itself took.
+func (f *pending) woken() *answer {
+	f.p.Helper()
+	const soon = 3 * time.Second
+	began := time.Now()
+	a := f.wait()
+	if took := time.Since(began); took > soon {
+		a.fatalf("%v after it was to be woken, want at most %v", took, soon)
+	}
+	return a
 }
 
 // of is wait for another check.

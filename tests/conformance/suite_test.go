@@ -74,8 +74,12 @@ type suite struct {
 	external *server // from the environment, or nil
 	cluster  bool    // asks a node that neither owns nor leads
 
-	mu      sync.Mutex // guards the rest
+	// A cluster takes many seconds to form. A scenario, whose nodes' timers run, must not wait for that
+	// to record a result.
+	forming sync.Mutex // guards nodes
 	nodes   map[string]*server
+
+	mu      sync.Mutex        // guards results
 	results map[string]string // id to pass, fail or why it was skipped
 }
 
@@ -268,16 +272,26 @@ const (
 	tightWait     = 3 * time.Second
 )
 
-// tight is a node with small limits, for this check alone until it ends: its limits
-// are on what one address has in flight.
+// tight is a node with small limits, for this check alone: its limits are on what one address
+// has in flight, which outlasts a check by a moment.
 func (p *probe) tight() *server {
 	p.Helper()
-	p.ownOnly()
-	s := p.shared("tight",
+	n := p.own(
 		fmt.Sprint("NARAD_HTTP_MAX_CONSUME_IN_FLIGHT_PER_IDENTITY=", tightConsumes),
 		fmt.Sprint("NARAD_HTTP_MAX_PRODUCE_IN_FLIGHT_PER_IDENTITY=", tightProduces),
 		fmt.Sprint("NARAD_HTTP_MAX_BATCH_BODY_BYTES_IN_FLIGHT=", tightBudget),
 		fmt.Sprint("NARAD_HTTP_MAX_CONSUME_WAIT=", tightWait))
+	n.Start()
+	return reach(n)
+}
+
+// undisturbed is like secured, but has few topics, and no other check asks it until this one ends.
+func (p *probe) undisturbed() *server {
+	p.Helper()
+	if p.suite.external != nil {
+		return p.secured() // there is no other
+	}
+	s := p.shared("undisturbed", secure()...)
 	s.exclusive.Lock()
 	p.Cleanup(s.exclusive.Unlock)
 	return s
@@ -317,8 +331,8 @@ func secure() []string {
 func (p *probe) shared(name string, env ...string) *server {
 	p.Helper()
 	s := p.suite
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	s.forming.Lock()
+	defer s.forming.Unlock()
 	if n := s.nodes[name]; n != nil {
 		return n
 	}

@@ -135,6 +135,13 @@ func TestChaosWhileGrowing(t *testing.T) {
 		for range 2 {
 			l.run(c.join())
 		}
+		testutil.Eventually(t, patience, func() bool {
+			owners := c.owners(l.topic)
+			for p, owner := range owners { // whose death may cost its acks from now on
+				l.paths[l.topic].Owns(p, owner.ID)
+			}
+			return slices.Contains(owners, c.nodes[3]) && slices.Contains(owners, c.nodes[4])
+		}, "each newcomer to get its one of the six partitions")
 		l.through("joined")
 	})
 	l.step("the leader and the newest killed", func() {

@@ -141,17 +141,19 @@ func TestAnyNodeKnowsWhoWasLetIn(t *testing.T) {
 func TestCreateIsAsQuickThroughEveryNode(t *testing.T) {
 	c := form(t, 3)
 	lead := c.leader()
-	median := func(n *node) time.Duration {
-		var took []time.Duration
-		for i := range 41 {
+	took := map[*node][]time.Duration{}
+	for i := range 41 {
+		for _, n := range c.nodes { // in turns, so that all meet the same load of the machine
 			began := time.Now()
 			if _, err := n.client().CreateTopic(t.Context(), client.CreateTopic{Name: fmt.Sprintf("%s-%d", n.ID, i)}); err != nil {
 				t.Fatal(err)
 			}
-			took = append(took, time.Since(began))
+			took[n] = append(took[n], time.Since(began))
 		}
-		slices.Sort(took)
-		return took[len(took)/2]
+	}
+	median := func(n *node) time.Duration {
+		slices.Sort(took[n])
+		return took[n][len(took[n])/2]
 	}
 	through := median(lead)
 	for _, n := range c.followers() {

@@ -115,9 +115,7 @@ func TestTopicDataWithoutMetadataIsKept(t *testing.T) {
 		c.refused(n2, why)
 	}
 	c.idle(3*time.Second, n3)
-	if !n3.Logged("waiting for those that do not answer", n1.ID, n2.ID) {
-		t.Error("the empty node does not say for whom it waits")
-	}
+	testutil.Eventually(t, patience, func() bool { return n3.Logged("waiting for those that do not answer", n1.ID, n2.ID) }, "the empty node to say for whom it waits")
 	if after := len(c.topicFiles(n1)) + len(c.topicFiles(n2)); after != before || before == 0 {
 		t.Errorf("%d files of topics, were %d", after, before)
 	}

@@ -74,7 +74,7 @@ func TestReplicasThatStandStillDoNotVouchForEachOther(t *testing.T) {
 		if s, b := f.as(t, "eve", "eve", "GET", "/v1/users", ""); s != 200 {
 			t.Fatal(s, b)
 		}
-		hangs = append(hangs, f.Trace("-P", filepath.Join(f.Dir, "metastore", "fsm.db"), "-e", "trace=fdatasync,fsync", "-e", "inject=fdatasync,fsync:delay_enter=10000000"))
+		hangs = append(hangs, f.Trace("-P", filepath.Join(f.Dir, "metastore", "fsm.db"), "-e", "trace=fdatasync,fsync", "-e", "inject=fdatasync,fsync:delay_enter=60000000"))
 	}
 	must("DELETE", "/v1/users/eve", "", 204)
 	must("DELETE", "/v1/topics/orders", "", 204)

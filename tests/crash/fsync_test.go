@@ -125,13 +125,14 @@ func TestF12PoisonedPartitionIsReroutedAround(t *testing.T) {
 		l.mustSend(fmt.Sprintf("before-%d", p), 10, ledger.BodyMin, p)
 	}
 	l.waitVisible(0, 10)
+	began := time.Now()
 	trace := l.poison(0)
 	if d, ok, err := l.client().Read(t.Context(), l.topic, 0, 3); err != nil || !ok {
 		t.Errorf("replay of a record the poisoned partition had made visible: %v, %v, %v", d.Offset, ok, err)
 	}
 	l.mustSend("beside", 10, ledger.BodyMin, 1)
 	l.waitVisible(1, 20)
-	if l.node.Logged("rerouting produce records") {
+	if l.node.Logged("rerouting produce records") && time.Since(began) < 3*time.Second {
 		t.Error("the poisoned partition was routed around before its grace was over")
 	}
 	l.settle() // the poisoned partition's records among the rest

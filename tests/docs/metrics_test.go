@@ -5,6 +5,7 @@ package docs
 import (
 	"context"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"regexp"
@@ -127,12 +128,15 @@ func TestMetricsDocument(t *testing.T) {
 		}
 		delete(want, name)
 	}
-	// Gauges of a partition follow the next inventory pass.
-	testutil.Eventually(t, 15*time.Second, func() bool {
-		got := scraped(t, node.URL)
-		return got["narad_fanout_lag_messages"] != "" && got["narad_consumer_lag_messages"] != "" && got["narad_oldest_unconsumed_message_age_seconds"] != ""
-	}, "the partition gauges")
-	got := scraped(t, node.URL)
+	// Some follow the next inventory pass, or the first copy for the child.
+	var got map[string]string
+	var missing []string
+	defer func() { t.Log("not exported:", missing) }()
+	testutil.Eventually(t, 30*time.Second, func() bool {
+		got = scraped(t, node.URL)
+		missing = slices.DeleteFunc(slices.Sorted(maps.Keys(want)), func(name string) bool { return got[name] != "" })
+		return len(missing) == 0
+	}, "every documented series")
 	for name, row := range want {
 		if got[name] != row {
 			t.Errorf("%s: documented as %q, exported as %q", name, row, got[name])

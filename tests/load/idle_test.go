@@ -54,14 +54,14 @@ func figures(t *testing.T, node *testutil.Node, what string) {
 	node.Start()
 	took := time.Since(began)
 	p := processOf(t, node)
-	booted := p.rss()
+	booted, starved := p.rss(), p.starved()
 	tail := p.cpuOver(idleWindow) // the sweep and the collection that follow a start
 	used := p.cpuOver(idleWindow)
 	share := used.Seconds() / idleWindow.Seconds()
 	t.Logf("%s: ready after %v, %s resident at boot and %s later, %v of a processor in the first %v, then %.2f %% of a core, %d descriptors",
 		what, took.Round(time.Millisecond), mib(booted), mib(p.rss()), tail, idleWindow, 100*share, p.files())
-	if took >= idleStart {
-		t.Errorf("%s: ready after %v, want less than %v", what, took, idleStart)
+	if took-starved >= idleStart {
+		t.Errorf("%s: ready after %v, of which %v without a processor; want less than %v with one", what, took, starved, idleStart)
 	}
 	if rss := max(booted, p.rss()); rss >= idleMemory {
 		t.Errorf("%s: %s resident, want less than %s", what, mib(rss), mib(idleMemory))
@@ -135,8 +135,8 @@ func TestIdleTopicsCostNothing(t *testing.T) {
 		return c.Produce(t.Context(), idleName(i), client.Message{Payload: []byte(`1`)})
 	})
 	testutil.Eventually(t, patience, func() bool {
-		v, ok := node.Metric("narad_ingress_dispatch_backlog_records")
-		return ok && v == 0
+		ms, err := c.Members(t.Context(), true) // scrapes of so many topics would take the dispatcher's processor
+		return err == nil && ms[0].NodeStatus != nil && ms[0].NodeStatus.DispatchBacklog == 0
 	}, "every message to be in its partition")
 	p := processOf(t, node)
 	t.Logf("each topic with a message: %s resident, %d descriptors", mib(p.rss()), p.files())

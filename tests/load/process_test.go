@@ -50,7 +50,13 @@ func processOf(t *testing.T, n *testutil.Node) process { return process{t, n.Pid
 
 // cpu is the processor time used so far, as the scheduler counts it: /proc/<pid>/stat has what clock
 // ticks happened to meet, which for a process at rest is mostly chance.
-func (p process) cpu() (used time.Duration) {
+func (p process) cpu() time.Duration { return p.scheduled(0) }
+
+// starved is how long its threads have waited for a processor that others had.
+func (p process) starved() time.Duration { return p.scheduled(1) }
+
+// scheduled sums a field of the scheduler's statistics over all threads.
+func (p process) scheduled(field int) (used time.Duration) {
 	p.t.Helper()
 	tasks, err := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", p.pid))
 	if err != nil || len(tasks) == 0 {
@@ -64,7 +70,7 @@ func (p process) cpu() (used time.Duration) {
 		if err != nil {
 			p.t.Fatal(err)
 		}
-		n, err := strconv.ParseInt(strings.Fields(string(b))[0], 10, 64)
+		n, err := strconv.ParseInt(strings.Fields(string(b))[field], 10, 64)
 		if err != nil {
 			p.t.Fatal(err)
 		}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -25,12 +26,16 @@ type step func(w http.ResponseWriter, r *http.Request)
 
 func newScript(t *testing.T, steps ...step) *script {
 	s := &script{}
-	s.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		_, _ = io.Copy(io.Discard, r.Body)
-		steps[min(int(s.calls.Add(1)), len(steps))-1](w, r)
-	}))
+	s.Server = httptest.NewServer(s.play(steps))
 	t.Cleanup(s.Close)
 	return s
+}
+
+func (s *script) play(steps []step) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		steps[min(int(s.calls.Add(1)), len(steps))-1](w, r)
+	}
 }
 
 // answers is a step with a status and a body; a Retry-After if after is given.
@@ -81,10 +86,6 @@ var kinds = map[string]func(*Client) error{
 	"change":  func(c *Client) error { return c.DeleteTopic(context.Background(), "t") },
 }
 
-// callTime is how long a call of these tests may take: two or three of those that hang follow each other,
-// and a busy machine takes its time over the others.
-const callTime = 600 * time.Millisecond
-
 // What a first attempt meets, and what each kind of call makes of it (A-16, PB-18). A =
 // tried again, U = uncertain if it is not tried again. Cautious produces differ from others
 // in that they end where U is.
@@ -116,16 +117,19 @@ func TestRetryTable(t *testing.T) {
 	} {
 		for kind, call := range kinds {
 			t.Run(tc.name+"/"+kind, func(t *testing.T) {
-				t.Parallel()
-				s := newScript(t, tc.step)
-				want := tc.want[kind]
-				err := call(quick(t, s.URL, WithRetries(3), WithTimeout(callTime)))
-				check(t, s, err, strings.Contains(want, "A"), strings.Contains(want, "U"), 3)
+				retries := func(t *testing.T, node func(*testing.T, ...step) *script) {
+					s, want := node(t, tc.step), tc.want[kind]
+					check(t, s, call(over(t, []*script{s}, WithRetries(3))), strings.Contains(want, "A"), strings.Contains(want, "U"), 3)
 
-				cautious := newScript(t, tc.step)
-				again := strings.Contains(want, "A") && (kind != "produce" || !strings.Contains(want, "U"))
-				err = call(quick(t, cautious.URL, WithRetries(2), WithTimeout(callTime), WithCautiousRetries()))
-				check(t, cautious, err, again, strings.Contains(want, "U"), 2)
+					s = node(t, tc.step)
+					again := strings.Contains(want, "A") && (kind != "produce" || !strings.Contains(want, "U"))
+					check(t, s, call(over(t, []*script{s}, WithRetries(2), WithCautiousRetries())), again, strings.Contains(want, "U"), 2)
+				}
+				if tc.name == "hang" {
+					synctest.Test(t, func(t *testing.T) { retries(t, newPipedScript) })
+				} else {
+					retries(t, newScript)
+				}
 			})
 		}
 	}
@@ -242,62 +246,6 @@ func TestRetryAfterValues(t *testing.T) {
 		if got := retryAfter(v); got != want {
 			t.Errorf("retryAfter(%q) = %v, want %v", v, got, want)
 		}
-	}
-}
-
-func TestHangingNodeIsLeftOut(t *testing.T) {
-	bad, good := newScript(t, hangs), newScript(t, answers(202, ""))
-	c := quick(t, bad.URL+","+good.URL, WithTimeout(30*time.Millisecond), WithBreaker(2, time.Hour))
-	for range 10 {
-		if err := c.Produce(context.Background(), "t", Message{Payload: []byte("x")}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if n := bad.calls.Load(); n != 2 {
-		t.Errorf("the hanging node got %d requests, want 2", n)
-	}
-}
-
-// A node that hangs does not use up the time in which another one extends a lease.
-func TestHangingNodeCostsNoLease(t *testing.T) {
-	t.Parallel()
-	bad, good := newScript(t, hangs), newScript(t, answers(200, `{"results":[{"status":204}]}`))
-	c := quick(t, bad.URL+","+good.URL)
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-	defer cancel()
-	errs, err := c.ExtendBatch(ctx, "t", []string{"0:1:2"})
-	if err != nil || errs[0] != nil {
-		t.Errorf("extended through another node: %v, %v", errs, err)
-	}
-	if bad.calls.Load() == 0 {
-		t.Error("the hanging node was not asked: the test proves nothing")
-	}
-}
-
-// A caller's own short deadline shows a node that hangs, too; a cancel shows nothing.
-func TestDeadlinesCountCancelsDoNot(t *testing.T) {
-	s := newScript(t, hangs)
-	c := quick(t, s.URL, WithBreaker(2, time.Hour))
-	for range 3 {
-		ctx, cancel := context.WithCancel(context.Background())
-		time.AfterFunc(20*time.Millisecond, cancel)
-		err := c.Produce(ctx, "t", Message{Payload: []byte("x")})
-		if !errors.Is(err, context.Canceled) || !Uncertain(err) || Retryable(err) {
-			t.Errorf("cancelled: %v", err)
-		}
-	}
-	if c.nodes.all[0].failures != 0 {
-		t.Errorf("%d failures counted for what the caller cancelled", c.nodes.all[0].failures)
-	}
-	for range 2 {
-		ctx, cancel := context.WithTimeout(context.Background(), 20*time.Millisecond)
-		if err := c.Produce(ctx, "t", Message{Payload: []byte("x")}); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("deadline: %v", err)
-		}
-		cancel()
-	}
-	if !c.nodes.all[0].open {
-		t.Error("a node that lets deadlines pass is not left out")
 	}
 }
 

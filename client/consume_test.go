@@ -52,7 +52,7 @@ func produceN(t testing.TB, c *client.Client, topic string, n int) {
 		for ; i < n && len(ms) < 500; i++ {
 			ms = append(ms, client.Message{Payload: fmt.Append(nil, i)})
 		}
-		if err := c.ProduceBatch(bg, topic, ms); err != nil {
+		if _, err := c.ProduceBatchCommitted(bg, topic, ms); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -221,10 +221,13 @@ func (s *safeBuffer) String() string {
 	return s.b.String()
 }
 
+// shortLease is for tests that outlast a lease. An extension gets a third of it, also on a busy machine.
+const shortLease = 3 * time.Second
+
 func TestConsumeKeepsLeasesAlive(t *testing.T) {
 	t.Parallel()
 	c := dial(t)
-	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeout: 600 * time.Millisecond})
+	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeout: shortLease})
 	produceN(t, c, topic, 6)
 	var y tally
 	var done atomic.Int64
@@ -235,7 +238,7 @@ func TestConsumeKeepsLeasesAlive(t *testing.T) {
 		}
 		if d.Offset == 0 && d.Partition == 0 {
 			select {
-			case <-time.After(2 * time.Second):
+			case <-time.After(shortLease * 3 / 2):
 			case <-ctx.Done():
 				t.Errorf("context of a held lease ended: %v", context.Cause(ctx))
 			}
@@ -247,13 +250,13 @@ func TestConsumeKeepsLeasesAlive(t *testing.T) {
 	if err := stop(); err != nil {
 		t.Error(err)
 	}
-	staysSettled(t, c, topic, 600*time.Millisecond)
+	staysSettled(t, c, topic, shortLease)
 }
 
 func TestConsumeEndsHandlersOfLostLeases(t *testing.T) {
 	t.Parallel()
 	c := dial(t)
-	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeout: 600 * time.Millisecond})
+	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeout: shortLease})
 	produceN(t, c, topic, 1)
 	lost := make(chan error, 1)
 	var y tally
@@ -450,7 +453,7 @@ func TestConsumeInsistsOnAcks(t *testing.T) {
 func TestConsumeExtendsPartitionsSideBySide(t *testing.T) {
 	testutil.Long(t)
 	t.Parallel()
-	const visibility = 1500 * time.Millisecond
+	const visibility = shortLease
 	m := newMeddler(t, func(w http.ResponseWriter, r *http.Request, forward func()) {
 		if r.URL.Query().Get("extend") == "true" {
 			body, err := io.ReadAll(r.Body)
@@ -479,7 +482,7 @@ func TestConsumeExtendsPartitionsSideBySide(t *testing.T) {
 		}
 		var cause error
 		select {
-		case <-time.After(3 * visibility):
+		case <-time.After(2 * visibility):
 		case <-ctx.Done():
 			cause = context.Cause(ctx)
 		}

@@ -281,9 +281,11 @@ func TestProducerBatches(t *testing.T) {
 
 func TestProducerLinger(t *testing.T) {
 	g := newGate(t)
-	p := newProducer(t, dialTo(t, g.URL), "t", client.ProducerOptions{InFlight: 2, Linger: 10 * time.Millisecond})
-	send(t, p, 3, nil)
-	if a, b := <-g.arrived, <-g.arrived; a != 1 || b != 2 {
+	p := newProducer(t, dialTo(t, g.URL), "t", client.ProducerOptions{InFlight: 2, Linger: 200 * time.Millisecond})
+	send(t, p, 1, nil)
+	a := <-g.arrived // else the second request may overtake it
+	send(t, p, 2, nil)
+	if b := <-g.arrived; a != 1 || b != 2 {
 		t.Errorf("requests of %d and %d messages, want 1 and, the linger over, 2", a, b)
 	}
 	g.pass <- 202

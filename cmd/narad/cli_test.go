@@ -112,7 +112,7 @@ func TestCommandsAgainstANode(t *testing.T) {
 	want(t, "produce --json", out, `\{"accepted":1\}\n`)
 
 	out, _ = must(t, "", "cluster", "members", "--detail")
-	want(t, "cluster members", out, `MEMBER +ADDRESS +ZONE +RELEASE +STATUS +METADATA +LEADS +COPIES +MOVING +HEARD +WAITING\nn1 +\S+ +- +dev +alive +leader +6 +0 +0 +\ds ago +\d+\n`)
+	want(t, "cluster members", out, `MEMBER +ADDRESS +ZONE +RELEASE +STATUS +METADATA +LEADS +COPIES +MOVING +HEARD +WAITING\nn1 +\S+ +- +dev +alive +leader +6 +0 +0 +\d+s ago +\d+\n`)
 	out, _ = must(t, "", "cluster", "members", "--json")
 	want(t, "cluster members --json", out, `(?s)\[\n  \{\n    "id": "n1",.*"status": "alive",.*"leader": true,.*\}\n\]\n`)
 	out, _ = must(t, "", "cluster", "moves", "--json")
@@ -220,7 +220,9 @@ func TestBenchVerbs(t *testing.T) {
 		{"consume", "-c", "2", "-b", "10", "--fill", "500"}, {"e2e", "-c", "4", "-b", "5"},
 		{"produce", "-c", "2", "-b", "50", "--batching"}, {"consume", "-c", "2", "-b", "10", "--fill", "500", "--handlers"},
 	} {
-		out, _ := must(t, "", append(append([]string{"bench"}, args...), "-s", node.URL, "--json", "-d", "500ms")...)
+		// Long enough for a first message on a busy disk; a consume ends with its last one.
+		duration := map[string]string{"produce": "1s", "e2e": "3s", "consume": "20s"}[args[0]]
+		out, _ := must(t, "", append(append([]string{"bench"}, args...), "-s", node.URL, "--json", "-d", duration)...)
 		var r loadgen.Result
 		if err := json.Unmarshal([]byte(out), &r); err != nil {
 			t.Fatal(err)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/narad-mq/narad/client"
@@ -22,7 +23,7 @@ func TestLinkCommandsAgainstANode(t *testing.T) {
 	must(t, "", "topic", "create", "audit")
 	out, _ = must(t, "", "topic", "attach", "orders", "audit", "--json")
 	want(t, "attach", out, `(?s)\{.*"name": "orders",.*"children": \[\s*"orders-due",\s*"audit"\s*\].*\}\n`)
-	must(t, "", "produce", "orders", "1")
+	must(t, "", "produce", "orders", "1", "--committed") // what is only accepted is no lag yet
 	must(t, "", "topic", "wait", "orders", "audit", "--lag-zero", "--timeout", "20s", "--interval", "50ms")
 	out, _ = must(t, "", "consume", "audit", "--wait", "10s", "--raw")
 	want(t, "the copy", out, `1\n`)
@@ -68,7 +69,9 @@ func (a *answers) Children(context.Context, string) (client.Children, error) {
 	return client.Children{Children: []client.ChildStatus{at.(client.ChildStatus)}}, nil
 }
 
-func TestWaitLagZero(t *testing.T) {
+func TestWaitLagZero(t *testing.T) { synctest.Test(t, waitLagZero) }
+
+func waitLagZero(t *testing.T) {
 	zero := client.ChildStatus{Name: "c", LagComplete: true}
 	lag := client.ChildStatus{Name: "c", LagComplete: true, LagMessages: 3}
 	unknown := client.ChildStatus{Name: "c"}

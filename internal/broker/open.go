@@ -130,6 +130,9 @@ func (b *Broker) install(t *topic, s *slot, v *model.TopicView, pt *partition.Pa
 	defer t.vmu.Unlock()
 	if now := t.view.Load(); now != nil && now != v {
 		pt.SetCaps(caps(now))
+		if now.Sets != nil {
+			b.roles.look(t.name)
+		}
 	}
 }
 

@@ -69,12 +69,11 @@ func (r *roles) settle(name string) {
 		if r.b.opts.CaughtUp == nil || r.b.opts.CaughtUp() {
 			s.seen.CompareAndSwap(0, set.Epoch)
 		}
-		pt := s.part.Load()
+		pt, leads := s.part.Load(), set.LedBy(r.b.self())
 		if pt != nil && pt.Leader() != nil {
 			pt.Leader().Update()
-			woken = true
+			leads, woken = leads && !pt.Leader().Deposed(), true
 		}
-		leads := set.LedBy(r.b.self())
 		switch {
 		case leads && pt == nil && (t.handed(p) || !set.Settled()), leads && pt != nil && pt.Leader() == nil:
 			r.visit(t, p, func() error { return r.b.lead(t, v, s, p) })
@@ -128,7 +127,7 @@ func (b *Broker) beginLead(t *topic, s *slot, pt *partition.Partition, set *mode
 	})
 }
 
-// leave closes a partition that another node leads now.
+// leave closes a partition that another node leads, or has led since it was opened.
 func (b *Broker) leave(t *topic, s *slot, pt *partition.Partition) error {
 	defer t.lock(s)()
 	if !s.part.CompareAndSwap(pt, nil) {
@@ -137,5 +136,8 @@ func (b *Broker) leave(t *topic, s *slot, pt *partition.Partition) error {
 	b.openLogs.Add(-1)
 	s.forget()
 	b.wake(t) // who waits for it looks where it is now
+	if _, err := b.gate(t, pt.Key().Partition); err == nil {
+		b.roles.look(t.name) // the lead is back already
+	}
 	return pt.Close()
 }

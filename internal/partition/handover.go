@@ -29,13 +29,15 @@ func (p *Partition) Freeze() (left *lease.State, thaw func(moved bool)) {
 	}
 }
 
-// lock takes mu once nothing is in question.
-func (s *queue) lock() {
+// lock takes mu once nothing is in question, and reports whether it waited for a hand-over.
+func (s *queue) lock() (waited bool) {
 	s.mu.Lock()
 	for s.frozen != nil {
 		decided := s.frozen
 		s.mu.Unlock()
 		<-decided
 		s.mu.Lock()
+		waited = true
 	}
+	return waited
 }

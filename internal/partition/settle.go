@@ -14,17 +14,8 @@ func (p *Partition) Settle(h model.Handle, op model.SettleOp) error {
 	if s == nil {
 		return model.ErrNoLease // nobody ever took a lease here
 	}
-	if l := p.leader.Load(); l != nil && !l.Leads() {
-		return fmt.Errorf("%w: %s may be led by another node by now", model.ErrUnavailable, p.key)
-	}
-	s.lock()
-	if s.moved {
-		s.mu.Unlock()
-		return fmt.Errorf("%w: %s went to another node", model.ErrNotOwner, p.key)
-	}
-	if s.ended {
-		s.mu.Unlock()
-		return model.ErrShuttingDown
+	if err := p.lockToSettle(s); err != nil {
+		return err
 	}
 	var (
 		ev lease.Event
@@ -52,6 +43,34 @@ func (p *Partition) Settle(h model.Handle, op model.SettleOp) error {
 		p.counters.Extended.Inc()
 	case model.Nack:
 		p.counters.Nacked.Inc()
+	}
+	return nil
+}
+
+// lockToSettle takes the lock of the queue, if that is this node's to change.
+func (p *Partition) lockToSettle(s *queue) error {
+	err := p.leads()
+	if err != nil {
+		return err
+	}
+	switch waited := s.lock(); {
+	case s.moved:
+		err = fmt.Errorf("%w: %s went to another node", model.ErrNotOwner, p.key)
+	case s.ended:
+		err = model.ErrShuttingDown
+	case waited:
+		err = p.leads() // the hand-over may have ended undecided (RS-9)
+	}
+	if err != nil {
+		s.mu.Unlock()
+	}
+	return err
+}
+
+// leads is nil unless another node may lead the partition by now (RS-8).
+func (p *Partition) leads() error {
+	if l := p.leader.Load(); l != nil && !l.Leads() {
+		return fmt.Errorf("%w: %s may be led by another node by now", model.ErrUnavailable, p.key)
 	}
 	return nil
 }

@@ -104,6 +104,11 @@ func (l *Leader) YieldIfHung() {
 		return
 	}
 	l.n.opts.Logger.Error("a disk does not answer; another copy takes the partition over", "topic", l.key.Topic, "partition", l.key.Partition, "to", to)
+	l.yield(to)
+}
+
+// yield proposes another leader, and hands it nothing. Caller holds mu.
+func (l *Leader) yield(to string) {
 	next := *l.lead.Set
 	next.Leader, l.lead.Undecided = to, true
 	l.certain.Store(false)

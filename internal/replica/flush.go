@@ -23,9 +23,7 @@ func (l *Leader) Flush(ctx context.Context) error {
 	l.tell()
 	news := l.news
 	l.flushed = news
-	lacks := func(f *follower) bool {
-		return f.told < news && (f.inSync() || slices.Contains(l.lead.Pending, f.volume))
-	}
+	lacks := func(f *follower) bool { return f.told < news && f.counts() }
 	for l.ended == nil && (l.lead.Undecided || slices.ContainsFunc(l.copies, lacks)) {
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("wait for the copies of %s: %w", l.key, err)

@@ -5,6 +5,7 @@ import (
 	"hash/crc32"
 	"io/fs"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -56,18 +57,14 @@ func (f *follower) kick() {
 }
 
 // inSync reports whether the record has it so. Caller holds the leader's lock.
-func (f *follower) inSync() bool {
-	for _, v := range f.l.lead.Set.InSync {
-		if v == f.volume {
-			return true
-		}
-	}
-	return false
-}
+func (f *follower) inSync() bool { return slices.Contains(f.l.lead.Set.InSync, f.volume) }
+
+// counts reports whether it is in sync, or proposed to be. Caller holds the leader's lock.
+func (f *follower) counts() bool { return f.inSync() || slices.Contains(f.l.lead.Pending, f.volume) }
 
 // awaited reports whether commits wait for it: it is in sync, or about to be. Else one that is a
 // round trip behind would stay so for as long as there are commits. Caller holds the leader's lock.
-func (f *follower) awaited() bool { return f.near && !f.l.silent(f.volume) || f.inSync() }
+func (f *follower) awaited() bool { return f.near && !f.l.silent(f.volume) || f.counts() }
 
 // step is the next one towards the copy; false when there is none now. Only the link that has
 // the follower calls it.
@@ -171,7 +168,10 @@ func (f *follower) answered(s *peer.CopyStep, a *peer.CopyAnswer) (rest bool) {
 		return true
 	}
 	if f.place.End > f.confirmed {
-		f.confirmed, f.owes = f.place.End, l.now()
+		f.confirmed = f.place.End
+		if !f.inSync() || f.confirmed >= l.lead.Committed { // else it lost records, and owes them all
+			f.owes = l.now()
+		}
 	}
 	return false
 }

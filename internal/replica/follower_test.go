@@ -2,11 +2,14 @@ package replica
 
 import (
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/disktest"
+	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
 )
 
@@ -81,5 +84,75 @@ func TestRS2aCopyIsTakenInUnderConstantCommits(t *testing.T) {
 		if s := p.set(); len(s.InSync) != 2 {
 			t.Errorf("%+v", s)
 		}
+	})
+}
+
+// A copy comes back with records that were never committed, to a leader that has no news.
+func TestRS10CopyThatWasCutHasWhatLiesBesideTheLog(t *testing.T) {
+	inBubble(t, []string{"a", "b"}, []string{"a"}, func(p *pair) {
+		p.lead()
+		p.commit(1)
+		p.leader.End(model.ErrLogClosed)
+		p.must(disk.WriteFileAtomic(p.sim, partDir+"/consumer.position", []byte("acked")))
+		far := disktest.NewSim(2)
+		_, err := p.join("b", far, 0).log.Append(make([]commitlog.Record, 1))
+		p.must(err)
+		p.lead()
+		pass(time.Minute)
+		if _, err := far.Stat(partDir + "/consumer.position"); err != nil || len(p.set().InSync) != 2 {
+			t.Errorf("%v; %+v", err, p.set())
+		}
+	})
+}
+
+// A copy turns out to have everything, for only an answer was lost, while others use up the rate.
+func TestRS12NoCommitWaitsBehindCatchingUp(t *testing.T) {
+	inBubble(t, []string{"a", "b"}, []string{"a", "b"}, func(p *pair) {
+		p.node.opts.CatchUpRate = 1 << 20
+		b := p.join("b", disktest.NewSim(2), 0)
+		var lossy atomic.Bool
+		p.hear = func(_ string, s *peer.CopyStep) error {
+			if !lossy.Load() {
+				return nil
+			}
+			b.Take(s)
+			return errors.New("lost")
+		}
+		p.lead()
+		pass(time.Second)
+		lossy.Store(true)
+		p.commit(1)
+		pass(5 * time.Second)
+		p.node.mu.Lock()
+		p.node.paid = time.Now().Add(time.Minute)
+		p.node.mu.Unlock()
+		lossy.Store(false)
+		pass(retryMax)
+		began := time.Now()
+		p.commit(1)
+		if took := time.Since(began); took > 0 {
+			t.Errorf("a commit waited %v", took)
+		}
+		pass(time.Minute)
+		p.comesBack(b)
+	})
+}
+
+// The directory of a copy in sync is gone when a stint begins, and there is much to copy.
+func TestRS5CopyThatLostItsLogIsTakenOut(t *testing.T) {
+	inBubble(t, []string{"a", "b"}, []string{"a", "b"}, func(p *pair) {
+		p.open(1) // a step for each commit
+		for range 20 {
+			_, err := p.log.Commit(make([]commitlog.Record, 1))
+			p.must(err)
+		}
+		p.hear = func(string, *peer.CopyStep) error { <-time.After(time.Second / 2); return nil }
+		b := p.join("b", disktest.NewSim(2), 0)
+		p.lead()
+		pass(2 * silentAfter)
+		if len(p.set().InSync) != 1 {
+			t.Errorf("in sync with %d of %d committed records", b.log.End(), p.log.HighWatermark())
+		}
+		p.comesBack(b)
 	})
 }

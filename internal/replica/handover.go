@@ -80,10 +80,10 @@ func (l *Leader) HandOver(to string, queue *lease.State, leave bool) (moved bool
 	}
 	next := *set
 	next.Leader = to
+	l.mu.Lock()
 	if leave {
 		next = without(next, l.lead.Self, l.lead.MinInSync)
 	}
-	l.mu.Lock()
 	if l.lead.Set.Epoch == set.Epoch { // else it was changed while the successor stored the queue
 		l.propose(&next)
 	}
@@ -110,12 +110,19 @@ var errGivesWay = errors.New("the leader's log is damaged here; another copy tak
 func (l *Leader) giveWay(f *follower) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.gaveWay || l.leaving || l.ended != nil {
-		return l.leaving
+	if l.leaving || l.lead.Undecided || l.ended != nil {
+		return true
+	}
+	if l.gaveWay {
+		return false
 	}
 	set := l.lead.Set
 	for _, id := range set.Replicas[slices.Index(set.Replicas, set.Leader)+1:] {
 		if v, ok := model.VolumeOf(set.InSync, id); ok && v != f.volume && id != set.Leader {
+			if !l.lead.enough() && l.lead.Committed < l.log.End() {
+				l.yield(id) // a hand-over would wait for that commit, and the commit for f
+				return true
+			}
 			l.gaveWay = true
 			l.leaving = l.n.spawn(func() { l.handOver(id) })
 			return l.leaving

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -81,12 +82,12 @@ func (l *Leader) end(err error) {
 // Update brings the leader up to its record. It goes on as long as no other led in between;
 // where that is not certain it begins a new stint.
 func (l *Leader) Update() {
-	v, ok := l.n.opts.Metadata.Topic(l.key.Topic)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.ended != nil {
 		return
 	}
+	v, ok := l.n.opts.Metadata.Topic(l.key.Topic) // under mu: an older record never follows a newer one
 	if !ok || v.ID != l.id {
 		l.end(fmt.Errorf("%w: %s", model.ErrLogClosed, l.key))
 		return
@@ -105,6 +106,13 @@ func (l *Leader) Update() {
 	l.enlist()
 	l.decide()
 	l.moved.Broadcast()
+}
+
+// Deposed reports whether the leader ended because it saw another lead. It stays so, whoever leads by now.
+func (l *Leader) Deposed() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return errors.Is(l.ended, model.ErrNotOwner)
 }
 
 // begin begins a stint: what copies said before does not count. Caller holds mu.
@@ -198,9 +206,11 @@ func (l *Leader) decide() {
 	if l.asked != nil {
 		return
 	}
-	known := make([]model.Volume, len(l.copies))
-	for i, f := range l.copies {
-		known[i] = f.volume
+	known := make([]model.Volume, 0, len(l.copies))
+	for _, f := range l.copies {
+		if !f.busy || f.awaited() { // else it waits its turn among those that catch up, and so would commits
+			known = append(known, f.volume)
+		}
 	}
 	next, ok := l.lead.Next(known)
 	switch {

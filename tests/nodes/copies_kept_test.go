@@ -101,8 +101,7 @@ func TestRS11CopyMadeAgainMeanwhileStays(t *testing.T) {
 		v, _ := w.Topic("t")
 		confirmed := v.Sets[0]
 		n1 := w.nodes[1]
-		deaf := func(is bool) { w.mu.Lock(); n1.deaf = is; w.mu.Unlock() }
-		deaf(true)
+		n1.setDeaf(true)
 		w.wish(0, "n0", "n1", "n2")
 		pass(time.Second)
 		if v, _ = w.Topic("t"); confirmed.Names("n1") || len(v.Sets[0].InSync) != 3 {
@@ -112,7 +111,7 @@ func TestRS11CopyMadeAgainMeanwhileStays(t *testing.T) {
 		if err != nil || left != "" {
 			t.Errorf("a copy in sync was given up: %q, %v", left, err)
 		}
-		deaf(false)
+		n1.setDeaf(false)
 		n1.hear()
 		must(t, w.nodes[0].store(1))
 	})
@@ -167,8 +166,7 @@ func TestRS9LeasesSurviveTwoHandOversAtOnce(t *testing.T) {
 		must(t, w.nodes[0].store(1))
 		ds, err := w.nodes[0].running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
 		must(t, err)
-		deaf := func(is bool) { w.mu.Lock(); n1.deaf = is; w.mu.Unlock() }
-		deaf(true)
+		n1.setDeaf(true)
 		w.wish(0, "n1", "n0", "n2")
 		pass(5 * time.Second)
 		v, _ := w.Topic("t")

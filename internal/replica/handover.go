@@ -32,6 +32,15 @@ type left struct {
 	Queue *lease.State `json:"queue"`
 }
 
+// at is the queue for who begins to lead at an epoch. At any other than its own there is none: the
+// hand-over may have failed, and the old leader gone on.
+func (l *left) at(epoch uint64) *lease.State {
+	if l.Epoch != epoch {
+		return nil
+	}
+	return l.Queue
+}
+
 // Left is what the node that led a partition until this epoch left off with; nil when the lead
 // came another way. Whoever has taken it up calls done: it is taken up once.
 func Left(fsys disk.FS, dir string, epoch uint64) (queue *lease.State, done func() error) {
@@ -47,10 +56,10 @@ func Left(fsys disk.FS, dir string, epoch uint64) (queue *lease.State, done func
 		return nil
 	}
 	var l left
-	if err != nil || json.Unmarshal(b, &l) != nil || l.Epoch != epoch {
+	if err != nil || json.Unmarshal(b, &l) != nil {
 		return nil, done // the positions say enough: some messages are delivered again
 	}
-	return l.Queue, done
+	return l.at(epoch), done
 }
 
 // Successor is the copy that a leader hands the lead to when its node stops; false when no

@@ -80,6 +80,10 @@ func TestRS1ToRS9AreEachNeeded(t *testing.T) {
 			m.commitWith(func(l *Lead, _ *model.ReplicaSet) { l.Pending = nil })
 		}},
 		{"RS2a taken in without what the leader began with", more, func(m *machine) { m.nextWith(func(l *Lead) { l.Began = 0 }) }},
+		{"RS2a taken in without what is committed", move, func(m *machine) { m.nextWith(func(l *Lead) { l.Committed = 0 }) }},
+		{"RS2a who is proposed counts towards the minimum", two, func(m *machine) {
+			m.commitWith(func(l *Lead, s *model.ReplicaSet) { *s = s.WithInSync(slices.Concat(s.InSync, l.Pending), l.MinInSync) })
+		}},
 		{"RS3 old leaders are heard", three, func(m *machine) { m.oldLeaders = true }},
 		{"RS3a metadata is old after a restart", crash, func(m *machine) { m.staleStart = true }},
 		{"RS3a proposals outlive a restart", move, func(m *machine) {
@@ -102,6 +106,12 @@ func TestRS1ToRS9AreEachNeeded(t *testing.T) {
 		}},
 		{"RS7 nobody takes over", three, func(m *machine) {
 			m.takeOver = func(s model.ReplicaSet, _ int, _ func(model.Volume) bool) (model.ReplicaSet, bool) { return s, false }
+		}},
+		{"RS7 any copy takes over", two, func(m *machine) {
+			m.takeOver = func(s model.ReplicaSet, least int, answers func(model.Volume) bool) (model.ReplicaSet, bool) {
+				s.Eligible = volumesOf(1<<nodes - 1)
+				return TakeOver(s, least, answers)
+			}
 		}},
 		{"RS7a a lowered minimum forgets who may lead", lowered, func(m *machine) {
 			m.commitWith(func(_ *Lead, s *model.ReplicaSet) { s.Eligible = nil })

@@ -13,8 +13,8 @@ import (
 // so a takeover may come at any time. What a node does it has synced, or never did: all but what a
 // leader appended, which may be on its way before.
 //
-// Not in it: leases, and what else lies beside a log. Nothing here runs at the same time, so the
-// race detector has nothing to find.
+// Not in it: leases, and what else lies beside a log: see model_queue_test.go. Nothing here runs at
+// the same time, so the race detector has nothing to find.
 const (
 	nodes     = 3
 	volumes   = 2 * nodes // n is the first volume of node n, n+nodes the blank one after it

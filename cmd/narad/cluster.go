@@ -14,7 +14,7 @@ import (
 
 func clusterCommand(r *remote) *cobra.Command {
 	return group("cluster", "Run a playground cluster; look at one, take a node out, or bring it back (for admins)",
-		clusterDev(r.stdio), clusterMembers(r), clusterWait(r), clusterPartitions(r), clusterMoves(r), clusterRebalance(r), clusterDecommission(r), clusterScaleIn(r), clusterRecover(r))
+		clusterDev(r), clusterMembers(r), clusterWait(r), clusterPartitions(r), clusterMoves(r), clusterRebalance(r), clusterDecommission(r), clusterScaleIn(r), clusterRecover(r))
 }
 
 // clusterMembers lists the members, and holds the verb that removes what is none.

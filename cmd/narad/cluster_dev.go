@@ -9,8 +9,8 @@ import (
 	"github.com/narad-mq/narad/internal/devcluster"
 )
 
-func clusterDev(io stdio) *cobra.Command {
-	o := devcluster.Options{Logs: io.out, Events: io.err}
+func clusterDev(r *remote) *cobra.Command {
+	o := devcluster.Options{Logs: r.out, Events: r.err}
 	c := &cobra.Command{
 		Use: "dev", Short: "Run a playground cluster on this machine", Args: cobra.NoArgs,
 		Long: "Run several nodes as processes on loopback, until Ctrl-C stops them all.\n\n" +
@@ -23,7 +23,7 @@ func clusterDev(io stdio) *cobra.Command {
 			if err := checkDevOptions(o, cmd.Flags().Changed("nodes")); err != nil {
 				return usageError{err}
 			}
-			err := devcluster.Run(cmd.Context(), o, func(dir string, nodes []devcluster.Running) { devClusterBanner(io, nodes, dir, o.Dir == "") })
+			err := devcluster.Run(cmd.Context(), o, func(dir string, nodes []devcluster.Running) { devClusterBanner(r.stdio, nodes, dir, o.Dir == "") })
 			if errors.As(err, &devcluster.MismatchError{}) {
 				return usageError{err}
 			}
@@ -35,6 +35,27 @@ func clusterDev(io stdio) *cobra.Command {
 	fl.StringVar(&o.Dir, "dir", "", "keep the data here")
 	fl.IntVar(&o.BasePort, "base-port", 0, "API of the first node; each node takes this port and the next (default 7942, or free ports)")
 	fl.StringVar(&o.LogLevel, "log-level", "warn", "what the nodes log: debug, info, warn or error")
+	c.AddCommand(clusterDevStart(r))
+	return c
+}
+
+func clusterDevStart(r *remote) *cobra.Command {
+	var dir string
+	c := &cobra.Command{
+		Use: "start <id> --dir <directory>", Short: "Start a node of a running playground cluster again", Args: cobra.ExactArgs(1),
+		Example: "  narad cluster dev start n3 --dir ./playground",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if dir == "" {
+				return usageError{errors.New("--dir is missing: the banner of 'narad cluster dev' shows it")}
+			}
+			addr, err := devcluster.StartNode(cmd.Context(), dir, args[0])
+			if err != nil {
+				return err
+			}
+			return r.say(map[string]string{"id": args[0], "addr": addr}, "%s runs at http://%s; 'narad cluster wait' ends once it has caught up.", args[0], addr)
+		},
+	}
+	c.Flags().StringVar(&dir, "dir", "", "the directory of the cluster, as its banner shows it")
 	return c
 }
 
@@ -72,8 +93,9 @@ func devClusterBanner(io stdio, nodes []devcluster.Running, dir string, scratch 
   narad consume orders --wait 5s -s http://%[2]s
   narad cluster members%[1]s
 
-`, flag, last.Addr)
-	fmt.Fprintf(io.out, "Each message is on three nodes: kill any one (kill -9 %d) and see. It is back after %s.\n", last.PID, devcluster.ComesBack)
+`, flag, nodes[1].Addr)
+	fmt.Fprintf(io.out, "Each message is on three nodes. Kill one, go on with the others, and start it again:\n\n  kill -9 %d\n  %s\n\n",
+		last.PID, devcluster.StartCommand(dir, last.ID))
 	if scratch {
 		fmt.Fprint(io.out, "Ctrl-C stops all nodes and removes their data.\n\n")
 		return

@@ -35,6 +35,10 @@ func TestClusterDevRefusals(t *testing.T) {
 		{[]string{"--log-level", "loud"}, exitUsage, `--log-level "loud": want debug, info, warn or error`},
 		{[]string{"--dir", dir, "--nodes", "3"}, exitUsage, `holds a cluster of 4; the nodes left out would count as dead`},
 		{[]string{"--dir", dir, "--base-port", "9000"}, exitUsage, `began on port 20000, which its nodes know each other by`},
+		{[]string{"start", "n3"}, exitUsage, `--dir is missing`},
+		{[]string{"start", "n3", "--dir", t.TempDir()}, exitFailure, `holds no cluster`},
+		{[]string{"start", "n5", "--dir", dir}, exitFailure, `has no node "n5", only n1 to n4`},
+		{[]string{"start", "n3", "--dir", dir}, exitFailure, `the cluster does not run`},
 		{[]string{"--dir", broken}, exitFailure, `lists 0 nodes, of which 0 formed the cluster`},
 		{[]string{"--dir", t.TempDir(), "--base-port", strconv.Itoa(min(port, basePortMax))}, exitFailure, `port `},
 	} {

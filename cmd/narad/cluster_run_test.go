@@ -121,7 +121,7 @@ func free(base, n int) bool {
 	return true
 }
 
-// A scratch cluster: one cluster of three, its logs prefixed, a killed node reported, and
+// A scratch cluster: one cluster of three, its logs prefixed, a killed node started again, and
 // nothing left of it at the end, also of a node that was paused.
 func TestClusterDevScratch(t *testing.T) {
 	testutil.Long(t)
@@ -146,15 +146,7 @@ func TestClusterDevScratch(t *testing.T) {
 			t.Errorf("no line begins with %q", prefix)
 		}
 	}
-	if err := syscall.Kill(pids[0], syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
-	testutil.Eventually(t, 10*time.Second, func() bool {
-		return strings.Contains(p.err.String(), "narad: n1 ended: signal: killed; 2 of 3 nodes are running")
-	}, "a report of the killed node")
-	if testutil.LongRun() {
-		testutil.Eventually(t, time.Minute, func() bool { return strings.Contains(p.err.String(), "narad: n1 is back: process ") }, "the node to come back")
-	}
+	t.Run("CLI21", func(t *testing.T) { killAndStartAsTheBannerSays(t, p) })
 	if err := syscall.Kill(pids[1], syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
@@ -172,6 +164,24 @@ func TestClusterDevScratch(t *testing.T) {
 			t.Errorf("process %d still runs", pid)
 		}
 	}
+}
+
+func killAndStartAsTheBannerSays(t *testing.T, p *playground) {
+	urls, pids := p.nodes(t)
+	shown := regexp.MustCompile(fmt.Sprintf(`kill -9 %d\n  narad (.*)\n`, pids[2])).FindStringSubmatch(p.out.String())
+	if shown == nil || strings.Contains(p.out.String(), "-s "+urls[2]) {
+		t.Fatalf("want a kill and a start of the node that no command talks to: %s", p.out.String())
+	}
+	if err := syscall.Kill(pids[2], syscall.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	for range 2 { // the second time it runs already
+		out, _ := must(t, "", strings.Fields(shown[1])...)
+		want(t, "start", out, "n3 runs at "+urls[2]+";.*\n")
+	}
+	must(t, "", "cluster", "wait", "--timeout", "1m", "-s", urls[2])
+	testutil.Eventually(t, time.Minute, func() bool { return strings.Contains(p.err.String(), "is back") }, "a report of the start")
+	want(t, "the reports", p.err.String(), `narad: n3 ended: signal: killed; 2 of 3 nodes are running.*\n  narad `+regexp.QuoteMeta(shown[1])+`\nnarad: n3 is back: process \d+\n`)
 }
 
 // changesThroughEveryNode makes topics on each node and reads them back there at once

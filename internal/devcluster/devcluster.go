@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/narad-mq/narad/internal/config"
+	"github.com/narad-mq/narad/internal/disk"
 )
 
 // Sizes of a playground cluster. Fewer than three nodes cannot lose one and go on.
@@ -54,6 +55,14 @@ func Run(ctx context.Context, o Options, ready func(dir string, nodes []Running)
 	if o.Dir, err = filepath.Abs(o.Dir); err != nil {
 		return err
 	}
+	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
+		return err
+	}
+	unlock, err := disk.Lock(filepath.Join(o.Dir, lockFile))
+	if err != nil {
+		return fmt.Errorf("run a cluster in %s: %w", o.Dir, err)
+	}
+	defer func() { err = errors.Join(err, unlock()) }()
 	l, err := openLayout(o)
 	if err != nil {
 		return err
@@ -81,11 +90,11 @@ func Run(ctx context.Context, o Options, ready func(dir string, nodes []Running)
 		nodes = append(nodes, Running{ID: p.node.ID, Addr: p.node.api(), PID: p.cmd.Process.Pid})
 	}
 	ready(o.Dir, nodes)
-	return s.watch(ctx, o.Events)
+	return s.watch(ctx, o)
 }
 
-// newSecret is what the nodes of one run prove to each other. It is kept nowhere: they
-// all start and stop together.
+// newSecret is what the nodes of one run prove to each other. It is kept nowhere: one
+// process starts them all.
 func newSecret() (string, error) {
 	var b [32]byte
 	if _, err := rand.Read(b[:]); err != nil {

@@ -33,9 +33,6 @@ const layoutFile = "cluster.json"
 
 // openLayout reads the layout of o.Dir and grows it to o.Nodes, or makes a new one.
 func openLayout(o Options) (layout, error) {
-	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
-		return layout{}, err
-	}
 	l, err := readLayout(o.Dir)
 	if err != nil {
 		return layout{}, err

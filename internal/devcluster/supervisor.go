@@ -24,7 +24,6 @@ const (
 	stopWait   = 30 * time.Second       // for graceful stops; then they are killed
 	outputWait = 2 * time.Second        // for what a process printed last
 	oneSignal  = time.Second            // in which several signals count as one: some tools send two
-	ComesBack  = 15 * time.Second       // a node that ended is away: others take over in 5
 )
 
 // supervisor runs the nodes of a playground cluster and passes their logs on. Its
@@ -34,7 +33,6 @@ type supervisor struct {
 	processes []*process
 	exits     chan exit // one for each process
 	running   int
-	http      http.Client
 	// quiet stops passing logs on once the nodes stop: each of them then complains of the
 	// others' absence. One that fails to stop is still told of by its exit code.
 	quiet bool
@@ -44,7 +42,6 @@ type process struct {
 	node  node
 	cmd   *exec.Cmd
 	ended bool
-	due   time.Time // it starts again, once it has ended
 }
 
 // exit is the end of a process.
@@ -55,7 +52,7 @@ type exit struct {
 
 func newSupervisor(out io.Writer, quiet bool) *supervisor {
 	runtime.LockOSThread() // a child ends with the thread that started it: see ownProcessGroup
-	return &supervisor{out: &syncWriter{w: out}, exits: make(chan exit, NodesMax), http: http.Client{Timeout: readyProbe}, quiet: quiet}
+	return &supervisor{out: &syncWriter{w: out}, exits: make(chan exit, NodesMax), quiet: quiet}
 }
 
 // start runs "narad serve" with an environment.
@@ -110,7 +107,7 @@ func (s *supervisor) awaitReady(ctx context.Context) error {
 	defer tick.Stop()
 	for _, p := range s.processes {
 		for {
-			why := s.notReady(ctx, p.node)
+			why := p.node.probe(ctx, "/readyz")
 			if why == "" {
 				break
 			}
@@ -129,13 +126,14 @@ func (s *supervisor) awaitReady(ctx context.Context) error {
 	return nil
 }
 
-// notReady is why a node does not say it is ready; "" = it does.
-func (s *supervisor) notReady(ctx context.Context, n node) string {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.api()+"/readyz", nil)
+// probe is why the node does not answer 200 at path; "" = it does.
+func (n node) probe(ctx context.Context, path string) string {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.api()+path, nil)
 	if err != nil {
 		return err.Error()
 	}
-	resp, err := s.http.Do(req)
+	req.Close = true
+	resp, err := (&http.Client{Timeout: readyProbe}).Do(req)
 	if err != nil {
 		return err.Error()
 	}
@@ -150,38 +148,36 @@ func (s *supervisor) notReady(ctx context.Context, n node) string {
 	return strings.TrimSpace(string(body))
 }
 
-// watch reports every process that ends, and starts it again after a while, until ctx ends or no
-// process is left.
-func (s *supervisor) watch(ctx context.Context, errOut io.Writer) error {
-	tick := time.NewTicker(time.Second)
-	defer tick.Stop()
-	for s.running > 0 {
+// watch reports every process that ends, and starts it again when StartNode asks, until ctx ends.
+func (s *supervisor) watch(ctx context.Context, o Options) error {
+	for {
+		var look <-chan time.Time
+		if s.running < len(s.processes) {
+			look = time.After(readyPoll)
+		}
 		select {
 		case e := <-s.exits:
 			s.note(e)
-			e.p.due = time.Now().Add(ComesBack)
-			fmt.Fprintf(errOut, "narad: %s; %d of %d nodes are running. It starts again in %s.\n", e, s.running, len(s.processes), ComesBack)
-		case now := <-tick.C:
+			fmt.Fprintf(o.Events, "narad: %s; %d of %d nodes are running. Start it again with\n  %s\n", e, s.running, len(s.processes), StartCommand(o.Dir, e.p.node.ID))
+		case <-look:
 			for _, p := range s.processes {
-				if !p.ended || now.Before(p.due) {
+				if !p.ended || os.Remove(requestFile(o.Dir, p.node.ID)) != nil {
 					continue
 				}
 				if err := s.run(p, p.cmd.Path, p.cmd.Env); err != nil {
 					return fmt.Errorf("start %s again: %w", p.node.ID, err)
 				}
-				fmt.Fprintf(errOut, "narad: %s is back: process %d\n", p.node.ID, p.cmd.Process.Pid)
+				fmt.Fprintf(o.Events, "narad: %s is back: process %d\n", p.node.ID, p.cmd.Process.Pid)
 			}
 		case <-ctx.Done():
 			return nil
 		}
 	}
-	return fmt.Errorf("none of the %d nodes is running any more", len(s.processes))
 }
 
 // stop ends every process gracefully, and returns when all have ended. A second signal,
 // or too long a wait, kills them.
 func (s *supervisor) stop(errOut io.Writer) {
-	s.http.CloseIdleConnections()
 	again := make(chan os.Signal, 1)
 	signal.Notify(again, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(again)

@@ -4,8 +4,11 @@ import (
 	"crypto/x509"
 	"errors"
 	"net/http"
+	"regexp"
 	"strings"
 	"syscall"
+
+	"github.com/spf13/cobra"
 
 	"github.com/narad-mq/narad/client"
 )
@@ -29,4 +32,39 @@ func advice(err error) string {
 		return "User and password come from --user and --password-stdin, NARAD_USER and NARAD_PASS, or 'narad ctx add'."
 	}
 	return ""
+}
+
+// clientPrefix is how the errors of package client begin, wherever in a chain they stand.
+var clientPrefix = regexp.MustCompile(`(?m)(^|: )narad( client)?: `)
+
+// errorText is an error for a line that says already whose it is.
+func errorText(err error) string { return clientPrefix.ReplaceAllString(err.Error(), "$1") }
+
+// didYouMean is a line that names the commands an unknown verb may stand for: those of that name
+// anywhere, else those of a similar one in its place. "" = none.
+func didYouMean(parent *cobra.Command, args []string) string {
+	if !parent.HasSubCommands() || len(args) == 0 {
+		return ""
+	}
+	meant := commandsNamed(parent.Root(), args[0])
+	if meant == nil {
+		parent.SuggestionsMinimumDistance = 2
+		for _, name := range parent.SuggestionsFor(args[0]) {
+			meant = append(meant, parent.CommandPath()+" "+name)
+		}
+	}
+	if meant == nil {
+		return ""
+	}
+	return "\nDid you mean '" + strings.Join(meant, "' or '") + "'?"
+}
+
+func commandsNamed(below *cobra.Command, name string) (paths []string) {
+	for _, c := range below.Commands() {
+		if c.Name() == name || c.HasAlias(name) {
+			paths = append(paths, c.CommandPath())
+		}
+		paths = append(paths, commandsNamed(c, name)...)
+	}
+	return paths
 }

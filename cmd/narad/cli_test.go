@@ -69,7 +69,7 @@ func TestCommandsAgainstANode(t *testing.T) {
 	for _, verb := range []string{"create", "alter"} {
 		topic := map[string]string{"create": "many", "alter": "orders"}[verb]
 		code, _, errOut := cli(t, "", "topic", verb, topic, "--replicas", "3", "--min-in-sync", "2")
-		want(t, "copies on one node", errOut, `narad: `+verb+` topic "`+topic+`": narad: 409: conflict: replicas 3, want at most 1: so many members are alive and not being decommissioned\n`)
+		want(t, "copies on one node", errOut, `narad: `+verb+` topic "`+topic+`": 409: conflict: replicas 3, want at most 1: so many members are alive and not being decommissioned\n`)
 		if code != exitFailure {
 			t.Errorf("topic %s: exit code %d, want %d", verb, code, exitFailure)
 		}
@@ -83,7 +83,7 @@ func TestCommandsAgainstANode(t *testing.T) {
 	must(t, "", "ack", "orders", handle, "--extend")
 	must(t, "", "ack", "orders", handle)
 	code, _, errOut := cli(t, "", "ack", "orders", handle)
-	want(t, "second ack", errOut, `narad: `+handle+`: narad: 410: receipt handle no longer matches an active reservation\n`)
+	want(t, "second ack", errOut, `narad: `+handle+`: 410: receipt handle no longer matches an active reservation\n`)
 	if code != exitFailure {
 		t.Errorf("second ack: exit code %d, want %d", code, exitFailure)
 	}
@@ -131,7 +131,7 @@ func TestCommandsAgainstANode(t *testing.T) {
 	must(t, "", "cluster", "decommission", "n1", "--abort")
 	_, _, errOut = cli(t, "", "cluster", "decommission", "n1", "--status")
 	want(t, "cluster decommission --status", errOut, `narad: decommission "n1": it is not being decommissioned\n`)
-	if code, _, errOut = cli(t, "", "cluster", "members", "forget", "n1"); code != exitFailure || !strings.HasPrefix(errOut, `narad: forget server "n1": narad: `) {
+	if code, _, errOut = cli(t, "", "cluster", "members", "forget", "n1"); code != exitFailure || !strings.HasPrefix(errOut, `narad: forget server "n1": 4`) {
 		t.Errorf("forget of the only member: exit code %d, %s", code, errOut)
 	}
 
@@ -142,7 +142,7 @@ func TestCommandsAgainstANode(t *testing.T) {
 	}
 	must(t, "", "topic", "delete", "orders", "--force")
 	code, _, errOut = cli(t, "", "topic", "describe", "orders")
-	want(t, "describe of a deleted topic", errOut, `narad: describe topic "orders": narad: 404: topic not found\n`)
+	want(t, "describe of a deleted topic", errOut, `narad: describe topic "orders": 404: topic not found\n`)
 	if code != exitFailure {
 		t.Errorf("describe of a deleted topic: exit code %d, want %d", code, exitFailure)
 	}
@@ -193,7 +193,7 @@ func TestProduceLinesSaysWhatMayBeStored(t *testing.T) {
 		}))
 		defer s.Close()
 		_, _, errOut := cli(t, "a\nb\n", "produce", "lines", "-s", s.URL, "--lines")
-		want(t, "produce --lines", errOut, `(?s).*0 messages accepted; the batch of lines 1 to 2 of standard input `+outcome+`: narad: 404.*`)
+		want(t, "produce --lines", errOut, `(?s).*0 messages accepted; the batch of lines 1 to 2 of standard input `+outcome+`: 404.*`)
 	}
 }
 

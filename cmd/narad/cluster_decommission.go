@@ -132,7 +132,7 @@ func (d departure) String() string {
 	if s := m.NodeStatus; s != nil {
 		text += fmt.Sprintf("; it hands on %d messages", s.DispatchBacklog)
 	} else {
-		text += "; " + m.StatusError
+		text += "; it does not answer"
 	}
 	for _, b := range m.Blocked {
 		text += "\n  blocked: " + b.Message

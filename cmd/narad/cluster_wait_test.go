@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/narad-mq/narad/client"
+	"github.com/narad-mq/narad/internal/testutil"
 )
 
 func TestCLI20WhatClusterWaitWaitsFor(t *testing.T) {
@@ -27,5 +28,20 @@ func TestCLI20WhatClusterWaitWaitsFor(t *testing.T) {
 	code, _, said := cli(t, "", "cluster", "wait", "--timeout", "0", "-s", "127.0.0.1:1")
 	if code != exitFailure || !strings.Contains(said, "127.0.0.1:1 is not ready") {
 		t.Errorf("without a node: exit code %d, %s", code, said)
+	}
+}
+
+func TestCLI20AnAddressOfNoMemberIsWaitedForOnlyInTheFlag(t *testing.T) {
+	noLogin(t)
+	node := testutil.NewNode(t, t.TempDir())
+	node.Start()
+	must(t, "", "cluster", "wait", "--timeout", "1m", "-s", node.URL)
+	servers := "127.0.0.1:1," + node.URL
+	must(t, "", "ctx", "add", "old", "-s", servers)
+	_, said := must(t, "", "cluster", "wait", "--timeout", "1m")
+	want(t, "from a context", said, `(?s).*warning: no member is at http://127.0.0.1:1: .*`)
+	code, _, said := cli(t, "", "cluster", "wait", "--timeout", "0", "-s", servers)
+	if code != exitFailure || !strings.Contains(said, "127.0.0.1:1 is no member") {
+		t.Errorf("from --server: exit code %d, %s", code, said)
 	}
 }

@@ -88,7 +88,7 @@ func (f *consumeFlags) run(ctx context.Context, cl *client.Client, r *remote, to
 		case err != nil && !client.Retryable(err):
 			return fmt.Errorf("consume %q: %w", topic, err)
 		case err != nil:
-			fmt.Fprintf(r.err, "narad: consume %q: %v; trying again\n", topic, err)
+			fmt.Fprintf(r.err, "narad: consume %q: %v; trying again\n", topic, errorText(err))
 			if !pause(ctx, delay) {
 				return nil
 			}
@@ -184,7 +184,7 @@ func replayCommand(r *remote) *cobra.Command {
 			for d, err := range cl.Replay(cmd.Context(), args[0], o) {
 				switch {
 				case errors.Is(err, client.ErrUnreadable):
-					fmt.Fprintf(r.err, "narad: %v; going on behind it\n", err)
+					fmt.Fprintf(r.err, "narad: %v; going on behind it\n", errorText(err))
 					continue
 				case client.Retryable(err):
 					missing = append(missing, err)

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,12 +56,12 @@ func run(ctx context.Context, args []string, io stdio) int {
 	case err == nil:
 		return exitOK
 	case errors.As(err, &usage):
-		fmt.Fprintf(io.err, "narad: %v\nRun '%s --help' for usage.\n", err, cmd.CommandPath())
+		fmt.Fprintf(io.err, "narad: %v\nRun '%s --help' for usage.\n", errorText(err), cmd.CommandPath())
 		return exitUsage
 	case errors.Is(err, context.Canceled) && ctx.Err() != nil:
 		return exitFailure
 	}
-	fmt.Fprintf(io.err, "narad: %v\n", err)
+	fmt.Fprintf(io.err, "narad: %v\n", errorText(err))
 	if text := advice(err); text != "" {
 		fmt.Fprintln(io.err, text)
 	}
@@ -83,7 +84,7 @@ func newRoot(io stdio) *cobra.Command {
 	root.SetIn(io.in)
 	root.SetOut(io.out)
 	root.SetErr(io.err)
-	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
+	root.SetFlagErrorFunc(flagError)
 	rem := newRemote(io, root)
 	root.AddCommand(
 		serveCommand(io), serverCommand(rem), versionCommand(rem), contextCommand(rem),
@@ -95,12 +96,20 @@ func newRoot(io stdio) *cobra.Command {
 	return root
 }
 
+// flagError makes a wrong flag a usage error. After an unknown verb the mistake is the verb.
+func flagError(cmd *cobra.Command, err error) error {
+	if cmd.HasSubCommands() {
+		err = cmp.Or(cmd.ValidateArgs(cmd.Flags().Args()), err)
+	}
+	return usageError{err}
+}
+
 // strict makes a wrong number of arguments and an unknown verb usage errors.
 func strict(cmd *cobra.Command) {
 	if check := cmd.Args; check != nil {
 		cmd.Args = func(c *cobra.Command, args []string) error {
 			if err := check(c, args); err != nil {
-				return usageError{err}
+				return usageError{fmt.Errorf("%w%s", err, didYouMean(c, args))}
 			}
 			return nil
 		}

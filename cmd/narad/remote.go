@@ -184,9 +184,9 @@ func warnings(w io.Writer) *slog.Logger {
 
 // ask makes the body of a verb that asks a node, and prints what it answers, if
 // anything. A failure is told as what was being done to the arguments.
-func (r *remote) ask(doing string, f func(ctx context.Context, cl *client.Client, args []string) (any, error)) func(*cobra.Command, []string) error {
+func (r *remote) ask(doing string, f func(ctx context.Context, cl *client.Client, args []string) (any, error), opts ...client.Option) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
-		cl, err := r.open()
+		cl, err := r.open(opts...)
 		if err != nil {
 			return err
 		}

@@ -41,10 +41,10 @@ func TestUserAndSchemaCommands(t *testing.T) {
 		t.Errorf("a payload the schema refuses: exit code %d, want %d", code, exitFailure)
 	}
 	_, _, errOut = cli(t, "{\"id\":1}\n\n{}\n{\"id\":2}\n", "produce", "orders", "--lines")
-	want(t, "a line the schema refuses", errOut, `(?s).*lines 1 to 4 of standard input was refused for line 3: narad: 400: [^m].*`)
+	want(t, "a line the schema refuses", errOut, `(?s).*lines 1 to 4 of standard input was refused for line 3: 400: [^m].*`)
 	must(t, "", "produce", "orders", `{"id":1}`, "-u", "svc", "-p", "svc-s3cret")
 	code, _, errOut = cli(t, "", "consume", "orders", "-u", "svc", "-p", "svc-s3cret")
-	want(t, "consume without the grant", errOut, `narad: consume "orders": narad: 403: consume not allowed on this topic\n`)
+	want(t, "consume without the grant", errOut, `narad: consume "orders": 403: consume not allowed on this topic\n`)
 	if code != exitFailure {
 		t.Errorf("consume without the grant: exit code %d, want %d", code, exitFailure)
 	}
@@ -58,12 +58,12 @@ func TestUserAndSchemaCommands(t *testing.T) {
 
 	must(t, "new-s3cret\n", "user", "password", "svc", "--user-password-stdin")
 	_, _, errOut = cli(t, "", "topic", "list", "-u", "svc", "-p", "svc-s3cret")
-	want(t, "the old password", errOut, `narad: list topics: narad: 401: invalid credentials\nUser and password come from .*\n`)
+	want(t, "the old password", errOut, `narad: list topics: 401: invalid credentials\nUser and password come from .*\n`)
 	must(t, "", "topic", "list", "-u", "svc", "-p", "new-s3cret")
 	must(t, "own-s3cret\n", "user", "password", "svc", "-u", "svc", "-p", "new-s3cret", "--user-password-stdin")
 	must(t, "", "user", "rm", "svc")
 	_, _, errOut = cli(t, "", "user", "rm", "svc")
-	want(t, "a user that is gone", errOut, `narad: remove user "svc": narad: 404: user not found\n`)
+	want(t, "a user that is gone", errOut, `narad: remove user "svc": 404: user not found\n`)
 	for _, args := range [][]string{
 		{"user", "add", "x"}, {"user", "add", "x", "--user-password", "p", "--grant", "own:x"}, {"user", "grant", "x"},
 		{"user", "add", "x", "--user-password-stdin", "--password-stdin"}, {"topic", "create", "x", "--schema", "{"},

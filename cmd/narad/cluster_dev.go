@@ -1,8 +1,10 @@
 package main
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
+	"io"
 
 	"github.com/spf13/cobra"
 
@@ -23,7 +25,18 @@ func clusterDev(r *remote) *cobra.Command {
 			if err := checkDevOptions(o, cmd.Flags().Changed("nodes")); err != nil {
 				return usageError{err}
 			}
-			err := devcluster.Run(cmd.Context(), o, func(dir string, nodes []devcluster.Running) { devClusterBanner(r.stdio, nodes, dir, o.Dir == "") })
+			if r.json {
+				o.Logs = r.err
+			}
+			err := devcluster.Run(cmd.Context(), o, func(dir string, nodes []devcluster.Running) error {
+				if r.json {
+					return printJSON(r.out, map[string]any{"dir": dir, "nodes": nodes})
+				}
+				var banner bytes.Buffer // one write, so that no node logs into the middle of it
+				devClusterBanner(&banner, nodes, dir, o.Dir == "")
+				_, err := banner.WriteTo(r.out)
+				return err
+			})
 			if errors.As(err, &devcluster.MismatchError{}) {
 				return usageError{err}
 			}
@@ -77,28 +90,28 @@ func checkDevOptions(o devcluster.Options, nodesGiven bool) error {
 }
 
 // devClusterBanner says that the cluster is ready, and what to type.
-func devClusterBanner(io stdio, nodes []devcluster.Running, dir string, scratch bool) {
-	fmt.Fprintf(io.out, "\nnarad  cluster of %d nodes: auth OFF, bound to loopback only\n\n", len(nodes))
+func devClusterBanner(w io.Writer, nodes []devcluster.Running, dir string, scratch bool) {
+	fmt.Fprintf(w, "\nnarad  cluster of %d nodes: auth OFF, bound to loopback only\n\n", len(nodes))
 	for _, n := range nodes {
-		fmt.Fprintf(io.out, "  %s  http://%s  process %d\n", n.ID, n.Addr, n.PID)
+		fmt.Fprintf(w, "  %s  http://%s  process %d\n", n.ID, n.Addr, n.PID)
 	}
 	first, last := nodes[0], nodes[len(nodes)-1]
 	flag := ""
 	if first.Addr != defaultServer {
 		flag = " -s http://" + first.Addr
 	}
-	fmt.Fprintf(io.out, `
+	fmt.Fprintf(w, `
   narad topic create orders%[1]s
   narad produce orders '{"hello":"world"}'%[1]s
   narad consume orders --wait 5s -s http://%[2]s
   narad cluster members%[1]s
 
 `, flag, nodes[1].Addr)
-	fmt.Fprintf(io.out, "Each message is on three nodes. Kill one, go on with the others, and start it again:\n\n  kill -9 %d\n  %s\n\n",
+	fmt.Fprintf(w, "Each message is on three nodes. Kill one, go on with the others, and start it again:\n\n  kill -9 %d\n  %s\n\n",
 		last.PID, devcluster.StartCommand(dir, last.ID))
 	if scratch {
-		fmt.Fprint(io.out, "Ctrl-C stops all nodes and removes their data.\n\n")
+		fmt.Fprint(w, "Ctrl-C stops all nodes and removes their data.\n\n")
 		return
 	}
-	fmt.Fprintf(io.out, "Ctrl-C stops all nodes; their data stays in %s.\n\n", dir)
+	fmt.Fprintf(w, "Ctrl-C stops all nodes; their data stays in %s.\n\n", dir)
 }

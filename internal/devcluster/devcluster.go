@@ -39,13 +39,13 @@ type MismatchError struct{ error }
 
 // Running is a node that was started.
 type Running struct {
-	ID   string
-	Addr string // host:port of its API
-	PID  int
+	ID   string `json:"id"`
+	Addr string `json:"addr"` // host:port of its API
+	PID  int    `json:"pid"`
 }
 
 // Run runs the cluster until ctx ends. It calls ready once every node is, with their directory.
-func Run(ctx context.Context, o Options, ready func(dir string, nodes []Running)) (err error) {
+func Run(ctx context.Context, o Options, ready func(dir string, nodes []Running) error) (err error) {
 	if o.Dir == "" {
 		if o.Dir, err = os.MkdirTemp("", "narad-cluster-"); err != nil {
 			return err
@@ -89,7 +89,9 @@ func Run(ctx context.Context, o Options, ready func(dir string, nodes []Running)
 	for _, p := range s.processes {
 		nodes = append(nodes, Running{ID: p.node.ID, Addr: p.node.api(), PID: p.cmd.Process.Pid})
 	}
-	ready(o.Dir, nodes)
+	if err := ready(o.Dir, nodes); err != nil {
+		return err
+	}
 	return s.watch(ctx, o)
 }
 

@@ -9,6 +9,8 @@ initialClusterSize: 3
 clusterPeerCount: 0
 # Approves a lower replicaCount of exactly this size.
 allowScaleInTo: 0
+# Installs pods that have their volumes and settings and run no node, for `narad restore`.
+awaitRestore: false
 
 # A Job before each upgrade and rollback: no pod is deleted while it is a member.
 scaleInGuard:

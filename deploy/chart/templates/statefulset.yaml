@@ -50,7 +50,14 @@ spec:
         - name: narad
           {{- include "narad.container" . | nindent 10 }}
           args:
+            {{- if $v.awaitRestore }}
+            # The image has no sleep: this waits for a node that nobody starts.
+            - server
+            - health
+            - --wait=720h
+            {{- else }}
             - serve
+            {{- end }}
             {{- if $v.narad.config }}
             - --config=/etc/narad/narad.json
             {{- end }}
@@ -87,6 +94,7 @@ spec:
             {{- if $v.narad.pprof.enabled }}
             - {name: pprof, containerPort: {{ $v.service.ports.pprof }}, protocol: TCP}
             {{- end }}
+          {{- if not $v.awaitRestore }}
           # Whether a node is alive must not queue behind its clients; whether it is ready must.
           {{- $scheme := include "narad.scheme" . | upper }}
           {{- range $probe, $timing := pick $v "startupProbe" "livenessProbe" }}
@@ -101,6 +109,7 @@ spec:
           readinessProbe:
             httpGet: {path: /readyz, port: api, scheme: {{ $scheme }}}
             {{- toYaml $v.readinessProbe | nindent 12 }}
+          {{- end }}
           resources: {{- toYaml $v.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/narad}

@@ -32,6 +32,9 @@
 {{- if and (not $v.security.enabled) (include "narad.remotes" $v.remotes) }}
 {{- fail "remotes settings require security.enabled." }}
 {{- end }}
+{{- if and $v.awaitRestore (or .Release.IsUpgrade (not $v.persistence.enabled)) }}
+{{- fail "awaitRestore runs no nodes: it is for helm install, with persistence.enabled. After the restore, uninstall, and install without it." }}
+{{- end }}
 {{- if and $v.serviceMonitor.enabled (not $v.metrics.enabled) }}
 {{- fail "serviceMonitor.enabled requires metrics.enabled." }}
 {{- end }}

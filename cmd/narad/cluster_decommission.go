@@ -63,6 +63,9 @@ func (f *decommissionFlags) follow(ctx context.Context, cl *client.Client, r *re
 	last := ""
 	for seen := !f.status; ; seen = true { // one that was never a member is a typing error
 		d, err := leaving(ctx, cl, id)
+		if f.wait && last != "" && client.Retryable(err) && pause(ctx, leavingEvery) {
+			continue // as while a leader that leaves hands over
+		}
 		if err != nil {
 			return err
 		}
@@ -133,6 +136,9 @@ func (d departure) String() string {
 		text += fmt.Sprintf("; it hands on %d messages", s.DispatchBacklog)
 	} else {
 		text += "; it does not answer"
+	}
+	if m.Status == "dead" && m.OwnedPartitions+m.Copies+len(m.Blocked) == 0 {
+		text += "\n  blocked: it may have messages that nobody else has: bring it back, or give them up with --accept-loss"
 	}
 	for _, b := range m.Blocked {
 		text += "\n  blocked: " + b.Message

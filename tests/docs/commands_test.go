@@ -26,11 +26,18 @@ func scripts(t *testing.T, name string) []string {
 	})
 }
 
+// shellBlocks are those of a document, or with "name#A#B" those from its heading A up to B.
 func shellBlocks(t *testing.T, name string) []string {
 	t.Helper()
-	doc, err := os.ReadFile(filepath.Join("..", "..", name))
+	file, part, _ := strings.Cut(name, "#")
+	doc, err := os.ReadFile(filepath.Join("..", "..", file))
 	if err != nil {
 		t.Fatal(err)
+	}
+	if from, to, ok := strings.Cut(part, "#"); ok {
+		if doc = regexp.MustCompile("(?s)# " + from + ".*?# " + to).Find(doc); doc == nil {
+			t.Fatalf("%s has no headings %q and %q", file, from, to)
+		}
 	}
 	var out []string
 	for _, m := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(string(doc), -1) {
@@ -96,7 +103,7 @@ func TestCommandsForASecuredNode(t *testing.T) {
 func TestCommandsForACluster(t *testing.T) {
 	testutil.Long(t)
 	url := playground(t)
-	runScripts(t, "docs/clusters.md", &testutil.Node{URL: url, Dir: t.TempDir()})
+	runScripts(t, "docs/clusters.md#Try it#Grow it", &testutil.Node{URL: url, Dir: t.TempDir()})
 }
 
 // playground runs "narad cluster dev" and returns the URL of its first node. The ports are

@@ -7,7 +7,9 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -15,17 +17,47 @@ import (
 	"github.com/narad-mq/narad/internal/testutil"
 )
 
-// The way to a secured cluster and through its upgrade, in one shell, word for word: but for the
-// addresses, which are a corner of the loopback network that no other test has.
+// Both mostly wait, so they run side by side even where -parallel is 1.
 func TestTheWayToASecuredCluster(t *testing.T) {
 	testutil.Long(t)
+	var wg sync.WaitGroup
+	wg.Go(func() { t.Run("upgrade", rehearseUpgrade) })
+	wg.Go(func() { t.Run("grow, shrink, replace", rehearseChangesOfMembers) })
+	wg.Wait()
+}
+
+func rehearseUpgrade(t *testing.T) {
+	out := rehearse(t, shellBlocks(t, "docs/secure-cluster.md"))
+	if strings.Count(out, "all copies in sync") != 5 || !strings.Contains(out, `{"id":1}`) {
+		t.Error("want a whole cluster five times, and its message after the upgrade")
+	}
+}
+
+func rehearseChangesOfMembers(t *testing.T) {
+	all := shellBlocks(t, "docs/secure-cluster.md")
+	out := rehearse(t, slices.Concat(
+		shellBlocks(t, "docs/secure-cluster.md#A secured cluster#Renew"),
+		shellBlocks(t, "docs/clusters.md#Grow it#Lose a node"),
+		[]string{"./narad consume orders --wait 1m\n"},
+		all[len(all)-1:], // the end of the rehearsal
+	))
+	for _, want := range []string{"n4 is no member any more", "n3 is no member any more", `{"id":1}`} {
+		if !strings.Contains(out, want) {
+			t.Errorf("%s was not printed", want)
+		}
+	}
+}
+
+// rehearse runs blocks in one shell, word for word: but for the addresses, which are a corner of
+// the loopback network that no other test has.
+func rehearse(t *testing.T, blocks []string) (printed string) {
 	needs(t, "bash", "curl", "openssl")
 	dir := t.TempDir()
 	if err := os.Symlink(testutil.Binary(t), filepath.Join(dir, "narad")); err != nil {
 		t.Fatal(err)
 	}
 	elsewhere := strings.NewReplacer("127.0.0.", fmt.Sprintf("127.%d.%d.", 100+rand.N(100), rand.N(256)), ":794", ":894")
-	script := elsewhere.Replace(strings.Join(shellBlocks(t, "docs/secure-cluster.md"), ""))
+	script := elsewhere.Replace(strings.Join(blocks, ""))
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-c", strictShell+"trap 'tail -n 20 n?/narad.log' ERR\n"+script)
@@ -36,7 +68,8 @@ func TestTheWayToASecuredCluster(t *testing.T) {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // the nodes that it left
 	}
 	t.Logf("%s", out)
-	if err != nil || strings.Count(string(out), "all copies in sync") != 5 || !strings.Contains(string(out), `{"id":1}`) {
-		t.Errorf("%v; want a whole cluster five times, and its message after the upgrade", err)
+	if err != nil {
+		t.Fatal(err)
 	}
+	return string(out)
 }

@@ -276,7 +276,7 @@ var accessChecks = map[string]check{
 		if a := p.ask(s, "GET /v1/cluster/members?detail=true", ""); a.status != 200 || !strings.Contains(a.body, `"leader":true`) {
 			a.fatalf("want the one member there is")
 		}
-		p.ask(s, "GET /v1/cluster/moves?detail=false", "").is(200, `{"moves":[]}`)
+		p.ask(s, "GET /v1/cluster/moves?detail=false", "").is(200, `{"moves":[…`)
 		for _, line := range []string{"GET /v1/cluster/members?detail=1", "GET /v1/cluster/moves?detail=1"} {
 			p.ask(s, line, "").is(400, "invalid argument: detail must be true or false")
 		}
@@ -290,14 +290,14 @@ var accessChecks = map[string]check{
 	"MV-2": func(p *probe) {
 		s := p.secured()
 		p.newTopic(s)
-		p.ask(s, "GET /v1/cluster/partitions?limit=1000", "").is(200, `…"partition":0,"leader":"…"replicas":["…"in_sync":["…`)
+		p.ask(s, "GET /v1/cluster/partitions?limit=1000", "").says(200, `"partition":0,"leader":"`, `"replicas":["`, `"in_sync":["`)
 		p.ask(s, "GET /v1/cluster/partitions?page_token=~", "").is(200, `{"next_page_token":"","partitions":[]}`)
 		p.ask(s, "GET /v1/cluster/partitions?limit=0", "").is(400, "invalid argument: limit must be an integer of at least 1")
 	},
 	"MV-3": func(p *probe) {
 		s := p.secured()
 		for _, query := range []string{"?dry_run=true", ""} {
-			p.ask(s, "POST /v1/cluster/rebalance"+query, "").is(200, `{"moves":[…]}`)
+			p.ask(s, "POST /v1/cluster/rebalance"+query, "").is(200, `{"moves":[…`)
 		}
 		p.ask(s, "POST /v1/cluster/rebalance?dry_run=1", "").is(400, "invalid argument: dry_run must be true or false")
 	},

@@ -96,7 +96,7 @@ func (p *probe) ask(s *server, line, body string, headers ...string) *answer {
 	ctx, cancel := context.WithTimeout(context.Background(), answerTimeout)
 	defer cancel()
 	a, err := s.send(ctx, line, body, headers)
-	for err == nil && s.moved(ctx, a) {
+	for err == nil && (a.checkGoesOn() || s.moved(ctx, a)) {
 		a, err = s.send(ctx, line, body, headers)
 	}
 	if err != nil {
@@ -104,6 +104,12 @@ func (p *probe) ask(s *server, line, body string, headers ...string) *answer {
 	}
 	a.p = p
 	return a
+}
+
+// checkGoesOn reports that the password has waited behind those of the other checks for 5 s, and that
+// the same request is to join it (AUTH-7).
+func (a *answer) checkGoesOn() bool {
+	return a.status == 429 && strings.Contains(a.body, `"authentication_busy"`)
 }
 
 // later sends a request, and leaves its answer to the background.
@@ -231,6 +237,9 @@ func (a *answer) is(status int, text string) *answer {
 		}
 	default:
 		a.line1()
+		if !matches(strings.TrimSuffix(a.body, "\n"), text) {
+			a.fatalf("want the body %s", text)
+		}
 	}
 	return a
 }

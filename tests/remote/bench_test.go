@@ -1,6 +1,8 @@
 package remote
 
 import (
+	"fmt"
+	"net/http"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -50,10 +52,27 @@ func BenchmarkThroughput(b *testing.B) {
 	}
 }
 
-// Single produces at the source while its child sends, against while it has none, in turns. The target and
-// the link take their share of the same processors. Run with -benchtime 1x.
+// Single produces at the source while its child sends, against while it has none, in turns. A real target
+// takes its share of the same processors and the same disk; where the link accepts batches in its place,
+// the source pays for its own work alone, as it does when the target is elsewhere. Run with -benchtime 1x.
 func BenchmarkCostToProducers(b *testing.B) {
+	b.Run("target on this machine", func(b *testing.B) { costToProducers(b, (*exchange).pass) })
+	b.Run("link accepts", func(b *testing.B) {
+		costToProducers(b, func(x *exchange) {
+			if x.records() == 0 {
+				x.pass()
+				return
+			}
+			x.Header().Set("Content-Type", "application/json")
+			x.WriteHeader(http.StatusAccepted)
+			fmt.Fprintf(x, `{"accepted":%d}`, x.records())
+		})
+	})
+}
+
+func costToProducers(b *testing.B, link func(*exchange)) {
 	p, ms := newPair(b, 1), numbered(15_000)
+	p.link(link)
 	produce := func() time.Duration {
 		var group errgroup.Group
 		group.SetLimit(32)
@@ -65,7 +84,7 @@ func BenchmarkCostToProducers(b *testing.B) {
 		return time.Since(began)
 	}
 	var with, without time.Duration
-	for range 4 {
+	for range 12 {
 		without += produce()
 		must(p.source.AttachRemote(b.Context(), topic, child, client.AttachRemote{Remote: west}))(b)
 		p.produce("the cursors run")

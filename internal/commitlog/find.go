@@ -15,7 +15,7 @@ const (
 
 // Find answers the offsets of the records that came from sources, model.NotStored for each that is
 // not there. It goes through what was committed since a time (Unix milliseconds), findRecordsMax
-// records of it at most; what it cannot read is not there.
+// records of it at most; what Walk passes over is not there.
 func (l *Log) Find(ctx context.Context, sources []model.Source, since int64) ([]int64, error) {
 	at := make(map[model.Source]int64, len(sources))
 	for _, s := range sources {
@@ -41,7 +41,8 @@ func (l *Log) Find(ctx context.Context, sources []model.Source, since int64) ([]
 }
 
 // Walk calls f for the committed records from an offset up to another one, until it answers false. What
-// cannot be read is passed over. A record is f's for the time of the call.
+// is gone, damaged or unreadable is passed over; any other failure, like a want of descriptors, is an
+// error. A record is f's for the time of the call.
 func (l *Log) Walk(ctx context.Context, next, end int64, f func(*Stored) bool) error {
 	var recs []Stored
 	for next < end {
@@ -55,7 +56,7 @@ func (l *Log) Walk(ctx context.Context, next, end int64, f func(*Stored) bool) e
 		case errors.As(err, &aged):
 			next = max(next+1, aged.Oldest)
 			continue
-		case errors.As(err, &unread):
+		case errors.As(err, &unread) && unread.Unreadable():
 			next = max(next+1, unread.Next)
 			continue
 		case err != nil:

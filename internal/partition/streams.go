@@ -13,7 +13,8 @@ import (
 const (
 	streamsMax         = 1 << 14
 	streamSearchMax    = 1 << 30 // bytes at the end of the log in which the last record of a stream is looked for
-	streamSearchStep   = 1024    // records read at once
+	streamSearchFirst  = 16      // records of the first step back; the next ones double
+	streamSearchStep   = 1024    // records of the longest
 	streamSearchCharge = 128     // bytes that a record counts for besides key and payload
 )
 
@@ -28,6 +29,28 @@ type streams struct {
 	from     int64
 	searched int64 // bytes
 	complete bool  // the search has ended: a stream that is not known is new
+
+	search *streamSearch // guarded by Partition.reading; nil = none is under way
+}
+
+func streamsFrom(offset int64) *streams {
+	return &streams{last: map[uint64]model.Source{}, from: offset}
+}
+
+// streamSearch is what has been read of the log before a streams and is not part of it yet. It outlasts
+// its callers: of large records one step takes longer than a request may.
+type streamSearch struct {
+	read   *streams // the whole steps
+	step   *streams // the one before them, up to next
+	next   int64
+	length int64 // of step
+}
+
+// stepBack begins the next step.
+func (h *streamSearch) stepBack() {
+	h.length = min(max(2*h.length, streamSearchFirst), streamSearchStep)
+	h.next = max(0, h.read.from-h.length)
+	h.step = streamsFrom(h.next)
 }
 
 func (s *streams) knows(origin uint64) bool {
@@ -61,14 +84,15 @@ func (p *Partition) readStream(ctx context.Context, origin uint64) error {
 		return err
 	}
 	defer p.reading.Unlock()
-	var s, earlier *streams
+	var s *streams
 	for {
 		known := false
 		err := p.settled(ctx, func() error {
 			if p.streams == nil {
-				p.streams = &streams{last: map[uint64]model.Source{}, from: p.log.HighWatermark()}
+				p.streams = streamsFrom(p.log.HighWatermark())
 			} else if p.streams == s {
-				s.prepend(earlier)
+				s.prepend(s.search.read)
+				s.search = nil
 			}
 			s, known = p.streams, p.streams.knows(origin)
 			return nil
@@ -76,32 +100,35 @@ func (p *Partition) readStream(ctx context.Context, origin uint64) error {
 		if err != nil || known {
 			return err
 		}
-		if earlier, err = p.streamsBefore(ctx, s, origin); err != nil {
+		if err := p.searchBefore(ctx, s, origin); err != nil {
 			return fmt.Errorf("read the origins of %s: %w", p.key, err)
 		}
 	}
 }
 
-// streamsBefore reads a stretch of the log before what s stands for: until it meets a stream, or for a
-// share of the whole search. Only who holds p.reading changes s.from.
-func (p *Partition) streamsBefore(ctx context.Context, s *streams, origin uint64) (*streams, error) {
-	read := &streams{last: map[uint64]model.Source{}, from: s.from}
-	for !read.knows(origin) && read.searched < streamSearchMax/32 {
-		step := &streams{last: map[uint64]model.Source{}, from: max(0, read.from-streamSearchStep)}
-		err := p.log.Walk(ctx, step.from, read.from, func(r *commitlog.Stored) bool {
+// searchBefore reads a stretch of the log before what s stands for into s.search: until it meets a stream,
+// or for a share of the whole search. Only who holds p.reading changes s.from.
+func (p *Partition) searchBefore(ctx context.Context, s *streams, origin uint64) error {
+	if s.search == nil {
+		s.search = &streamSearch{read: streamsFrom(s.from)}
+		s.search.stepBack()
+	}
+	for h := s.search; !h.read.knows(origin) && h.read.searched < streamSearchMax/32; h.stepBack() {
+		err := p.log.Walk(ctx, h.next, h.read.from, func(r *commitlog.Stored) bool {
 			if r.Source.InStream() {
-				step.last[r.Source.Origin] = r.Source
+				h.step.last[r.Source.Origin] = r.Source
 			}
-			step.searched += int64(streamSearchCharge + len(r.Key) + len(r.Payload))
+			h.step.searched += int64(streamSearchCharge + len(r.Key) + len(r.Payload))
+			h.next = r.Offset + 1
 			return true
 		})
 		if err != nil {
-			return nil, err
+			return err
 		}
-		step.complete = step.from <= p.log.OldestOffset()
-		read.prepend(step)
+		h.step.complete = h.step.from <= p.log.OldestOffset()
+		h.read.prepend(h.step)
 	}
-	return read, nil
+	return nil
 }
 
 // prepend adds what stands in the log right before s.

@@ -4,7 +4,9 @@ import (
 	"context"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 
@@ -98,4 +100,47 @@ func TestORG4StreamsAreBounded(t *testing.T) {
 	if r.streams.prepend(&streams{searched: streamSearchMax}); !r.streams.knows(1) {
 		t.Error("the search goes on past its bound")
 	}
+}
+
+// impatient is a context whose time is over when it has been asked so often.
+type impatient struct {
+	context.Context
+	left int
+}
+
+func (c *impatient) Err() error {
+	if c.left--; c.left < 0 {
+		return context.DeadlineExceeded
+	}
+	return nil
+}
+
+// Large messages on a slow disk: no request lasts for one step of the search.
+func TestORG4SearchGoesOnWhereTimeRanOut(t *testing.T) {
+	r := newRig(t)
+	wantErr(t, r.send(1, 0, 10), nil)
+	for range 16 {
+		r.commit(strings.Repeat("x", 200<<10))
+	}
+	wantErr(t, r.Partition.Close(), nil)
+	r.open()
+	for try := 0; r.readStream(&impatient{t.Context(), 4}, 1) != nil; try++ {
+		if try == 20 {
+			t.Fatal("the search begins anew with every request")
+		}
+	}
+	wantErr(t, r.send(1, 5, 20), nil)
+	r.hasStream(1, 0, 20)
+}
+
+func TestORG4ReadThatFailsForNowHidesNoStream(t *testing.T) {
+	r := newRig(t)
+	wantErr(t, r.send(1, 0, 10), nil)
+	wantErr(t, r.Partition.Close(), nil)
+	r.open()
+	r.sim.Fail(disktest.Rule{Op: disktest.OpRead, Path: "*.log", Err: syscall.ENOMEM})
+	wantErr(t, r.send(1, 5, 20), syscall.ENOMEM)
+	r.sim.ClearRules()
+	wantErr(t, r.send(1, 5, 20), nil)
+	r.hasStream(1, 0, 20)
 }

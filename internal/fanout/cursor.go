@@ -170,6 +170,9 @@ func (c *cursor) step(ctx context.Context) (pauseKind, error) {
 	if c.unsaved {
 		return c.advance(next)
 	}
+	if c.stream != nil && !c.mine {
+		return c.stepFromStart(ctx, next)
+	}
 	high, exact, err := c.look()
 	if err != nil {
 		return pauseKind{}, err

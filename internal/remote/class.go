@@ -97,7 +97,6 @@ type Failure struct {
 	Status     int           // of the answer; 0 = there was none
 	Index      int           // of the message of a batch that was refused; -1 = none is named
 	RetryAfter time.Duration // that the remote asks for; 0 = none
-	Timeout    bool          // no whole answer came in time
 }
 
 func failure(c Class) *Failure { return &Failure{Class: c, Index: -1} }

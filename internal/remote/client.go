@@ -159,7 +159,6 @@ func (c *Client) do(ctx context.Context, r request) (*answer, error) {
 		m.requests.WithLabelValues(name, "error").Inc()
 	}
 	f := failure(ClassOf(err))
-	f.Timeout = errors.Is(ctx.Err(), context.DeadlineExceeded)
 	if refused, ok := errors.AsType[*guardError](err); ok {
 		m.refused.WithLabelValues(name, refused.reason).Inc()
 		f.Class = DestinationRefused

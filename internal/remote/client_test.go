@@ -95,7 +95,7 @@ func TestMaxInFlight(t *testing.T) {
 	wantClass(t, c.Produce(brief, "orders", []byte(oneMessage), 1), Unavailable)
 	must(t, g.Delete(t.Context(), g.admin, "west", false))
 	for range 2 {
-		if f, _ := errors.AsType[*Failure](<-ended); f == nil || f.Class != Unavailable || f.Timeout {
+		if f, _ := errors.AsType[*Failure](<-ended); f == nil || f.Class != Unavailable {
 			t.Errorf("a request under way ended with %#v", f)
 		}
 	}

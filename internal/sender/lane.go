@@ -3,6 +3,7 @@ package sender
 import (
 	"context"
 	"errors"
+	"net/http"
 	"slices"
 
 	"github.com/narad-mq/narad/internal/commitlog"
@@ -87,7 +88,7 @@ func (ln *lane) sendBatch(ctx context.Context, r *route, recs []*commitlog.Store
 		if !ok {
 			return 0, err
 		}
-		if f.Timeout || f.Class == remote.RecordTooLarge && f.Index < 0 {
+		if mayBeItsSize(f) {
 			ln.size.halve()
 		}
 		switch state := stateOf(err); {
@@ -106,6 +107,16 @@ func (ln *lane) sendBatch(ctx context.Context, r *route, recs []*commitlog.Store
 			return 0, err
 		}
 	}
+}
+
+// mayBeItsSize reports whether a smaller batch might have got through. Over a slow link it is seldom this
+// node's time that runs out: the target or a proxy gives up first, by one status or another or by hanging
+// up. Only a 503 says that the trouble is elsewhere.
+func mayBeItsSize(f *remote.Failure) bool {
+	if f.Class == remote.RecordTooLarge {
+		return f.Index < 0
+	}
+	return stateOf(f) == State(remote.Unavailable) && f.Status != http.StatusServiceUnavailable
 }
 
 // skips reports whether an admin has given up a record that the target refuses, and counts it then.

@@ -17,6 +17,7 @@ type Stream struct {
 	link      *link
 	partition int
 	lanes     []lane
+	topicID   string // the life of the target that the lanes have sent to
 
 	failures int       // turns in a row that failed
 	retryAt  time.Time // no turn before, unless something was mended
@@ -91,6 +92,12 @@ func (t Turn) End() { t.route.lanes.Release(int64(len(t.stream.lanes))) }
 // the next turn, which leaves out those that the target has. accepted counts what it took in this one.
 func (t Turn) Send(ctx context.Context, recs []commitlog.Stored) (done, accepted int) {
 	st := t.stream
+	if st.topicID != t.route.topicID { // a target that was made again has nothing of what the old one took
+		st.topicID = t.route.topicID
+		for i := range st.lanes {
+			st.lanes[i].next = 0
+		}
+	}
 	queues := make([][]*commitlog.Stored, len(st.lanes))
 	for i := range recs {
 		if n := laneOf(&recs[i], len(st.lanes)); recs[i].Offset >= st.lanes[n].next {

@@ -42,8 +42,8 @@ func (b *Broker) Slab(name string, id model.Incarnation, p int, dst []commitlog.
 }
 
 // Tail is the high watermark of an owned partition, without opening its log or counting
-// as a use of it. exact is false for a closed log whose files do not vouch for it: then it
-// is a lower bound.
+// as a use of it. exact is false for a closed log whose files do not vouch for it, and while a new
+// leader waits for its copies to confirm what it inherited: then it is a lower bound.
 func (b *Broker) Tail(name string, id model.Incarnation, p int) (high int64, exact bool, err error) {
 	t, v, err := b.lookupLife(name, id)
 	if err != nil {
@@ -57,7 +57,8 @@ func (b *Broker) Tail(name string, id model.Incarnation, p int) (high int64, exa
 		return 0, false, fmt.Errorf("%w: %s/%d", model.ErrNotOwner, name, p)
 	}
 	if pt := s.part.Load(); pt != nil {
-		return pt.Log().HighWatermark(), true, nil
+		high, err := pt.OffsetAt(model.TimeNewest)
+		return high, err == nil, nil
 	}
 	st, exact, err := b.logStats(v, p)
 	if err != nil {

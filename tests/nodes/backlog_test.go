@@ -78,6 +78,9 @@ func TestQ30ANewLeaderCallsNoQueueEmptyWhoseEndIsOpen(t *testing.T) {
 		if end, err := n.b.OffsetAt(t.Context(), w.queue(), model.TimeNewest); err == nil {
 			t.Errorf("the log is said to end at %d of 5", end)
 		}
+		if end, exact, _ := n.b.Tail("t", w.queue().Incarnation, 0); exact {
+			t.Errorf("a child that has %d of 5 is said to have no lag", end)
+		}
 		if done, err := n.b.Purge(t.Context(), w.queue(), model.PurgeRequest{Settle: true}); err == nil {
 			t.Errorf("a purge is done with %d of 5", done.Messages)
 		}

@@ -75,8 +75,34 @@ func (l *Log) DropBefore(oldest int64) error {
 }
 
 // Purge removes the segments that are wholly below an offset and committed, whatever their age.
+// Unlike a Sweep it fails while a file is left, also one of an earlier call; what it answers is
+// out of view all the same.
 func (l *Log) Purge(before int64) (Swept, error) {
-	return l.drop(func() int { return l.below(min(before, l.hwm.Load())) })
+	swept, err := l.drop(func() int { return l.below(min(before, l.hwm.Load())) })
+	if err != nil {
+		return swept, err
+	}
+	return swept, l.unlinkRetired()
+}
+
+// unlinkRetired tries again what unlink has left.
+func (l *Log) unlinkRetired() error {
+	l.sweep.Lock()
+	defer l.sweep.Unlock()
+	if len(l.retired) == 0 {
+		return nil
+	}
+	l.write.Lock()
+	if l.closed.Load() { // the directory may be another log's
+		defer l.write.Unlock()
+		return l.writable()
+	}
+	dir, err := l.opt.FS.OpenDir(l.opt.Dir)
+	l.write.Unlock()
+	if err != nil {
+		return err
+	}
+	return l.unlink(dir)
 }
 
 // drop removes the oldest segments, as many as count says under the write lock.
@@ -99,7 +125,7 @@ func (l *Log) drop(count func() int) (Swept, error) {
 	for i := range gone {
 		l.retired = append(l.retired, gone[i].base)
 	}
-	l.unlink(dir)
+	_ = l.unlink(dir) // logged, and tried again
 	return sw, nil
 }
 
@@ -176,8 +202,7 @@ func (l *Log) detach(n int) []segment {
 
 // unlink removes the files of expired segments, oldest first, and makes that durable. It stops
 // at the first that cannot be removed: the next open must find no hole. Caller holds sweep.
-func (l *Log) unlink(dir disk.Dir) {
-	var err error
+func (l *Log) unlink(dir disk.Dir) (err error) {
 	for len(l.retired) > 0 && err == nil {
 		if err = l.removeOwn(dir, l.retired[0]); err == nil {
 			l.retired = l.retired[1:]
@@ -187,6 +212,7 @@ func (l *Log) unlink(dir disk.Dir) {
 		l.warn("storage: retention could not delete segments", "segments", len(l.retired), "err", err)
 		l.series.failed("retention_unlink")
 	}
+	return err
 }
 
 // removeOwn removes a segment's file, unless another log's was put in its place.

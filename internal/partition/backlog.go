@@ -152,8 +152,8 @@ func (p *Partition) Purge(ctx context.Context, q model.PurgeRequest, needed func
 	}
 	swept, err := p.log.Purge(min(unsettled, needed()))
 	done.FreedBytes, done.Kept = swept.Bytes, max(0, end-p.log.OldestOffset())
-	if l := p.leader.Load(); l != nil && err == nil {
-		err = errors.Join(l.Purged(), l.Flush(ctx))
+	if l := p.leader.Load(); l != nil && (err == nil || swept.Segments > 0) {
+		err = errors.Join(err, l.Purged(), l.Flush(ctx))
 	}
 	return done, err
 }

@@ -87,3 +87,29 @@ func TestQ35DamageHidesNoOtherRecord(t *testing.T) {
 		t.Errorf("%d messages seen, %v; want all but one", len(page.Messages), err)
 	}
 }
+
+// A file that stays takes its room, and has its records back at the next start.
+func TestQ32APurgeFailsUntilItsFilesAreGone(t *testing.T) {
+	ticking(t, func(ctx context.Context, t *testing.T, r *rig) {
+		r.commit("a")
+		purge := func() error {
+			_, err := r.Purge(ctx, model.PurgeRequest{Settle: true, Storage: true}, neededByNobody)
+			return err
+		}
+		r.sim.Fail(disktest.Rule{Op: disktest.OpRemove, Path: disk.NumberedName(0, ".log"), Err: syscall.EIO})
+		for range 2 {
+			if err := purge(); !errors.Is(err, syscall.EIO) {
+				t.Errorf("a purge that removes nothing: %v", err)
+			}
+		}
+		r.sim.ClearRules()
+		if err := purge(); err != nil {
+			t.Fatal(err)
+		}
+		r.Close()
+		r.open()
+		if _, ok, _ := r.Read(0); ok {
+			t.Error("the record is back")
+		}
+	})
+}

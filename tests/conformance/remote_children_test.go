@@ -214,6 +214,7 @@ var remoteChildChecks = map[string]check{
 		for _, path := range []string{m.topic, m.child, m.topic + "/children/" + m.child} {
 			p.ask(m.source, "DELETE /v1/topics/"+path, "").says(409, `"code":"unshipped_records"`, `"lag_messages":1`)
 		}
+		p.ask(m.source, "POST /v1/topics/"+m.topic+"/purge?storage=true", "").says(200, `{"purged":1,"kept":1}`) // Q-32
 		m.change("resume", "").is(200, "…")
 		p.eventually(func() bool { return p.detach(m.source, m.topic, m.child).status == 204 }, "the detach")
 		p.take(m.target, m.topic, "")

@@ -135,7 +135,7 @@ func (r *Registry) checkHere(ctx context.Context, q peer.RemoteQuestion) (Verdic
 	}
 	warn(target.ID == "", "the target has no id: it would go unnoticed if it were deleted and created again")
 	warn(!can.Origins, "the remote runs an older release: it stores a record twice that is sent again after a failure")
-	warn(q.Source != "" && source.Schema == nil && target.Schema != nil, "the target has a schema and the source has none: a record that does not fit stops the link")
+	warn(q.Source != "" && !source.hasSchema() && target.hasSchema(), "the target has a schema and the source has none: a record that does not fit stops the link")
 	warn(!conn.CertNotAfter.IsZero() && conn.CertNotAfter.Sub(r.opts.Clock.Now()) < certWarnBefore, "the remote's certificate expires within 14 days")
 	return v, nil
 }

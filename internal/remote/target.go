@@ -92,6 +92,8 @@ type described struct {
 	Schema json.RawMessage `json:"schema"`
 }
 
+func (d *described) hasSchema() bool { return d.Schema != nil && string(d.Schema) != schema.Removed }
+
 // listing is what matters here of the children of a topic.
 type listing struct {
 	Parent   string
@@ -200,7 +202,7 @@ func unfit(source, target described) Class {
 		return TargetIsStub
 	case target.FanoutDelayMS > 0:
 		return TargetIsDelayChild
-	case source.Schema != nil && target.Schema != nil && !schema.Equivalent(source.Schema, target.Schema):
+	case source.hasSchema() && target.hasSchema() && !schema.Equivalent(source.Schema, target.Schema):
 		return SchemaMismatch
 	}
 	return ""

@@ -24,6 +24,10 @@ type Schema struct {
 	decoders *sync.Pool // of *decoder
 }
 
+// Removed is the version that stands for no schema (Q-37): any payload passes, JSON or not, and
+// any schema may follow. To whoever does not know that, it is a schema that all JSON meets.
+const Removed = `{"$comment":"narad: no schema"}`
+
 // keptCells bounds the memory a decoder keeps for the next message.
 const keptCells = 1 << 16
 

@@ -197,12 +197,12 @@ func (m *Manager) alterSchema(ctx context.Context, v *model.TopicView, r AlterRe
 	if r.SchemaBase != nil && *r.SchemaBase != version {
 		return fmt.Errorf("%w: schema_base_version %d does not match the current version %d of %q", model.ErrSchemaVersion, *r.SchemaBase, version, v.Name)
 	}
-	constrained := version > 0 && string(current) != schemaRemoved
+	constrained := version > 0 && string(current) != schema.Removed
 	if string(r.Schema) == "null" {
 		if !constrained {
 			return nil
 		}
-		r.Schema, constrained = []byte(schemaRemoved), false
+		r.Schema, constrained = []byte(schema.Removed), false
 	}
 	_, doc, err := schema.Register(v.Name, version+1, r.Schema)
 	if err != nil {

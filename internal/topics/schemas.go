@@ -18,10 +18,6 @@ const (
 	loadedEach     = 4 << 10
 )
 
-// schemaRemoved is the version that stands for no schema (Q-37): any payload passes, JSON or not, and
-// any schema may follow. To whoever does not know that, it is a schema that all JSON meets.
-const schemaRemoved = `{"$comment":"narad: no schema"}`
-
 // errUnfinished is what those who wait are told when a load panicked.
 var errUnfinished = errors.New("the load did not finish")
 
@@ -115,7 +111,7 @@ func (c *Schemas) finish(topic string, l *loadedSchema) {
 	defer func() { c.settle(topic, l, size) }()
 	doc, version, err := c.source.LatestSchema(topic)
 	size += len(doc)
-	if err == nil && version > 0 && string(doc) != schemaRemoved {
+	if err == nil && version > 0 && string(doc) != schema.Removed {
 		l.schema, err = schema.Compile(topic, version, doc)
 	}
 	l.err = err

@@ -186,6 +186,11 @@ func remoteTested(p *probe) {
 		mentions(`{"max_messages":1000,"zstd":true,"origins":true}`, 1)
 	test(there, "missing").is(404, "topic not found")
 	fails(there, typed, "schema_mismatch")
+	p.ask(s, "PATCH /v1/topics/"+plain, `{"schema":{"type":"array"}}`).is(200, "")
+	p.ask(s, "PATCH /v1/topics/"+plain, `{"schema":null}`).is(200, "") // Q-37: a removed one is none
+	test(there, plain).is(200, "").mentions(`"result":"fail"`, 0).mentions("the target has a schema", 1)
+	p.ask(target, "PATCH /v1/topics/"+there, `{"schema":null}`).is(200, "")
+	test(there, typed).is(200, "").mentions(`"result":"fail"`, 0)
 	fails("missing", "", "target_missing")
 	fails(delayed, "", "target_is_delay_child")
 	fails(readOnly, "", "forbidden")

@@ -170,3 +170,17 @@ func TestREM10Blind(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 }
+
+func TestREM9AProxyThatRefusesCompression(t *testing.T) {
+	g := newRig(t)
+	g.serve(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Content-Encoding") != "" {
+			say(w, 403, "Forbidden")
+		} else {
+			olderRelease{}.ServeHTTP(w, r)
+		}
+	})
+	if v := g.check(); v.Class != "" || v.Capabilities.Zstd {
+		t.Errorf("%+v, want a pass without compression", v)
+	}
+}

@@ -60,7 +60,8 @@ func (c *Client) probe(ctx context.Context, topic string) (can Capabilities, err
 			return false
 		}
 		understood := a.says("message 0:")
-		if !understood && !a.unread() && !a.says("too many messages") {
+		filtered := zstd && a.class() == Edge // by a proxy; one that minds more than that refuses the next too
+		if !understood && !filtered && !a.unread() && !a.says("too many messages") {
 			err = c.batchFailure(ctx, topic, a, 0)
 		}
 		return understood

@@ -58,6 +58,9 @@ type Options struct {
 	// Needed answers the first offset of the partition in dir that a child has not copied; required
 	// where topics have children.
 	Needed func(fsys disk.FS, dir string, partition int, child *model.Topic) int64
+	// Rewind has a child begin no later than at end, where the log in dir ends as it is opened; nil = no
+	// child is copied to.
+	Rewind func(fsys disk.FS, dir string, partition int, child *model.Topic, end int64) error
 	// TakeSpace is asked before copies for child topics are written; written ends what it gave.
 	// Nobody was promised them, so they leave the disk reserve alone. nil = there is room.
 	TakeSpace func(bytes int64) (written func(), err error)

@@ -108,7 +108,9 @@ func (b *Broker) open(t *topic, s *slot, p int, create bool) (*partition.Partiti
 	if err != nil {
 		return nil, err
 	}
-	err = taken()
+	if err = b.rewindChildren(v, pt); err == nil {
+		err = taken()
+	}
 	if set := v.SetOf(p); err == nil && set != nil {
 		err = b.beginLead(t, s, pt, set)
 	}
@@ -117,6 +119,16 @@ func (b *Broker) open(t *topic, s *slot, p int, create bool) (*partition.Partiti
 	}
 	b.install(t, s, v, pt)
 	return pt, nil
+}
+
+// rewindChildren comes before the first commit: later nothing tells that a log was lost (FO-16).
+func (b *Broker) rewindChildren(v *model.TopicView, pt *partition.Partition) (err error) {
+	for _, name := range v.Children {
+		if child, ok := b.opts.Topics.Topic(name); ok && child.Parent == v.Name && b.opts.Rewind != nil {
+			err = errors.Join(err, b.opts.Rewind(b.opts.FS, pt.Dir(), pt.Key().Partition, &child.Topic, pt.Log().End()))
+		}
+	}
+	return err
 }
 
 // install publishes an opened partition and catches up with a view that changed while

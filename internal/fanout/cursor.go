@@ -170,12 +170,17 @@ func (c *cursor) step(ctx context.Context) (pauseKind, error) {
 	if c.unsaved {
 		return c.advance(next)
 	}
-	if c.stream != nil && !c.mine {
-		return c.stepFromStart(ctx, next)
-	}
 	high, exact, err := c.look()
 	if err != nil {
 		return pauseKind{}, err
+	}
+	if !c.mine && next > 0 {
+		if moved, err := c.rewound(exact); moved || err != nil {
+			return pauseKind{}, err
+		}
+	}
+	if c.stream != nil && !c.mine {
+		return c.stepFromStart(ctx, next)
 	}
 	if exact && next >= high {
 		c.head.Store(0)
@@ -323,6 +328,9 @@ func (c *cursor) lingers(s commitlog.Slab) bool {
 func (c *cursor) advance(next int64) (pauseKind, error) {
 	c.copied = c.copied.from(next - c.next.Load())
 	err := c.save(next)
+	if c.stream != nil {
+		c.stream.Passed(next)
+	}
 	c.next.Store(next)
 	if c.stream == nil || next >= c.high.Load() { // a recovery point stays until the next is read
 		c.head.Store(0)

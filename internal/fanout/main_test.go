@@ -129,17 +129,18 @@ func (r *replica) set(f func()) {
 
 // rig is an engine over a real broker on a simulated volume.
 type rig struct {
-	t     testing.TB
-	fs    *disktest.Sim
-	clk   *clock.Fake
-	rep   *replica
-	log   *slog.Logger
-	b     *broker.Broker
-	e     *Engine
-	own   owners
-	slabs atomic.Int64         // reads of parents
-	reg   *prometheus.Registry // of the broker
-	opt   Options              // what a test wants different
+	t       testing.TB
+	fs      *disktest.Sim
+	clk     *clock.Fake
+	rep     *replica
+	log     *slog.Logger
+	b       *broker.Broker
+	e       *Engine
+	own     owners
+	slabs   atomic.Int64         // reads of parents
+	inSlabs atomic.Int64         // records of those reads, unless they asked for one
+	reg     *prometheus.Registry // of the broker
+	opt     Options              // what a test wants different
 }
 
 // owners lets commits fail: by partition of a topic.
@@ -191,12 +192,16 @@ func (o *owners) asked(k model.PartitionKey) bool {
 // parents counts the reads of a broker's partitions.
 type parents struct {
 	*broker.Broker
-	slabs *atomic.Int64
+	slabs, inSlabs *atomic.Int64
 }
 
 func (p parents) Slab(name string, id model.Incarnation, part int, dst []commitlog.Stored, from int64, lim commitlog.SlabLimit) (commitlog.Slab, error) {
 	p.slabs.Add(1)
-	return p.Broker.Slab(name, id, part, dst, from, lim)
+	s, err := p.Broker.Slab(name, id, part, dst, from, lim)
+	if lim.MaxRecords > 1 {
+		p.inSlabs.Add(int64(len(s.Records)))
+	}
+	return s, err
 }
 
 func newRig(t testing.TB, tweak ...func(*rig)) *rig {
@@ -226,7 +231,7 @@ func (r *rig) open() {
 func (r *rig) tryOpen() error {
 	r.reg = prometheus.NewRegistry()
 	b, err := broker.Open(broker.Options{Registry: r.reg, FS: r.fs, DataDir: dataDir, Node: node, Topics: r.rep, Clock: r.clk, Logger: r.log,
-		Cursors: func(dir string) int64 { return Reached(r.fs, dir) }})
+		Cursors: func(dir string) int64 { return Reached(r.fs, dir) }, Rewind: Rewind})
 	if err != nil {
 		return err
 	}
@@ -238,7 +243,7 @@ func (r *rig) tryOpen() error {
 		return err
 	}
 	o := r.opt
-	o.FS, o.DataDir, o.Node, o.Replica, o.Leader, o.Parents, o.Placement = r.fs, dataDir, node, r.rep, r.rep, parents{b, &r.slabs}, &r.own
+	o.FS, o.DataDir, o.Node, o.Replica, o.Leader, o.Parents, o.Placement = r.fs, dataDir, node, r.rep, r.rep, parents{b, &r.slabs, &r.inSlabs}, &r.own
 	o.Clock, o.Logger = r.clk, r.log
 	r.e, err = Open(o)
 	return err

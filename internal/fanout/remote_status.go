@@ -64,7 +64,7 @@ func remoteStatus(parent, stub *model.TopicView, reports []*peer.CursorLag) *Rem
 			s.LagSeconds = max(s.LagSeconds, l.Remote.LagSeconds)
 		}
 		s.State = sender.Worse(s.State, part.State)
-		s.SourceDrained = s.SourceDrained && part.AckFrontier != nil && *part.AckFrontier >= part.StartOffset
+		s.SourceDrained = s.SourceDrained && part.AckFrontier != nil && *part.AckFrontier >= min(part.StartOffset, *part.NextOffset) // FO-16
 		if s.BlockedAt == nil {
 			s.BlockedAt = part.BlockedAt
 		}

@@ -5,9 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path"
 
 	"github.com/narad-mq/narad/internal/clock"
+	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/metastore"
+	"github.com/narad-mq/narad/internal/model"
 )
 
 // Where a cursor begins is decided from what its file holds and what the child's record
@@ -78,6 +81,40 @@ func (c *cursor) begin(ctx context.Context) error {
 	}
 	c.next.Store(high)
 	return nil
+}
+
+// Rewind gives a child the position end if the log in dir ends there, before the attach point. That log was
+// lost, or is an old copy: it gives out offsets again that the child would pass over (FO-16).
+func Rewind(fsys disk.FS, dir string, partition int, child *model.Topic, end int64) error {
+	if partition >= len(child.AttachOffsets) || child.AttachOffsets[partition] <= end {
+		return nil
+	}
+	f := cursorFile{fs: fsys, name: path.Join(dir, fileName(child.Name))}
+	switch have, err := f.read(); {
+	case err == nil && have.epoch == child.AttachEpoch:
+		return nil
+	case err != nil && !isCorrupt(err) && !errors.Is(err, fs.ErrNotExist):
+		return err
+	}
+	if err := disk.MkdirDurable(fsys, dir); err != nil {
+		return err
+	}
+	return f.anchor(record{epoch: child.AttachEpoch, next: end})
+}
+
+// rewound has a cursor without a file take the one that Rewind has written since it began, if any.
+func (c *cursor) rewound(exact bool) (bool, error) {
+	if !exact {
+		_, _ = c.peek(c.next.Load()) // it opens the log; the read that follows meets the same error
+	}
+	have, err := c.file.read()
+	if isCorrupt(err) || errors.Is(err, fs.ErrNotExist) {
+		return false, nil
+	}
+	if c.mine = err == nil && have.epoch == c.link.epoch; c.mine {
+		c.next.Store(have.next)
+	}
+	return c.mine, err
 }
 
 // load reads the cursor file, again when it does not check out: a reader may catch a

@@ -95,6 +95,7 @@ func (n *Node) openBroker(context.Context) error {
 		OpenFiles:      openFiles(), CaughtUp: n.store.CaughtUp, Current: n.store.AppliedCaughtUp, Notifier: n.peers,
 		Cursors:   func(dir string) int64 { return fanout.Reached(disk.OS{}, dir) },
 		Needed:    fanout.Needed,
+		Rewind:    fanout.Rewind,
 		TakeSpace: func(bytes int64) (func(), error) { return n.ingress.TakeSpace(bytes) }, // copies come later than it
 	})
 	if err != nil {

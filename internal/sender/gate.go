@@ -16,10 +16,11 @@ import (
 // answered, and from when it fails as a whole, it gets one check at a time and one per backoff, however
 // many links and partitions wait.
 type gate struct {
-	opts   *Options
-	client *remote.Client
-	lanes  *semaphore.Weighted // that have records in memory
-	probe  *semaphore.Weighted // held by the one check of a gate that is not open
+	opts    *Options
+	client  *remote.Client
+	lanes   *semaphore.Weighted // that have records in memory
+	retries *semaphore.Weighted // those of them whose last turn went unanswered
+	probe   *semaphore.Weighted // held by the one check of a gate that is not open
 
 	mu       sync.Mutex // guards the rest
 	open     bool
@@ -29,8 +30,9 @@ type gate struct {
 }
 
 func newGate(o *Options, c *remote.Client) *gate {
-	lanes := max(lanesPerSlot*c.Remote().Limits.MaxInFlight, model.RemoteLanesMax)
-	return &gate{opts: o, client: c, lanes: semaphore.NewWeighted(int64(lanes)), probe: semaphore.NewWeighted(1)}
+	slots := c.Remote().Limits.MaxInFlight
+	lanes := func(n int) *semaphore.Weighted { return semaphore.NewWeighted(int64(max(n, model.RemoteLanesMax))) }
+	return &gate{opts: o, client: c, lanes: lanes(lanesPerSlot * slots), retries: lanes(slots / 2), probe: semaphore.NewWeighted(1)}
 }
 
 // try runs a check, or returns what closed the gate if no probe is due. One that a person asked for is

@@ -25,11 +25,13 @@ type outcome struct {
 	accepted  int
 	stoppedAt *commitlog.Stored    // the first that is not done with; nil = all are
 	err       error                // the worst failure; nil also if the link said stop
+	failedAt  int64                // the highest offset at which a lane failed
 	blocked   *model.BlockedRecord // the first that the target refuses
 }
 
 func (o *outcome) add(p outcome) {
 	o.accepted += p.accepted
+	o.failedAt = max(o.failedAt, p.failedAt)
 	if p.stoppedAt != nil && (o.stoppedAt == nil || p.stoppedAt.Offset < o.stoppedAt.Offset) {
 		o.stoppedAt = p.stoppedAt
 	}
@@ -59,7 +61,7 @@ func (ln *lane) send(ctx context.Context, r *route, recs []*commitlog.Stored) (o
 			}
 		}
 		if err != nil {
-			o.stoppedAt, o.err = recs[0], err
+			o.stoppedAt, o.failedAt, o.err = recs[0], recs[0].Offset, err
 			return o
 		}
 		ln.next, recs = recs[n-1].Offset+1, recs[n:]

@@ -9,6 +9,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/remote"
 )
 
 // Stream sends one partition of a parent to the target of one remote child. It keeps no record between
@@ -20,6 +21,7 @@ type Stream struct {
 	topicID   string // the life of the target that the lanes have sent to
 
 	failures int       // turns in a row that failed
+	failedAt int64     // see outcome
 	retryAt  time.Time // no turn before, unless something was mended
 	mended   int       // the link's count at the last turn
 
@@ -61,6 +63,7 @@ func (st *Stream) Report() model.StreamReport {
 type Turn struct {
 	stream *Stream
 	route  *route
+	retry  bool // it counts among the retries of the gate
 }
 
 // Await waits for the stream's next turn; false = it has not come yet, or ctx ended.
@@ -72,7 +75,8 @@ func (st *Stream) Await(ctx context.Context) (Turn, bool) {
 		wait = awaitMax
 	case wait <= 0 || now.mended != st.mended:
 		st.mended, st.retryAt = now.mended, time.Time{}
-		return Turn{st, now.route}, now.route.lanes.Acquire(ctx, int64(len(st.lanes))) == nil
+		t := Turn{st, now.route, st.state == State(remote.Unavailable)}
+		return t, t.begin(ctx)
 	}
 	timer := clk.NewTimer(min(wait, awaitMax))
 	defer timer.Stop()
@@ -84,8 +88,38 @@ func (st *Stream) Await(ctx context.Context) (Turn, bool) {
 	return Turn{}, false
 }
 
+// begin waits for room. Retries get only a share of it: a target whose partition is down takes seconds to
+// say so, and would keep all requests from the other links.
+func (t Turn) begin(ctx context.Context) bool {
+	n := int64(len(t.stream.lanes))
+	if t.retry && t.route.retries.Acquire(ctx, n) != nil {
+		return false
+	}
+	err := t.route.lanes.Acquire(ctx, n)
+	if err != nil && t.retry {
+		t.route.retries.Release(n)
+	}
+	return err == nil
+}
+
 // End gives the turn back.
-func (t Turn) End() { t.route.lanes.Release(int64(len(t.stream.lanes))) }
+func (t Turn) End() {
+	n := int64(len(t.stream.lanes))
+	t.route.lanes.Release(n)
+	if t.retry {
+		t.route.retries.Release(n)
+	}
+}
+
+// Passed is to be told where the position has moved: a stall ends when its record has aged out.
+func (st *Stream) Passed(next int64) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if st.state != Running && next > st.failedAt {
+		st.link.tell(st.state, nil, "partition", st.partition)
+		st.state, st.blocked, st.retryAt = Running, nil, time.Time{}
+	}
+}
 
 // Send sends records of ascending offsets, each lane until it fails, and returns how many of them from the
 // first on are done with: accepted by the target, or skipped by an admin. The others are to come again in
@@ -152,6 +186,7 @@ func (st *Stream) settle(r *route, o outcome) {
 		r.close(o.err)
 	}
 	if o.err != nil {
+		st.failedAt = o.failedAt
 		st.link.doubt(r)
 	}
 

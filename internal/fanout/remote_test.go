@@ -1,0 +1,151 @@
+package fanout
+
+import (
+	"encoding/json"
+	"fmt"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	promtest "github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/narad-mq/narad/internal/access"
+	"github.com/narad-mq/narad/internal/catalog"
+	"github.com/narad-mq/narad/internal/clock"
+	"github.com/narad-mq/narad/internal/config"
+	"github.com/narad-mq/narad/internal/metastore"
+	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/remote"
+	"github.com/narad-mq/narad/internal/sender"
+	"github.com/narad-mq/narad/internal/testutil"
+)
+
+func (*replica) Members() []model.Member { return nil }
+func (*replica) Cluster() model.ID       { return model.ID{} }
+
+// target is a server that passes every check, and has takes decide on batches by their keys.
+func target(takes func(keys []string) bool) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		var batch struct{ Messages []struct{ Key string } }
+		_ = json.NewDecoder(r.Body).Decode(&batch) // a probe has no message then
+		var keys []string
+		for _, m := range batch.Messages {
+			keys = append(keys, m.Key)
+		}
+		switch {
+		case r.Method == http.MethodGet:
+			fmt.Fprint(w, `{"parent":"p","parent_id":""}`)
+		case len(keys) > 0 && takes(keys):
+			w.WriteHeader(http.StatusAccepted)
+			fmt.Fprintf(w, `{"accepted":%d}`, len(keys))
+		default:
+			w.WriteHeader(http.StatusBadRequest)
+			fmt.Fprint(w, `{"error":"message 0: no"}`)
+		}
+	}
+}
+
+// withRemote gives a rig the remote west, which gets one request at a time.
+func withRemote(west http.Handler) func(*rig) {
+	return func(r *rig) {
+		t, server := r.t, httptest.NewServer(west)
+		t.Cleanup(server.Close)
+		store, err := metastore.Open(t.Context(), metastore.Options{
+			Dir: t.TempDir(), NodeID: node, BindAddr: "127.0.0.1:0", APIAddr: "127.0.0.1:1", Clock: clock.Real(), Logger: r.log,
+		})
+		must(t, err)
+		t.Cleanup(func() { must(t, store.Close()) })
+		must(t, store.WaitReady(t.Context()))
+		hash := "$2a$10$" + strings.Repeat("a", 53)
+		must(t, store.Propose(t.Context(), catalog.CreateUser{Username: "admin", PasswordHash: hash, Root: true}))
+		remotes, err := remote.Open(remote.Options{
+			Config:   config.Remotes{AllowedPorts: []int{server.Listener.Addr().(*net.TCPAddr).Port}, AllowAddresses: []string{"127.0.0.1/32"}},
+			Security: config.Security{Enabled: true}, Secret: strings.Repeat("0a", 32), Store: store, Clock: r.clk, Logger: r.log,
+		})
+		must(t, err)
+		t.Cleanup(func() { must(t, remotes.Close()) })
+		_, err = remotes.Create(t.Context(), access.OnBehalf(access.Identity{Username: "admin", Stamp: access.StampOf(hash)}), "west", remote.Fields{
+			URL: &server.URL, Username: new("east"), Password: &hash, Private: true, Limits: []byte(`{"max_in_flight":1,"request_timeout_ms":120000}`),
+		})
+		must(t, err)
+		r.opt.Remote = Remote{
+			Sender:   sender.New(sender.Options{Replica: r.rep, Remotes: remotes, Clock: r.clk, Logger: r.log}),
+			Describe: func(v *model.TopicView, p int) (model.PartitionStats, error) { return r.b.Describe(v, p) },
+		}
+	}
+}
+
+// attachRemote has the child c send all of p to the west.
+func (r *rig) attachRemote() {
+	stub := *r.topic("c", 0)
+	stub.Remote = &model.RemoteChild{Name: "west", Topic: "p", Lanes: 1}
+	r.rep.change(map[string]*model.TopicView{"c": &stub})
+	r.link("p", "c", 0, []int64{})
+}
+
+func TestRC20DropBehindIsCountedAndEndsAStall(t *testing.T) {
+	var taken atomic.Int64
+	r := newRig(t, withRemote(target(func(keys []string) bool {
+		return !slices.Contains(keys, "refused") && taken.Add(int64(len(keys))) > 0
+	})))
+	aging := *r.topic("p", 1)
+	aging.RetentionMS = model.RemoteRetentionMin
+	r.rep.change(map[string]*model.TopicView{"p": &aging})
+	r.commit("p", 0, "sent", "refused", "behind it")
+	r.attachRemote()
+	listed := func() Child {
+		v, _ := r.rep.Topic("p")
+		return r.e.Children(t.Context(), v)[0]
+	}
+	r.pump(func() bool { c := listed(); return c.BlockedAt != nil && c.LagMessages == 2 }, "the child is blocked")
+	r.pump(func() bool {
+		r.clk.Advance(time.Hour)
+		c := listed()
+		return c.LagComplete && c.LagMessages == 0
+	}, "the records age out")
+	if c := listed(); c.State != sender.Running || c.BlockedAt != nil {
+		t.Errorf("%s at %+v, with nothing left to send", c.State, c.BlockedAt)
+	}
+	r.commit("p", 0, "kept")
+	r.caughtUp("p", "c")
+	if dropped := promtest.ToFloat64(r.e.metrics.dropped.WithLabelValues("p", "c")); dropped != 2 || taken.Load() != 2 {
+		t.Errorf("%v dropped and %d sent, want 2 and 2", dropped, taken.Load())
+	}
+}
+
+func TestRC23ABacklogStaysOnTheDisk(t *testing.T) {
+	testutil.Long(t)
+	const partitions, each, size = model.RemoteLanesMax + 2, 34, 64 << 10
+	var taken atomic.Int64
+	answer := make(chan struct{})
+	r := newRig(t, withRemote(target(func(keys []string) bool {
+		select {
+		case <-answer:
+		case <-t.Context().Done():
+		}
+		return taken.Add(int64(len(keys))) > 0
+	})))
+	r.topic("p", partitions)
+	for p := range partitions {
+		_, err := r.b.Commit(t.Context(), "p", p, slices.Repeat([]model.Record{{Payload: make([]byte, size)}}, each))
+		must(t, err)
+	}
+	r.attachRemote()
+	const most = model.RemoteLanesMax * sender.SlabBytesPerLane / size
+	r.pump(func() bool { return r.inSlabs.Load() >= most }, "every lane has its slab")
+	r.pass(20 * time.Second) // a cursor that waits looks again meanwhile
+	if n := r.inSlabs.Load(); n > most {
+		t.Errorf("%d records were read for a target that does not answer, want %d at most", n, most)
+	}
+	close(answer)
+	for p := range int64(partitions) {
+		r.pump(func() bool { return taken.Load() >= (p+1)*each }, "the backlog is sent")
+	}
+	r.caughtUp("p", "c")
+}

@@ -57,7 +57,7 @@ func errorRows() []struct {
 		{"TC-16", wrap(model.ErrAllDraining), 503, `{"error":"` + model.ErrAllDraining.Error() + `","code":"all_members_draining"}`, ""},
 		{"draining node", wrap(model.ErrNodeDraining), 503,
 			`{"error":"this node is being decommissioned and takes no messages: produce through another one","code":"node_draining"}`, "1"},
-		{"disk reserve", wrap(model.ErrDiskReserve), 503, `{"error":"disk almost full","code":"disk_reserve"}`, "1"},
+		{"disk reserve", wrap(model.ErrDiskReserve), 503, `{"error":"disk almost full; 'narad topic purge TOPIC --acked-only' frees the space of acked messages","code":"disk_reserve"}`, "1"},
 		{"too large", wrap(model.ErrTooLarge), 413, `{"error":"message too large","code":"message_too_large"}`, ""},
 		{"shutting down", model.ErrShuttingDown, 503, `{"error":"shutting down","code":"shutting_down"}`, ""},
 		{"anything else", errors.New("disk on fire"), 500, `{"error":"produce failed","code":"internal"}`, ""},
@@ -174,7 +174,7 @@ func TestBatchMessageErrors(t *testing.T) {
 		{&ingress.MessageError{Index: 4, Err: fmt.Errorf("%w: partition out of range", model.ErrInvalid)}, 400, `"message 4: invalid argument: partition out of range"`},
 		{&ingress.MessageError{Index: 0, Err: model.ErrTooLarge}, 413, `"message 0: message too large"`},
 		{model.ErrTopicNotFound, 404, `"topic not found"`},
-		{fmt.Errorf("x: %w", model.ErrDiskReserve), 503, `"disk almost full"`},
+		{fmt.Errorf("x: %w", model.ErrDiskReserve), 503, `"disk almost full; 'narad topic purge TOPIC --acked-only' frees the space of acked messages"`},
 		{&ingress.MessageError{Index: 3, Err: model.ErrSchemaBusy}, 503, `{"error":"schema: validation capacity busy, retry"`},
 	} {
 		s := serveFake(t, &fake{err: tc.err}, nil)

@@ -22,6 +22,7 @@ type refusalRow struct {
 	status     int
 	code       string
 	text       string // "" = the sentinel's
+	advice     string // follows the text; a refusal is known without it
 	own        bool   // the text is the error's own, from the sentinel's on
 	nodes      bool   // another node is told; a client gets what a later row says, or a 500
 	retryAfter string
@@ -49,7 +50,7 @@ var refusals = [...]refusalRow{
 	{is: ErrRemoteInUse, status: 409, code: "remote_in_use", own: true},
 	{is: ErrRemoteWrites, status: 429, code: "too_many_remote_writes", retryAfter: "60"},
 	{is: ErrPrecondition, status: 412, code: "precondition_failed", own: true},
-	{is: ErrDiskReserve, status: 503, code: "disk_reserve", retryAfter: "1"},
+	{is: ErrDiskReserve, status: 503, code: "disk_reserve", retryAfter: "1", advice: "; 'narad topic purge TOPIC --acked-only' frees the space of acked messages"},
 	{is: ErrNodeDraining, status: 503, code: "node_draining", retryAfter: "1"},
 	{is: ErrBadHandle, status: 400, code: "invalid_receipt_handle"},
 	{is: ErrTooLarge, status: 413, code: "message_too_large"},
@@ -110,7 +111,7 @@ func refuse(err error, node bool) (Refusal, bool) {
 		if r.nodes && !node || !errors.Is(err, r.is) {
 			continue
 		}
-		out := Refusal{Status: r.status, Code: r.code, Text: r.sentence(), RetryAfter: r.retryAfter, Plain: r.plain}
+		out := Refusal{Status: r.status, Code: r.code, Text: r.sentence() + r.advice, RetryAfter: r.retryAfter, Plain: r.plain}
 		if r.own {
 			out.Text = ownText(err, r.is)
 		}

@@ -48,7 +48,7 @@ func TestErrorsCross(t *testing.T) {
 		{model.ErrTopicNotFound, nil, 404, "topic_not_found", "topic not found"},
 		{model.ErrUserNotFound, nil, 404, "user_not_found", "user not found"},
 		{model.ErrUserExists, nil, 409, "user_exists", "user already exists"},
-		{model.ErrDiskReserve, nil, 503, "disk_reserve", "disk almost full"},
+		{model.ErrDiskReserve, nil, 503, "disk_reserve", "disk almost full; 'narad topic purge TOPIC --acked-only' frees the space of acked messages"},
 		{model.ErrBadHandle, nil, 400, "invalid_receipt_handle", "invalid receipt handle"},
 		{model.ErrTooLarge, nil, 413, "message_too_large", "message too large"},
 		{model.ErrDelayedChild, nil, 409, "delayed_child", "direct produce to a delayed child topic is not allowed"},

@@ -41,7 +41,7 @@ func TestF14CopiesLeaveTheReserve(t *testing.T) {
 		}
 		err := l.client().Produce(ctx, "parent", client.Message{Payload: payload})
 		if err != nil {
-			refusal(t, "produce on a full disk", err, http.StatusServiceUnavailable, "disk_reserve", "disk almost full")
+			refusal(t, "produce on a full disk", err, http.StatusServiceUnavailable, "disk_reserve", diskAlmostFull)
 			return false
 		}
 		accepted++

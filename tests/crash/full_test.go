@@ -22,6 +22,8 @@ import (
 	"github.com/narad-mq/narad/tests/ledger"
 )
 
+const diskAlmostFull = "disk almost full; 'narad topic purge TOPIC --acked-only' frees the space of acked messages"
+
 // volumeBytes is the disk of the tests that fill it: room for a few WAL segments.
 const volumeBytes = 96 << 20
 
@@ -140,7 +142,7 @@ func TestF14ReserveRefusesProducesAndRecovers(t *testing.T) {
 	l.mustSend("before", 30, ledger.BodyMin, client.AnyPartition)
 
 	for _, err := range l.fill("bulk") {
-		refusal(t, "produce on a full disk", err, http.StatusServiceUnavailable, "disk_reserve", "disk almost full")
+		refusal(t, "produce on a full disk", err, http.StatusServiceUnavailable, "disk_reserve", diskAlmostFull)
 	}
 	// The WAL gives back what it retires a moment after the dispatch; then more messages fit,
 	// and more than this loop would ever send.
@@ -152,7 +154,7 @@ func TestF14ReserveRefusesProducesAndRecovers(t *testing.T) {
 			l.fill("bulk")
 			return false
 		}
-		refusal(t, "small produce on a full disk", err, http.StatusServiceUnavailable, "disk_reserve", "disk almost full")
+		refusal(t, "small produce on a full disk", err, http.StatusServiceUnavailable, "disk_reserve", diskAlmostFull)
 		return true
 	}, "a small produce to be refused")
 	testutil.Eventually(t, patience, func() bool { return l.refusedWithRetryAfter("bulk") }, "a produce to be answered 503 with Retry-After: 1")

@@ -16,10 +16,11 @@ const AnyPartition = -1
 // Pin ties a request to one partition. The zero Pin ties it to none.
 type Pin struct{ next int } // the partition's number plus one
 
-// Partition pins to the partition with number p; AnyPartition pins to none.
-func Partition(p int) Pin { return Pin{max(p, AnyPartition) + 1} }
+// Partition pins to the partition with number p; AnyPartition pins to none. The server refuses
+// any other number that the topic has no partition of.
+func Partition(p int) Pin { return Pin{p + 1} }
 
-func (p Pin) set() bool { return p.next > 0 }
+func (p Pin) set() bool { return p.next != 0 }
 
 func (p Pin) number() int { return p.next - 1 }
 

@@ -346,7 +346,7 @@ func TestACommandSaysWhatItWaitsFor(t *testing.T) {
 // replaysSince is for the three messages of orders.
 func replaysSince(t *testing.T) {
 	t.Helper()
-	for since, n := range map[string]string{"7d": "3", "2001-02-03": "3", "-1h": "0"} {
+	for since, n := range map[string]string{"7d": "3", "2001-02-03": "3", "2200-01-01": "0"} {
 		_, errOut := must(t, "", "replay", "orders", "--since="+since)
 		want(t, "replay --since "+since, errOut, n+` message\(s\) replayed\n`)
 	}

@@ -66,7 +66,7 @@ func consumeCommand(r *remote) *cobra.Command {
 			}
 		},
 	}
-	c.Flags().IntVar(&f.partition, "partition", client.AnyPartition, "take from this partition only (-1 = any)")
+	partitionVar(c.Flags(), &f.partition, "take from this partition only (-1 = any)")
 	c.Flags().IntVar(&f.max, "max", 1, "messages to take at once, 1 to 100")
 	durationVar(c.Flags(), &f.wait, "wait", 0, "wait this long for a message when there is none")
 	c.Flags().BoolVar(&f.follow, "follow", false, "keep consuming until interrupted")
@@ -205,7 +205,7 @@ func replayCommand(r *remote) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&since, "since", "", "only what was committed since then: how long ago, such as 24h or 7d, or a time such as 2026-12-31")
-	c.Flags().IntVar(&partition, "partition", client.AnyPartition, "partition to read (-1 = all, one after the other)")
+	partitionVar(c.Flags(), &partition, "partition to read (-1 = all, one after the other)")
 	c.Flags().Int64Var(&o.From, "from", 0, "with --partition: first offset (default: the oldest retained)")
 	c.Flags().Int64Var(&o.To, "to", 0, "with --partition: offset to stop before (default: the end when the command starts)")
 	c.Flags().BoolVar(&out.raw, "raw", false, "print payloads alone")

@@ -67,9 +67,10 @@ func (d durationFlag) Set(s string) (err error) {
 	return err
 }
 
-// parseSince is a time that was named, or how long ago it was.
+// parseSince is a time that was named, or how long ago it was. Who types -2h or 0 means the past or
+// the first offset; taken for the future or now, they would have a seek skip everything.
 func parseSince(flag, s string, now time.Time) (time.Time, error) {
-	if d, err := parseDuration(s); err == nil {
+	if d, err := parseDuration(s); err == nil && d > 0 {
 		return now.Add(-d), nil
 	}
 	for _, layout := range []string{time.RFC3339, time.DateTime, "2006-01-02 15:04", time.DateOnly} {

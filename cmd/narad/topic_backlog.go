@@ -16,9 +16,7 @@ import (
 	"github.com/narad-mq/narad/client"
 )
 
-func partitionFlag(c *cobra.Command, partition *int) {
-	c.Flags().IntVar(partition, "partition", client.AnyPartition, "this partition alone (-1 = all)")
-}
+const partitionUsage = "this partition alone (-1 = all)"
 
 func topicPeek(r *remote) *cobra.Command {
 	var o client.PeekOptions
@@ -43,7 +41,7 @@ func topicPeek(r *remote) *cobra.Command {
 			return nil, errors.Join(r.show(jsonPeeked(seen), func(w io.Writer) { printPeeked(w, seen) }), failed)
 		}),
 	}
-	partitionFlag(c, &partition)
+	partitionVar(c.Flags(), &partition, partitionUsage)
 	c.Flags().BoolVar(&o.Leased, "leased", false, "those that consumers hold, instead of the ready ones")
 	c.Flags().IntVar(&limit, "limit", 20, "messages to show at most (0 = all)")
 	c.Flags().IntVar(&o.PreviewBytes, "preview-bytes", 120, "bytes to show of each payload")
@@ -113,7 +111,7 @@ func topicPurge(r *remote) *cobra.Command {
 			})
 		}),
 	}
-	partitionFlag(c, &partition)
+	partitionVar(c.Flags(), &partition, partitionUsage)
 	c.Flags().BoolVar(&o.Storage, "storage", false, "also remove them, and the acked ones, from the disks: no replay or seek brings them back")
 	c.Flags().BoolVar(&o.AckedOnly, "acked-only", false, "only remove the acked ones from the disks; what is ready stays")
 	c.Flags().BoolVarP(&force, "force", "f", false, "do not ask")
@@ -153,7 +151,7 @@ func topicSeek(r *remote) *cobra.Command {
 			})
 		}),
 	}
-	partitionFlag(c, &partition)
+	partitionVar(c.Flags(), &partition, partitionUsage)
 	c.Flags().StringVar((*string)(&to), "to", "", "how long ago, such as 2h; a time, such as 2026-12-31; oldest; or newest")
 	c.Flags().BoolVarP(&force, "force", "f", false, "do not ask")
 	return c

@@ -32,6 +32,13 @@ func TestQ39BacklogCommandsAcrossKills(t *testing.T) {
 			t.Errorf("%s was done", args)
 		}
 	}
+	cl, err := client.New(node.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if done, err := cl.Purge(t.Context(), "orders", client.PurgeOptions{Pin: client.Partition(-2)}); err == nil {
+		t.Errorf("a purge of partition -2 was done: %+v", done)
+	}
 	for _, step := range []struct{ args, says, ready string }{
 		{"purge orders -f", `2 ready message\(s\) purged, 0B freed\n`, "0"},
 		{"seek orders -f --to 1h --partition 1", `PARTITION +GOES ON AT\n1 +0\n`, "2"},
@@ -48,4 +55,17 @@ func TestQ30AListCallsNoTopicEmptyThatLacksPartitions(t *testing.T) {
 	var out strings.Builder
 	printTopics(&out, []client.Topic{{Name: "orders", Partial: true, Messages: &client.Depth{Leased: 2}}})
 	want(t, "the list", out.String(), `NAME.*\norders.*\t\?\t2\+\t\? .*topic describe orders.*\n`)
+}
+
+func TestCLI22ASlipIsNotTakenForEverything(t *testing.T) {
+	noLogin(t)
+	for _, line := range []string{
+		"topic purge t -f --partition -2", "topic seek t -f --to 1h --partition -2", "topic peek t --partition -2",
+		"produce t m --partition -2", "consume t --partition -2", "replay t --partition -2", "sub t --peek --partition -2",
+		"topic seek t -f --to -2h", "topic seek t -f --to 0", "replay t --since -1d",
+	} {
+		if code, _, said := cli(t, "", strings.Fields(line+" -s 127.0.0.1:1")...); code != exitUsage || !strings.Contains(said, ": want ") {
+			t.Errorf("narad %s: exit code %d, %s", line, code, said)
+		}
+	}
 }

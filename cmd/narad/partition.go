@@ -1,0 +1,31 @@
+package main
+
+import (
+	"errors"
+	"strconv"
+
+	"github.com/spf13/pflag"
+
+	"github.com/narad-mq/narad/client"
+)
+
+// partitionFlag is --partition: the number of one, or client.AnyPartition.
+type partitionFlag struct{ to *int }
+
+func partitionVar(f *pflag.FlagSet, to *int, usage string) {
+	*to = client.AnyPartition
+	f.Var(partitionFlag{to}, "partition", usage)
+}
+
+func (p partitionFlag) String() string { return strconv.Itoa(*p.to) }
+
+// Type implements pflag.Value.
+func (partitionFlag) Type() string { return "int" }
+
+// Set implements pflag.Value.
+func (p partitionFlag) Set(s string) (err error) {
+	if *p.to, err = strconv.Atoi(s); err != nil || *p.to < client.AnyPartition {
+		return errors.New("want the number of a partition, from 0 on")
+	}
+	return nil
+}

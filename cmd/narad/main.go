@@ -29,7 +29,7 @@ var release = ""
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	code := run(ctx, os.Args[1:], stdio{in: os.Stdin, out: os.Stdout, err: os.Stderr})
+	code := run(ctx, os.Args[1:], stdio{in: untilInterrupted(ctx, os.Stdin), out: os.Stdout, err: os.Stderr})
 	stop()
 	os.Exit(code)
 }

@@ -42,7 +42,7 @@ func produceCommand(r *remote) *cobra.Command {
 		Use: "produce <topic> [message]", Aliases: []string{"pub"}, Short: "Produce messages",
 		Long: "Produce one message: the argument, a file (--file), or standard input.\n" +
 			"With --lines every line of the file or of standard input is a message of its own,\n" +
-			"sent in batches; a batch is stored as a whole or not at all.",
+			"sent in batches, each once it is full or the input ends; a batch is stored as a whole or not at all.",
 		Example: "  narad produce orders '{\"id\":1}' --key customer-7\n" +
 			"  narad produce orders --file order.json\n" +
 			"  narad produce orders --lines --file orders.ndjson",
@@ -72,6 +72,8 @@ func produceCommand(r *remote) *cobra.Command {
 				}
 				defer file.Close()
 				in, name = file, f.file
+			} else {
+				r.prompt("reading from the terminal; end with Ctrl-D\n")
 			}
 			if f.lines {
 				return f.each(cmd.Context(), cl, r, args[0], in, name)

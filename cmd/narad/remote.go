@@ -103,6 +103,7 @@ func (r *remote) readPassword(l *login) (err error) {
 	case r.given("password"):
 		l.Password = r.password
 	case r.passwordStdin:
+		r.prompt("password (it shows as you type): ")
 		if l.Password, err = readSecret(r.in); err != nil {
 			return fmt.Errorf("--password-stdin: %w", err)
 		}

@@ -48,3 +48,27 @@ func TestStopWhileProbing(t *testing.T) {
 		t.Errorf("it did not say so\n%s", out.String())
 	}
 }
+
+func TestCLI23CtrlCEndsACommandThatWaitsForInput(t *testing.T) {
+	noLogin(t)
+	binary := testutil.Binary(t)
+	ctx, _ := testContext(t)
+	cmd := exec.CommandContext(ctx, binary, "produce", "orders", "--lines", "-s", "127.0.0.1:1")
+	in, err := cmd.StdinPipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	// More than a pipe holds: once that is written, the command reads.
+	if _, err := fmt.Fprint(in, strings.Repeat("\n", 2<<20)); err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Process.Signal(os.Interrupt); err != nil {
+		t.Fatal(err)
+	}
+	if err := cmd.Wait(); cmd.ProcessState.ExitCode() != exitFailure {
+		t.Errorf("it ended with %v, want exit code %d", err, exitFailure)
+	}
+}

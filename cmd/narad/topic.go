@@ -268,6 +268,9 @@ func confirm(io stdio, question string) error {
 // interactive reports whether v is a terminal: a character device that is not the
 // null device.
 func interactive(v any) bool {
+	if in, ok := v.(*interruptible); ok {
+		v = in.file
+	}
 	f, ok := v.(*os.File)
 	if !ok || f.Name() == os.DevNull {
 		return false

@@ -1,0 +1,53 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+)
+
+// interruptible reads a terminal or a pipe until ctx ends. The command catches Ctrl-C, so
+// nothing else would end a read that waits for a message, a password or a yes.
+type interruptible struct {
+	ctx  context.Context
+	file *os.File
+	buf  []byte // a read that was given up keeps it; none follows that one
+}
+
+// untilInterrupted leaves a regular file as it is: it keeps nobody waiting, and can be read twice.
+func untilInterrupted(ctx context.Context, f *os.File) io.Reader {
+	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+		return f
+	}
+	return &interruptible{ctx: ctx, file: f}
+}
+
+func (r *interruptible) Read(p []byte) (int, error) {
+	if err := r.ctx.Err(); err != nil {
+		return 0, err
+	}
+	if len(r.buf) < len(p) {
+		r.buf = make([]byte, len(p))
+	}
+	var n int
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		n, err = r.file.Read(r.buf[:len(p)])
+		done <- err
+	}()
+	select {
+	case err := <-done:
+		return copy(p, r.buf[:n]), err
+	case <-r.ctx.Done():
+		return 0, r.ctx.Err()
+	}
+}
+
+// prompt tells somebody at a terminal what the command waits for.
+func (s stdio) prompt(text string) {
+	if interactive(s.in) {
+		fmt.Fprint(s.err, text)
+	}
+}

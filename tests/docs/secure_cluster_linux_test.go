@@ -28,8 +28,8 @@ func TestTheWayToASecuredCluster(t *testing.T) {
 
 func rehearseUpgrade(t *testing.T) {
 	out := rehearse(t, shellBlocks(t, "docs/secure-cluster.md"))
-	if strings.Count(out, "all copies in sync") != 5 || !strings.Contains(out, `{"id":1}`) {
-		t.Error("want a whole cluster five times, and its message after the upgrade")
+	if strings.Count(out, "all copies in sync") != 6 || !strings.Contains(out, `{"id":1}`) || !strings.Contains(out, `{"id":2}`) {
+		t.Error("want a whole cluster six times, and its messages after the upgrade and the restore")
 	}
 }
 

@@ -130,6 +130,10 @@ func restoreCommand(r *remote) *cobra.Command {
 		if t, err = node.RestoreTarget(cmd.Context(), &cfg, t); err != nil {
 			return err
 		}
+		if t.Token != "" && len(t.Peers) == 0 {
+			fmt.Fprintln(r.err, "warning: --token is for a cluster, but cluster.peers is not set: this restores a node that runs alone.\n"+
+				"For a member, restore into an empty directory with the --config and the variables of its 'narad serve'.")
+		}
 		return restore(cmd.Context(), r, archive, t)
 	}
 	fl := c.Flags()

@@ -66,6 +66,7 @@ func TestBAK1BackupAndRestoreOfASecuredNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	failsWith(t, "cut short; nothing was written", "", "restore", file+".cut", "--data-dir", to.Dir)
+	failsWith(t, "cluster.peers is not set", "", "restore", file+".cut", "--data-dir", to.Dir, "--token", "drill")
 	half := testutil.NewNode(t, t.TempDir())
 	failsWith(t, "cut short", cut, "restore", "-", "--data-dir", half.Dir)
 	if half.Launch() || !half.Logged("did not finish") {

@@ -168,11 +168,9 @@ func (f *follower) answered(s *peer.CopyStep, a *peer.CopyAnswer) (rest bool) {
 		return true
 	}
 	if f.place.End > f.confirmed {
-		f.confirmed = f.place.End
-		if !f.inSync() || f.confirmed >= l.lead.Committed { // else it lost records, and owes them all
-			f.owes = l.now()
-		}
+		f.owes = l.now()
 	}
+	f.confirmed = f.place.End // less than before, if its disk lost records
 	return false
 }
 

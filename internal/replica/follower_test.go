@@ -156,3 +156,35 @@ func TestRS5CopyThatLostItsLogIsTakenOut(t *testing.T) {
 		p.comesBack(b)
 	})
 }
+
+// A copy comes back on its volume without its log: before it is missed, or when it may still take over.
+func TestRS7aCopyThatLostItsLogMayNotTakeOver(t *testing.T) {
+	for _, away := range []time.Duration{0, 2 * silentAfter} {
+		inBubble(t, []string{"a", "b"}, []string{"a", "b"}, func(p *pair) {
+			p.view.MinInSync = 2
+			var refills atomic.Bool
+			p.hear = func(_ string, s *peer.CopyStep) error {
+				if len(s.Chunk.Frames) > 0 && !refills.Load() {
+					return errors.New("lost")
+				}
+				return nil
+			}
+			refills.Store(true)
+			p.join("b", disktest.NewSim(2), 0)
+			p.lead()
+			p.commit(3)
+			refills.Store(false)
+			p.leave("b")
+			pass(away)
+			b := p.join("b", disktest.NewSim(3), 0)
+			for range 3 {
+				pass(max(filesEvery, retryMax))
+				if _, ok := TakeOver(p.set(), 2, func(model.Volume) bool { return true }); ok {
+					t.Errorf("away for %v: may lead with %d of 3 committed records: %+v", away, b.log.End(), p.set())
+				}
+			}
+			refills.Store(true)
+			p.comesBack(b)
+		})
+	}
+}

@@ -16,6 +16,7 @@ type Lead struct {
 	Began     int64          // where its log ended when it began to lead
 	Committed int64          // how far its high watermark is
 	Pending   []model.Volume // proposed to be taken in, and not decided yet
+	Lacking   []model.Volume // whose logs end before Committed, by their own word
 
 	// Undecided is set while a change may be applied at this epoch that hands the lead over, or
 	// that a process before this one proposed. A newer epoch ends it, and nothing else.
@@ -58,12 +59,18 @@ func (l *Lead) mayJoin(v model.Volume) bool {
 	return !l.Silent(v) && l.Confirmed(v) >= max(l.Began, l.Committed)
 }
 
+func (l *Lead) lacks(v model.Volume) bool { return slices.Contains(l.Lacking, v) }
+
 // Next is the change of the record that the leader wants now, false for none. known are the
 // volumes that it copies to. One that changes the leader is made by a hand-over alone; one that
 // changes nothing decides what is under way. It is asked while no answer to a proposal is awaited.
 func (l *Lead) Next(known []model.Volume) (set model.ReplicaSet, ok bool) {
 	s := *l.Set
 	if l.Undecided {
+		return s, true
+	}
+	if slices.ContainsFunc(s.InSync, l.lacks) || slices.ContainsFunc(s.Eligible, l.lacks) { // its disk lost records: it must not lead (RS-7a)
+		s.InSync, s.Eligible = slices.DeleteFunc(slices.Clone(s.InSync), l.lacks), slices.DeleteFunc(slices.Clone(s.Eligible), l.lacks)
 		return s, true
 	}
 	stay := slices.DeleteFunc(slices.Clone(s.InSync), func(v model.Volume) bool { return v != l.Self && l.Silent(v) })

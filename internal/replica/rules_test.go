@@ -88,6 +88,8 @@ func TestRS5ToRS9WhatTheLeaderWantsNext(t *testing.T) {
 		{"take out the silent, who may lead still", "a b", "a b", "", func(l *Lead) {
 			l.Silent = func(model.Volume) bool { return true }
 		}, all, "a: a / b"},
+		{"who lost records may not lead", "a b", "a b", "", func(l *Lead) { l.Lacking = on("b") }, nil, "a: a /"},
+		{"who left and lost records may not lead", "a b c", "a", "b c", func(l *Lead) { l.Lacking = on("b") }, nil, "a: a / c"},
 		{"the set is back", "a b c", "a b", "c", nil, nil, "a: a b /"},
 		{"the set is not back", "a b c", "a", "c", nil, nil, ""},
 		{"decide what is under way", "a b c", "a b", "", func(l *Lead) { l.Pending = on("c") }, nil, "a: a b /"},

@@ -33,6 +33,10 @@ type Options struct {
 	// invisible until Advance; all before it was committed.
 	Copied bool
 
+	// Follows: another node's log is copied here. Records that are missing at the end are not
+	// passed over as damaged, so that they are sent again.
+	Follows bool
+
 	// Reached answers how far the readers have come that keep their place beside the log:
 	// offsets below it were visible. It is asked by an open whose files do not vouch for
 	// the end.

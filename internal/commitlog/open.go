@@ -71,7 +71,7 @@ func (l *Log) recover() error {
 	if !b.vouched {
 		visible = max(visible, l.opt.Reached())
 	}
-	l.reserve(visible)
+	visible = l.reserve(visible)
 	a := l.view.active()
 	l.next.Store(a.idx.scanned.base)
 	if l.opt.Copied {
@@ -87,15 +87,19 @@ func (l *Log) recover() error {
 
 // reserve keeps offsets below bound, all of which were visible once, from being given out
 // again: else the position of a consumer or a cursor could hide new records. Those that did
-// not survive read as damaged.
-func (l *Log) reserve(bound int64) {
+// not survive read as damaged. A log that follows gives out none, and ends before them.
+// It answers how far the log is visible.
+func (l *Log) reserve(bound int64) int64 {
 	x := l.view.active().idx
 	if bound <= x.scanned.base {
-		return
+		return bound
 	}
 	l.opt.Logger.Error("storage: records that were visible are missing",
 		"topic", l.opt.Topic, "partition", l.opt.Partition, "dir", l.opt.Dir, "from", x.scanned.base, "to", bound)
-	x.skip(bound)
+	if !l.opt.Follows {
+		x.skip(bound)
+	}
+	return x.scanned.base
 }
 
 // recoverActive walks the newest segment and cuts a torn tail. Unless it ends where the log

@@ -41,6 +41,7 @@ func OpenCopy(o commitlog.Options, recovered uint64) (*Copy, error) {
 	if err != nil {
 		return nil, err
 	}
+	o.Follows = true
 	log, err := commitlog.Open(o)
 	if err != nil {
 		return nil, err

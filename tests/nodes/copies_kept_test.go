@@ -267,3 +267,41 @@ func TestRS10LastAckReachesTheCopies(t *testing.T) {
 		})
 	}
 }
+
+// The end of a copy's log is gone, and its high watermark file says how far it once went.
+func TestRS5CopyGetsTheEndOfItsLogAgain(t *testing.T) {
+	for name, harm := range map[string]func(n *node, segment string) error{
+		"removed": func(n *node, segment string) error { return n.fs.Remove(segment) },
+		"cut short": func(n *node, segment string) error {
+			return n.fs.Corrupt(segment, func(b []byte) []byte { return b[:len(b)-1] })
+		},
+		"damaged": func(n *node, segment string) error {
+			return n.fs.Corrupt(segment, func(b []byte) []byte { b[len(b)-1] ^= 1; return b })
+		},
+	} {
+		bubble(t, 3, func(t *testing.T, w *world) {
+			w.copies()
+			n0, n1 := w.nodes[0], w.nodes[1]
+			must(t, n0.store(4))
+			must(t, n0.store(4))
+			pass(3 * time.Second)
+			n1.restart(func() {
+				infos, err := n1.fs.List(logDir)
+				must(t, err)
+				for _, i := range infos {
+					if strings.HasSuffix(i.Name, ".log") {
+						must(t, harm(n1, logDir+"/"+i.Name))
+					}
+				}
+			})
+			must(t, n0.store(1))
+			pass(10 * time.Second)
+			w.wish(0, "n1", "n0", "n2")
+			pass(10 * time.Second)
+			ds, err := n1.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 100})
+			if err != nil || len(ds) != 9 {
+				t.Errorf("%s: the copy leads with %d of 9 messages, %v", name, len(ds), err)
+			}
+		})
+	}
+}

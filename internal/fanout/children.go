@@ -118,15 +118,14 @@ func (e *Engine) lag(parent, child *model.TopicView, p int) *peer.CursorLag {
 			l.Remote = new(c.report())
 		}
 	}
-	runs := l.Next != notStarted
-	if !runs && child.Remote != nil && parent.OwnerOf(p) == e.opts.Node {
+	if l.Next == notStarted && child.Remote != nil && parent.OwnerOf(p) == e.opts.Node {
 		l.Next, l.Remote = e.startOf(k, child), &model.StreamReport{State: string(sender.Running)}
 	}
 	if l.Next == notStarted {
 		return nil
 	}
 	high, exact, err := e.opts.Parents.Tail(parent.Name, parent.ID, p)
-	if !exact || err != nil || !runs && l.Next > high { // the last is a log that began anew (RC-27)
+	if !exact || err != nil {
 		return nil
 	}
 	l.HighWatermark = high

@@ -179,9 +179,6 @@ func (c *cursor) step(ctx context.Context) (pauseKind, error) {
 			return pauseKind{}, err
 		}
 	}
-	if c.stream != nil && !c.mine {
-		return c.stepFromStart(ctx, next)
-	}
 	if exact && next >= high {
 		c.head.Store(0)
 		return pauseKind{forCommit: true}, nil

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io/fs"
-	"time"
 
 	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/model"
@@ -16,50 +15,6 @@ type Remote struct {
 	Sender *sender.Sender
 	// Describe tells of a partition of this node without opening it.
 	Describe func(v *model.TopicView, p int) (model.PartitionStats, error)
-	// OffsetAt is the first offset of such a partition that was committed at a time (Unix ms) or later.
-	OffsetAt func(ctx context.Context, id model.PartitionID, at int64) (int64, error)
-}
-
-// stepFromStart is step for the cursor of a remote child that has no file, and so stands at the start
-// that its stub records. That is an offset of the log as it was: one that has lost its records since gives
-// the offsets before it out again, and only their times tell (RC-27).
-func (c *cursor) stepFromStart(ctx context.Context, next int64) (pauseKind, error) {
-	high, err := c.e.opts.Parents.HighWatermark(c.at.parent, c.link.parentID, c.at.partition)
-	if err != nil {
-		return pauseKind{}, err
-	}
-	end := min(next, high)
-	first, err := c.firstSinceAttach(ctx, end)
-	if err != nil {
-		return pauseKind{}, err
-	}
-	if first < end {
-		c.e.log.Warn("fanout: records before the start of a remote child came after its attach; they are sent too", c.attrs("start", next, "from", first)...)
-		next = first
-		c.next.Store(next)
-	}
-	c.high.Store(max(high, next))
-	if next >= high {
-		return pauseKind{forCommit: true}, nil
-	}
-	return c.copySlab(ctx, next)
-}
-
-// firstSinceAttach is the first offset below end that was surely committed after the attach, else end.
-func (c *cursor) firstSinceAttach(ctx context.Context, end int64) (int64, error) {
-	if end == 0 {
-		return end, nil
-	}
-	since := time.Unix(c.link.stub.CreatedAt+1, 0).Add(clockSkewMax).UnixMilli()
-	last, err := c.e.opts.Parents.Slab(c.at.parent, c.link.parentID, c.at.partition, nil, end-1, commitlog.SlabLimit{MaxRecords: 1})
-	_, aged := errors.AsType[*model.AgedOutError](err)
-	if failed, ok := errors.AsType[*commitlog.ReadError](err); aged || ok && failed.Unreadable() {
-		return end, nil
-	}
-	if err != nil || len(last.Records) == 0 || last.Skipped > 0 || last.Records[0].CommittedAt < since {
-		return end, err
-	}
-	return c.e.opts.Remote.OffsetAt(ctx, model.PartitionID{Topic: c.at.parent, Incarnation: c.link.parentID, Partition: c.at.partition}, since)
 }
 
 // sendSlab is copySlab for a remote child. While it is not the stream's turn the cursor has nothing in

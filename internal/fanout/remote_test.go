@@ -81,12 +81,12 @@ func withRemote(west http.Handler) func(*rig) {
 	}
 }
 
-// attachRemote has the child c send all of p to the west.
-func (r *rig) attachRemote() {
+// attachRemote has the child c send p to the west: from these offsets on, or all of it.
+func (r *rig) attachRemote(start ...int64) {
 	stub := *r.topic("c", 0)
 	stub.Remote = &model.RemoteChild{Name: "west", Topic: "p", Lanes: 1}
 	r.rep.change(map[string]*model.TopicView{"c": &stub})
-	r.link("p", "c", 0, []int64{})
+	r.link("p", "c", 0, append([]int64{}, start...))
 }
 
 func TestRC20DropBehindIsCountedAndEndsAStall(t *testing.T) {
@@ -148,4 +148,17 @@ func TestRC23ABacklogStaysOnTheDisk(t *testing.T) {
 		r.pump(func() bool { return taken.Load() >= (p+1)*each }, "the backlog is sent")
 	}
 	r.caughtUp("p", "c")
+}
+
+// The stub says 1970: by the clocks, all was committed after the attach.
+func TestRC3NoClockMovesTheStart(t *testing.T) {
+	var taken atomic.Int64
+	r := newRig(t, withRemote(target(func(keys []string) bool { return taken.Add(int64(len(keys))) > 0 })))
+	r.topic("p", 1)
+	r.commit("p", 0, "old", "older", "new")
+	r.attachRemote(2)
+	r.caughtUp("p", "c")
+	if n := taken.Load(); n != 1 {
+		t.Errorf("%d records were sent, want the one from the start on", n)
+	}
 }

@@ -124,7 +124,7 @@ func (m *Manager) AttachRemote(ctx context.Context, r AttachRequest, t RemoteTar
 	}
 	entry := catalog.AttachRemote{
 		Parent: parent.Name, ParentID: parent.ID, Child: r.Child, ChildID: model.NewIncarnation(),
-		Epoch: newEpoch(), DelayMS: r.DelayMS,
+		Epoch: newEpoch(), DelayMS: r.DelayMS, At: m.Clock.Now().Unix(),
 		Remote: model.RemoteChild{Name: t.Remote, Topic: t.Topic, From: cmp.Or(t.From, fromAttach), Lanes: orDefault(t.Lanes, 1), CreatedBy: r.Caller.Username},
 	}
 	if err := firstError(m.checkNameFree(r.Child), m.checkFits(parent, entry), checkHeadroom(parent.RetentionMS, r.DelayMS)); err != nil {
@@ -138,7 +138,6 @@ func (m *Manager) AttachRemote(ctx context.Context, r AttachRequest, t RemoteTar
 	if entry.Offsets, err = m.startPoint(ctx, parent, entry.Remote.From); err != nil {
 		return Attached{}, err
 	}
-	entry.At = m.Clock.Now().Unix() // only now: all before the offsets was committed by then (RC-27)
 	if ms := parent.RetentionMS; ms != 0 && ms < retentionAdvised.Milliseconds() {
 		verdict.Warnings = append(verdict.Warnings, fmt.Sprintf("%q keeps messages for %d hours: a longer outage of the link loses some; %.0f hours or more are advised",
 			parent.Name, ms/time.Hour.Milliseconds(), retentionAdvised.Hours()))

@@ -73,17 +73,17 @@ func TestRC27LogThatBeginsAnewIsSent(t *testing.T) {
 	p := newPair(t, 1)
 	p.produce("before", "the", "attach")
 	must(p.source.AttachRemote(t.Context(), topic, child, client.AttachRemote{Remote: west}))(t)
-	clocksAgree := time.After(3 * time.Second) // that the attach is past
 	want := []string{"first"}
 	p.produce(want...)
 	p.await("running", 0)
+	nextSecond := time.After(time.Second) // by which the target tells a new record from a repeat
 
 	n := p.source.nodes[0]
 	n.Addr = strings.TrimPrefix(n.URL, "http://")
 	n.Kill()
 	must(0, os.RemoveAll(must(datadir.PartitionDir(n.Dir, topic, 0))(t)))(t)
 	n.Start()
-	<-clocksAgree
+	<-nextSecond
 	anew := []string{"a", "b", "c", "d"}
 	for _, payload := range anew {
 		p.produce(payload)

@@ -83,6 +83,9 @@ func (c *cursor) ended() bool {
 // main is the goroutine.
 func (c *cursor) main(ctx context.Context) {
 	err := c.run(ctx)
+	for c.stream != nil && c.retries(ctx, err) {
+		err = c.run(ctx)
+	}
 	if c.unsaved {
 		c.saveLast()
 	}
@@ -121,6 +124,9 @@ func (c *cursor) run(ctx context.Context) error {
 		p, err := c.step(ctx)
 		if err != nil {
 			return err
+		}
+		if c.stream != nil {
+			c.stream.SetSourceFailing(c.unsaved || c.asked)
 		}
 		if !c.wait(ctx, p, changed) {
 			return nil

@@ -17,6 +17,18 @@ type Remote struct {
 	Describe func(v *model.TopicView, p int) (model.PartitionStats, error)
 }
 
+// retries reports, after a wait, whether the cursor of a remote child begins again after err. It does not
+// leave that to the reconciler: its stream would end, and with it the state and the series that tell of the
+// failure (RC-28). Behind a foreign file may be another log, which needs another stream.
+func (c *cursor) retries(ctx context.Context, err error) bool {
+	if err == nil || ctx.Err() != nil || over(err) || errors.Is(err, errForeign) {
+		return false
+	}
+	c.warn("fanout: cursor stopped; it starts again", err)
+	c.stream.SetSourceFailing(true)
+	return c.wait(ctx, pauseKind{sleep: retryBackoff}, nil)
+}
+
 // sendSlab is copySlab for a remote child. While it is not the stream's turn the cursor has nothing in
 // memory: what the target did not take is read again (RC-23).
 func (c *cursor) sendSlab(ctx context.Context, next int64) (pauseKind, error) {
@@ -67,7 +79,7 @@ func (c *cursor) peek(offset int64) (commitlog.Slab, error) {
 func (c *cursor) report() model.StreamReport {
 	r := c.stream.Report()
 	if head := c.head.Load(); head != 0 {
-		r.LagSeconds = dueLag(c.e.nowMS(), head, 0)
+		r.LagSeconds = max(r.LagSeconds, dueLag(c.e.nowMS(), head, 0))
 	}
 	return r
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -18,6 +19,7 @@ import (
 	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/config"
+	"github.com/narad-mq/narad/internal/disktest"
 	"github.com/narad-mq/narad/internal/metastore"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/remote"
@@ -160,5 +162,44 @@ func TestRC3NoClockMovesTheStart(t *testing.T) {
 	r.caughtUp("p", "c")
 	if n := taken.Load(); n != 1 {
 		t.Errorf("%d records were sent, want the one from the start on", n)
+	}
+}
+
+func TestRC28ACursorThatKeepsFailingSaysSo(t *testing.T) {
+	for name, fault := range map[string]disktest.Rule{
+		"to anchor":            {Op: disktest.OpWrite, Path: "*fanout-*"},
+		"to read":              {Op: disktest.OpRead, Path: "*.log", Err: syscall.ENOMEM},
+		"to keep its position": {Op: disktest.OpWrite, Path: "*fanout-*", N: 2, Sticky: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var taken atomic.Int64
+			r := newRig(t, withRemote(target(func(keys []string) bool { return taken.Add(int64(len(keys))) > 0 })))
+			r.topic("p", 1)
+			r.commit("p", 0, "cold")
+			r.reopen()
+			r.commit("p", 0, "opens the log")
+			r.fs.Fail(fault)
+			r.attachRemote()
+			p, _ := r.rep.Topic("p")
+			listed := func() Child { return r.e.Children(t.Context(), p)[0] }
+			r.pump(func() bool {
+				r.clk.Advance(5 * time.Second)
+				return listed().NeedsAttention
+			}, "the child needs attention")
+			if c := listed(); c.State != "source_failing" || c.LagSeconds < 60 || c.Advice == "" {
+				t.Errorf("listed as %+v", c.RemoteStatus)
+			}
+			if n := promtest.CollectAndCount(r.e.metrics, "narad_fanout_remote_state", "narad_fanout_remote_lag_seconds"); n != 2 {
+				t.Errorf("%d series, want the state and the lag", n)
+			}
+			r.fs.ClearRules()
+			r.pump(func() bool {
+				c := listed()
+				return c.State == sender.Running && c.LagMessages == 0 && c.LagSeconds == 0
+			}, "it goes on by itself")
+			if n := taken.Load(); n < 2 {
+				t.Errorf("%d records were sent, want both", n)
+			}
+		})
 	}
 }

@@ -25,6 +25,7 @@ const (
 	gateBackoffMax   = 30 * time.Second // between two probes of a remote that does not
 	stallRetry       = 30 * time.Second // of what only a person can mend
 	awaitMax         = 5 * time.Second  // after which a waiting cursor looks at its log again
+	sourceGrace      = time.Minute      // for which a cursor may fail before a person is called: elections end sooner
 	warnEvery        = time.Minute
 )
 

@@ -6,7 +6,7 @@ import (
 	"github.com/narad-mq/narad/internal/remote"
 )
 
-// State is how a remote child, or one partition of it, stands: a remote.Class, or one of the three below.
+// State is how a remote child, or one partition of it, stands: a remote.Class, or one of those below.
 type State string
 
 // The states that are no failure of a request.
@@ -14,6 +14,8 @@ const (
 	Running State = "running" // sending, or nothing to send
 	Paused  State = "paused"
 	Unknown State = "unknown" // the partition's owner did not report
+
+	SourceFailing State = "source_failing" // the cursor keeps failing on that owner
 )
 
 // harmless are the states that end by themselves or were asked for, best first.
@@ -41,6 +43,8 @@ func (s State) Advice() string {
 		return ""
 	case Unknown:
 		return "the owner of a partition did not report"
+	case SourceFailing:
+		return "the owner of a partition cannot read it or keep its position: see that node's log and disk, and that the cluster has a leader"
 	}
 	return remote.Class(s).Advice()
 }

@@ -29,6 +29,7 @@ type Stream struct {
 	state    State      // of the last turn
 	blocked  *model.BlockedRecord
 	accepted time.Time // when the target last took a batch
+	failing  time.Time // since when the cursor fails on this node; zero = it does not
 }
 
 // Open begins the stream of a parent's partition to the target of a stub. It is to be closed.
@@ -54,8 +55,27 @@ func (st *Stream) Report() model.StreamReport {
 	link := st.link.standing()
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	return model.StreamReport{
+	r := model.StreamReport{
 		State: string(Worse(link.state, st.state)), BlockedAt: st.blocked, VerifiedAt: link.verified, LastSuccessAt: st.accepted,
+	}
+	if !st.failing.IsZero() {
+		lasted := st.link.s.opts.Clock.Now().Sub(st.failing)
+		r.LagSeconds = lasted.Truncate(time.Millisecond).Seconds() // for the age of a record that nobody has read
+		if lasted >= sourceGrace {
+			r.State = string(SourceFailing)
+		}
+	}
+	return r
+}
+
+// SetSourceFailing is to be told whether the cursor fails to read its log or to keep its position (RC-28).
+func (st *Stream) SetSourceFailing(failing bool) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if !failing {
+		st.failing = time.Time{}
+	} else if st.failing.IsZero() {
+		st.failing = st.link.s.opts.Clock.Now()
 	}
 }
 

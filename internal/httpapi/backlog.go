@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -30,6 +29,12 @@ const (
 	previewDefault = 1024
 )
 
+// Bounds of a time.
+const (
+	unixMillisMin int64 = 1e11        // in 1973; less is an offset, or seconds as in the timestamp of a message
+	seekAheadMax        = time.Minute // for a client whose clock is ahead
+)
+
 // backlogQuery reads the parameter partition, and those of names.
 func backlogQuery(c *call, names ...string) (partition int, p []param, err error) {
 	p = make([]param, len(names)+1)
@@ -39,18 +44,10 @@ func backlogQuery(c *call, names ...string) (partition int, p []param, err error
 	return partition, p, err
 }
 
-// changeQuery is backlogQuery for purge and seek. It ignores no parameter: without one that was
-// misspelt they would take more than was meant (BODY-9).
+// changeQuery is backlogQuery for purge and seek.
 func changeQuery(c *call, names ...string) (partition int, p []param, err error) {
 	partition, p, err = backlogQuery(c, names...)
-	names = append(names, "partition")
-	for pair := range strings.SplitSeq(c.query, "&") {
-		raw, _, _ := strings.Cut(pair, "=")
-		if name, _ := unescapeQuery(raw); pair != "" && !slices.Contains(names, name) {
-			return partition, p, invalid(fmt.Sprintf("unknown query parameter %.40q, want %s", raw, strings.Join(names, ", ")))
-		}
-	}
-	return partition, p, err
+	return partition, p, cmp.Or(onlyParams(c.query, append(names, "partition")), err)
 }
 
 // peek serves GET /v1/topics/{topic}/messages.
@@ -125,6 +122,9 @@ func parseTime(name, s string) (int64, error) {
 		return t.UnixMilli(), nil
 	}
 	if ms, err := strconv.ParseUint(s, 10, 63); err == nil {
+		if ms > 0 && int64(ms) < unixMillisMin {
+			return 0, invalid(fmt.Sprintf("%s %d is too small for Unix milliseconds: it takes no seconds and no offset", name, ms))
+		}
 		return int64(ms), nil
 	}
 	return 0, invalid(name + " must be a time like 2026-12-31T23:59:00Z, Unix milliseconds, oldest or newest")
@@ -177,6 +177,10 @@ func (a *API) seek(c *call, be *Backends) error {
 	partition, _, err := changeQuery(c)
 	badBody := a.readJSON(c, errBodyTooLarge, &b)
 	at, badTime := parseTime("to", b.To)
+	if now := a.clock.Now(); at != model.TimeNewest && at > now.Add(seekAheadMax).UnixMilli() {
+		badTime = invalid(fmt.Sprintf("to %.40s is in the future (it is %s) and would skip every message: if that is meant, say newest",
+			b.To, now.UTC().Format(time.RFC3339)))
+	}
 	if err := cmp.Or(err, badBody, badTime); err != nil {
 		return err
 	}

@@ -2562,7 +2562,7 @@ components:
       properties:
         to:
           type: string
-          description: RFC 3339, Unix milliseconds, oldest or newest
+          description: RFC 3339, Unix milliseconds, oldest or newest; at most a minute in the future
     TopicDetails:
       allOf:
         - $ref: "#/components/schemas/Topic"

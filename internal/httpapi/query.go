@@ -1,7 +1,9 @@
 package httpapi
 
 import (
+	"fmt"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -50,6 +52,18 @@ func unescapeQuery(s string) (string, error) {
 		return s, nil
 	}
 	return url.QueryUnescape(s)
+}
+
+// onlyParams refuses any parameter but those of names. It is for the routes that destroy or skip
+// messages: if they ignored one, they would take more than was meant (BODY-9).
+func onlyParams(query string, names []string) error {
+	for pair := range strings.SplitSeq(query, "&") {
+		raw, _, _ := strings.Cut(pair, "=")
+		if name, _ := unescapeQuery(raw); pair != "" && !slices.Contains(names, name) {
+			return invalid(fmt.Sprintf("unknown query parameter %.40q, want %s", raw, strings.Join(names, ", ")))
+		}
+	}
+	return nil
 }
 
 // onceEach is queryParams for the routes where a documented parameter given

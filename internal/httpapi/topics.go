@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -241,7 +242,7 @@ func (a *API) getTopic(c *call, be *Backends) error {
 func (a *API) deleteTopic(c *call, be *Backends) error {
 	names := [...]string{"force"}
 	force, err := queryFlag(c.query, names, false)
-	if err != nil {
+	if err := cmp.Or(err, onlyParams(c.query, names[:])); err != nil {
 		return err
 	}
 	var extra []slog.Attr

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"sync"
 
 	"golang.org/x/sync/errgroup"
 
@@ -139,16 +138,20 @@ func (r *Router) Purge(ctx context.Context, view *model.TopicView, partition int
 	if err != nil {
 		return sum, err
 	}
-	var mu sync.Mutex // guards sum
+	each := make([]model.Purged, end)
 	missing, err := r.visitAll(ctx, view, first, end, func(ctx context.Context, b peer.QueueManager, id model.PartitionID) error {
 		done, err := b.Purge(ctx, id, q)
-		mu.Lock()
-		defer mu.Unlock()
+		tries := &each[id.Partition]
+		tries.Messages += done.Messages
+		tries.FreedBytes += done.FreedBytes
+		tries.Kept = done.Kept // each try counts them anew
+		return err
+	})
+	for _, done := range each {
 		sum.Messages += done.Messages
 		sum.FreedBytes += done.FreedBytes
 		sum.Kept += done.Kept
-		return err
-	})
+	}
 	return sum, r.incomplete(view, missing, err)
 }
 

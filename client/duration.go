@@ -2,6 +2,7 @@ package client
 
 import (
 	"encoding/json"
+	"fmt"
 	"math"
 	"strconv"
 	"time"
@@ -19,11 +20,12 @@ type millis time.Duration
 // IsZero is what omitzero asks.
 func (m *millis) IsZero() bool { return *m == 0 }
 
-// MarshalJSON writes 0 for no other duration than that: to the API it is "default" or "forever".
+// MarshalJSON refuses less than a millisecond, which is a number without its unit. Rounded down it
+// would be "default" or "forever" to the API; rounded up, a lease that ends at once.
 func (m millis) MarshalJSON() ([]byte, error) {
 	ms := time.Duration(m).Milliseconds()
-	if ms == 0 {
-		ms = int64(max(-1, min(m, 1)))
+	if ms == 0 && m != 0 {
+		return nil, fmt.Errorf("a duration of %v: want 1ms or more, with a unit as in 30 * time.Second", time.Duration(m))
 	}
 	return strconv.AppendInt(nil, ms, 10), nil
 }

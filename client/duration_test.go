@@ -31,7 +31,12 @@ func TestDurationsHaveTheAPIsFormInJSON(t *testing.T) {
 			t.Errorf("%s is read as %+v, %v; want %+v", b, back.Elem(), err, v)
 		}
 	}
-	if b, _ := json.Marshal(client.AlterTopic{Retention: 7}); string(b) != `{"retention_ms":1}` {
-		t.Errorf("a retention without its unit is %s: it must not be taken for forever", b)
+}
+
+func TestADurationWithoutItsUnitIsRefused(t *testing.T) {
+	for _, v := range []any{client.AlterTopic{Retention: 7}, client.AlterTopic{VisibilityTimeout: 30}, client.CreateTopic{FanoutDelay: 60000}} {
+		if b, err := json.Marshal(v); err == nil || !strings.Contains(err.Error(), "with a unit") {
+			t.Errorf("%+v is sent as %s, %v", v, b, err)
+		}
 	}
 }

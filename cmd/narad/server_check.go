@@ -27,7 +27,8 @@ func serverCheck(r *remote) *cobra.Command {
 			return err
 		}
 		findings := preflight.Check(cmd.Context(), preflight.Options{
-			Config: cfg, Secret: os.Getenv(clusterSecretEnv), Unknown: unknownVariables(), FS: disk.OS{}, Clock: clock.Real(),
+			Config: cfg, Secret: os.Getenv(clusterSecretEnv), AdminPassword: os.Getenv(adminPasswordEnv),
+			Unknown: unknownVariables(), FS: disk.OS{}, Clock: clock.Real(),
 		})
 		err = r.show(findings, func(w io.Writer) {
 			for _, f := range findings {

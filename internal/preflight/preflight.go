@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/narad-mq/narad/internal/access"
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/config"
 	"github.com/narad-mq/narad/internal/disk"
@@ -47,6 +48,8 @@ type Options struct {
 	Unknown []string      // NARAD_* variables that are no settings
 	FS      disk.FS
 	Clock   clock.Clock
+
+	AdminPassword string // root's first; "" = one is made up
 }
 
 type checker struct {
@@ -91,6 +94,10 @@ func (c *checker) settings() (understood bool) {
 		c.note(Fail, "%v", err)
 	} else {
 		c.note(OK, "valid for node %s", c.Config.Cluster.NodeID)
+	}
+	// No failure: once there are users it has no effect, and only the metadata knows that.
+	if err := access.ValidatePassword("NARAD_ADMIN_PASSWORD", c.AdminPassword); err != nil && c.AdminPassword != "" && c.Config.Security.Enabled {
+		c.note(Warn, "%v: shorten it, or nobody can sign in to a new cluster", err)
 	}
 	for _, name := range c.Unknown {
 		c.note(Warn, "%s is no setting, and has no effect", name)

@@ -45,6 +45,16 @@ func TestCHK1LeavesNothingBehind(t *testing.T) {
 	}
 }
 
+func TestCHK1AnAdminPasswordThatSeedsNobody(t *testing.T) {
+	o := sound(t)
+	for length, warned := range map[int]bool{0: false, 72: false, 73: true} {
+		o.AdminPassword = strings.Repeat("x", length)
+		if found := Check(t.Context(), o); has(found, Finding{Warn, "settings", "NARAD_ADMIN_PASSWORD"}) != warned {
+			t.Errorf("%d bytes: %v", length, found)
+		}
+	}
+}
+
 func TestCHK2Findings(t *testing.T) {
 	tcp, err := net.Listen("tcp", "127.0.0.1:0")
 	udp, err2 := net.ListenPacket("udp", "127.0.0.1:0")

@@ -33,6 +33,9 @@ func backupCommand(r *remote) *cobra.Command {
 			"FILE appears only once it is whole and checked. For admins; 'narad restore' reads it.",
 		Example: "  narad backup monday.narad\n  narad backup - | zstd > monday.narad.zst",
 		RunE: r.ask("backup", func(ctx context.Context, cl *client.Client, args []string) (_ any, err error) {
+			if args[0] == "" {
+				return nil, usageError{errors.New("FILE is empty: want a name, or - for standard output")}
+			}
 			var s backup.Summary
 			take := func(to io.Writer) error {
 				archive, err := cl.Backup(ctx, without...)
@@ -107,6 +110,9 @@ func restoreCommand(r *remote) *cobra.Command {
 	}
 	settings := nodeFlags(c)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
+		if !verify && (r.given("server") || r.given("ctx")) {
+			return usageError{errors.New("a restore sends nothing to a server: want the --data-dir of a new node on this machine, without --server or --ctx")}
+		}
 		archive := r.in
 		if args[0] != "-" {
 			f, err := os.Open(args[0])
@@ -114,6 +120,9 @@ func restoreCommand(r *remote) *cobra.Command {
 				return err
 			}
 			defer f.Close()
+			if info, err := f.Stat(); err == nil && info.IsDir() {
+				return usageError{fmt.Errorf("%s is a directory: want a file that 'narad backup' wrote", args[0])}
+			}
 			archive = f
 		}
 		if verify {

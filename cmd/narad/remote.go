@@ -81,6 +81,9 @@ func (r *remote) login() (login, error) {
 		}
 	}
 	if r.given("server") {
+		if r.server == "" { // as of a variable that is not set: the default may be another cluster
+			return l, usageError{errors.New("--server is empty: want the base URL of a node")}
+		}
 		l.Server = r.server
 	}
 	if r.given("user") {

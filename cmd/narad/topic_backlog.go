@@ -78,6 +78,14 @@ func jsonPeeked(seen []client.Peeked) []map[string]any {
 	return list
 }
 
+// scopeText names what a purge or seek is about to change.
+func scopeText(topic string, partition int) string {
+	if partition == client.AnyPartition {
+		return fmt.Sprintf("%q", topic)
+	}
+	return fmt.Sprintf("partition %d of %q", partition, topic)
+}
+
 func topicPurge(r *remote) *cobra.Command {
 	var o client.PurgeOptions
 	var partition int
@@ -86,16 +94,16 @@ func topicPurge(r *remote) *cobra.Command {
 		Use: "purge <name>", Short: "Drop the messages that wait, or free the disk of those that are acked", Args: cobra.ExactArgs(1),
 		Example: "  narad topic purge orders\n  narad topic purge orders --storage\n  narad topic purge orders --acked-only",
 		PreRunE: func(_ *cobra.Command, args []string) error {
-			question := "settle every ready message of %q without delivering it?"
+			question := "settle every ready message of %s without delivering it?"
 			switch {
 			case force:
 				return nil
 			case o.AckedOnly:
-				question = "remove the acked messages of %q for good?"
+				question = "remove the acked messages of %s for good?"
 			case o.Storage:
-				question = "remove the ready and the acked messages of %q for good?"
+				question = "remove the ready and the acked messages of %s for good?"
 			}
-			return confirm(r.stdio, fmt.Sprintf(question, args[0]))
+			return confirm(r.stdio, fmt.Sprintf(question, scopeText(args[0], partition)))
 		},
 		RunE: r.ask("purge topic", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			o.Pin = client.Partition(partition)
@@ -136,7 +144,7 @@ func topicSeek(r *remote) *cobra.Command {
 			if force {
 				return nil
 			}
-			return confirm(r.stdio, fmt.Sprintf("deliver all of %q from %s on, acked or not, and nothing before?", args[0], to))
+			return confirm(r.stdio, fmt.Sprintf("deliver all of %s from %s on, acked or not, and nothing before?", scopeText(args[0], partition), to))
 		},
 		RunE: r.ask("seek topic", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			places, err := cl.Seek(ctx, args[0], to, client.Partition(partition))
@@ -152,7 +160,7 @@ func topicSeek(r *remote) *cobra.Command {
 		}),
 	}
 	partitionVar(c.Flags(), &partition, partitionUsage)
-	c.Flags().StringVar((*string)(&to), "to", "", "how long ago, such as 2h; a time, such as 2026-12-31; oldest; or newest")
+	c.Flags().StringVar((*string)(&to), "to", "", "how long ago, such as 2h; a past time, such as 2026-01-31 (local) or 2026-01-31T09:00:00Z; oldest; or newest")
 	c.Flags().BoolVarP(&force, "force", "f", false, "do not ask")
 	return c
 }

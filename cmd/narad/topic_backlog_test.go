@@ -21,6 +21,7 @@ func TestQ39BacklogCommandsAcrossKills(t *testing.T) {
 	}
 	topic("create orders --schema true", `.*`)
 	topic("alter orders --schema null --visibility 5m", `.*Visibility timeout: +5m\n.*`)
+	topic("describe orders", `.*Schema: +none \(removed by version 2\)\n.*`)
 	must(t, "one\ntwo words\n", "produce", "orders", "--lines", "--partition", "1")
 	testutil.Eventually(t, time.Minute, func() bool {
 		out, _ := must(t, "", "topic", "describe", "orders")
@@ -62,10 +63,14 @@ func TestCLI22ASlipIsNotTakenForEverything(t *testing.T) {
 	for _, line := range []string{
 		"topic purge t -f --partition -2", "topic seek t -f --to 1h --partition -2", "topic peek t --partition -2",
 		"produce t m --partition -2", "consume t --partition -2", "replay t --partition -2", "sub t --peek --partition -2",
-		"topic seek t -f --to -2h", "topic seek t -f --to 0", "replay t --since -1d",
+		"topic seek t -f --to -2h", "topic seek t -f --to 0", "replay t --since -1d", "topic delete t -f --server=",
+		"restore monday.narad", "restore . --verify-only",
 	} {
-		if code, _, said := cli(t, "", strings.Fields(line+" -s 127.0.0.1:1")...); code != exitUsage || !strings.Contains(said, ": want ") {
+		if code, _, said := cli(t, "", strings.Fields("-s 127.0.0.1:1 "+line)...); code != exitUsage || !strings.Contains(said, ": want ") {
 			t.Errorf("narad %s: exit code %d, %s", line, code, said)
 		}
+	}
+	if code, _, said := cli(t, "", "backup", "", "-s", "127.0.0.1:1"); code != exitUsage {
+		t.Errorf("a backup to no name: exit code %d, %s", code, said)
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/client"
+	"github.com/narad-mq/narad/internal/schema"
 )
 
 func printTopics(w io.Writer, topics []client.Topic) {
@@ -85,7 +86,9 @@ func printTopicDetails(w io.Writer, t client.TopicDetails) {
 	if t.Remote != nil {
 		return
 	}
-	if t.SchemaVersion > 0 {
+	if string(t.Schema) == schema.Removed {
+		fmt.Fprintf(w, "Schema:\tnone (removed by version %d)\n", t.SchemaVersion)
+	} else if t.SchemaVersion > 0 {
 		fmt.Fprintf(w, "Schema:\tversion %d\n", t.SchemaVersion)
 	}
 	if d := t.Messages; d != nil {

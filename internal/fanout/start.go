@@ -8,6 +8,7 @@ import (
 	"path"
 
 	"github.com/narad-mq/narad/internal/clock"
+	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/metastore"
 	"github.com/narad-mq/narad/internal/model"
@@ -104,8 +105,12 @@ func Rewind(fsys disk.FS, dir string, partition int, child *model.Topic, end int
 
 // rewound has a cursor without a file take the one that Rewind has written since it began, if any.
 func (c *cursor) rewound(exact bool) (bool, error) {
-	if !exact {
-		_, _ = c.peek(c.next.Load()) // it opens the log; the read that follows meets the same error
+	if !exact { // the log has to be opened first, or the anchor may overwrite what Rewind writes then
+		_, err := c.peek(c.next.Load())
+		_, aged := errors.AsType[*model.AgedOutError](err)
+		if _, unread := errors.AsType[*commitlog.ReadError](err); err != nil && !aged && !unread {
+			return false, err
+		}
 	}
 	have, err := c.file.read()
 	if isCorrupt(err) || errors.Is(err, fs.ErrNotExist) {

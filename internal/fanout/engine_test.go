@@ -612,9 +612,7 @@ func TestSeriesGoWithTheCursor(t *testing.T) {
 		t.Errorf("%d due lags, want that of the delay child", got)
 	}
 	c := r.e.set.get(cursorKey{"p", 0, "c"})
-	if lag := c.high.Load() - c.next.Load(); lag != 2 {
-		t.Errorf("lag %d, want 2", lag)
-	}
+	r.pump(func() bool { return c.high.Load()-c.next.Load() == 2 }, "a lag of 2") // its series is there before its first look
 	r.commit("p", 0, "x", "y", "z")
 	r.pump(func() bool { return c.high.Load()-c.next.Load() == 5 }, "the lag to grow while the child is stalled")
 	r.own.failing(model.PartitionKey{Topic: "c"}, nil)

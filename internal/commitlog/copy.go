@@ -40,6 +40,21 @@ func (l *Log) Place() Place {
 	return Place{l.view.salt, l.next.Load()}
 }
 
+// Held is End, or where the offsets at the end begin whose records are missing. It waits for no disk.
+func (l *Log) Held() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	end := l.next.Load()
+	if x := l.view.active().idx; x != nil {
+		for _, d := range slices.Backward(x.damage) {
+			if d.next == end && d.pos == d.nextPos {
+				end = d.from
+			}
+		}
+	}
+	return end
+}
+
 // Segments lists the newest segments that have records, at most limit, newest first. One that
 // has lost its salt is left out.
 func (l *Log) Segments(limit int) ([]SegmentID, error) {

@@ -33,7 +33,7 @@ type CopyStep struct {
 	Volume      model.ID // the data directory that is meant
 
 	At    commitlog.Place
-	Cut   bool            // give up what is behind To
+	Cut   bool            // give up what is behind To; with an At that is nowhere, only tell whether there is any
 	To    commitlog.Place // only with Cut
 	Chunk commitlog.Chunk // append this; empty = nothing
 
@@ -61,6 +61,7 @@ const (
 	CopyUnable               // its disk failed, or it is not the volume meant, or it does not know the topic yet
 	CopyLeaving              // its node is about to stop
 	CopyAlone                // its node hears nothing from the Raft leader: it cannot take a partition over
+	CopyAhead                // it has committed records behind To
 )
 
 // CopyAnswer is the answer to one step.

@@ -57,7 +57,7 @@ func (l *Leader) settled() error {
 			return l.ended
 		case l.short() != nil:
 			return l.short()
-		case l.lead.Commits() && l.lead.Committed >= l.log.End():
+		case l.lead.Commits() && !l.lostEnd && l.lead.Committed >= l.log.End():
 			return nil
 		}
 		l.moved.Wait()

@@ -67,6 +67,9 @@ func (c *Copy) Take(s *peer.CopyStep) peer.CopyAnswer {
 		return peer.CopyAnswer{Status: peer.CopyDeposed}
 	}
 	c.epoch = s.Epoch
+	if s.Cut && s.At == nowhere() && c.holdsFrom(s.To.End) {
+		return peer.CopyAnswer{Status: peer.CopyAhead, Place: c.log.Place()}
+	}
 	err := c.step(s)
 	a := peer.CopyAnswer{Status: peer.CopyDone, Place: c.log.Place()}
 	if errors.Is(err, commitlog.ErrPlace) {
@@ -75,9 +78,18 @@ func (c *Copy) Take(s *peer.CopyStep) peer.CopyAnswer {
 	}
 	if err != nil {
 		c.logger.Error("a copy cannot follow its leader", "topic", c.key.Topic, "partition", c.key.Partition, "err", err)
+		if errors.Is(err, commitlog.ErrVisible) && c.log.HighWatermark() > s.Committed {
+			return peer.CopyAnswer{Status: peer.CopyAhead, Place: a.Place}
+		}
 		return peer.CopyAnswer{Status: peer.CopyUnable}
 	}
 	return a
+}
+
+// holdsFrom reports whether the copy could send a record at an offset, or behind it.
+func (c *Copy) holdsFrom(offset int64) bool {
+	chunk, err := c.log.Frames(nil, max(offset, c.log.OldestOffset()), 1)
+	return err == nil && len(chunk.Frames) > 0
 }
 
 // step changes the log first: what lies beside it stands for what is in it.

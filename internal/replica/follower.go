@@ -89,6 +89,9 @@ func (f *follower) step() (s peer.CopyStep, ok bool, err error) {
 	if f.placed && f.place.End < oldest {
 		s.Oldest = oldest // nothing is left here that it could go on from
 	}
+	if !f.placed && l.lostEnd && f.mayLead() {
+		s.Cut, s.To.End = true, l.log.Held()
+	}
 	placed, cut, most := f.placed, f.cut, chunkMax
 	f.telling = f.told // unless the step carries the files
 	if f.aim = end; f.awaited() {
@@ -100,7 +103,7 @@ func (f *follower) step() (s peer.CopyStep, ok bool, err error) {
 	}
 	switch {
 	case !placed:
-		s.At = commitlog.Place{End: -1} // nowhere: it answers where it is
+		s.At = nowhere() // it answers where it is
 		return s, true, nil
 	case cut != nil:
 		s.Cut, s.To = true, *cut
@@ -115,7 +118,7 @@ func (f *follower) step() (s peer.CopyStep, ok bool, err error) {
 	committed := l.log.HighWatermark()   // no file stands for more
 	if behind && f.place.End >= oldest { // else it has to drop what it has first
 		s.Chunk, err = l.log.Frames(nil, s.At.End, most)
-		if err == nil && s.Chunk.Lost && l.giveWay(f) {
+		if err == nil && s.Chunk.Lost && l.withholds(f, s.At.End) {
 			err = errGivesWay
 		}
 	}
@@ -160,6 +163,10 @@ func (f *follower) answered(s *peer.CopyStep, a *peer.CopyAnswer) (rest bool) {
 		if cut != nil {
 			return false
 		}
+	case peer.CopyAhead:
+		f.placed = false
+		l.stepDown(f)
+		return true
 	case peer.CopyLeaving:
 		f.placed, f.owes = false, l.now().Add(-silentAfter) // so commits need not wait for that
 		return true

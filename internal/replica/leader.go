@@ -39,6 +39,7 @@ type Leader struct {
 	asked   *model.ReplicaSet // proposed, and not decided yet
 	leaving bool              // the lead is about to be handed over
 	gaveWay bool              // it was to be, for this node's log is damaged
+	lostEnd bool              // the log has lost its last records, and another copy may have them
 	ended   error
 	news    int   // counts what else copies are to know: files beside the log, and what is gone
 	flushed int   // the news without which no copy comes into sync
@@ -119,6 +120,7 @@ func (l *Leader) Deposed() bool {
 func (l *Leader) begin(set *model.ReplicaSet) {
 	l.lead.Set, l.lead.Pending, l.lead.Undecided, l.asked, l.fresh = set, nil, set.Epoch <= l.since.Load(), nil, true
 	l.lead.Began, l.lead.End, l.lead.Committed = l.log.End(), l.log.End(), l.log.HighWatermark()
+	l.lostEnd = l.log.Held() < l.lead.Committed
 	for _, f := range l.copies {
 		f.gone = true
 	}
@@ -188,7 +190,11 @@ func (l *Leader) decide() {
 	if l.ended != nil {
 		return
 	}
-	l.certain.Store(!l.lead.Undecided)
+	if l.lostEnd && !l.unheard(l.lead.Set.InSync) && !l.unheard(l.lead.Set.Eligible) {
+		// Nobody has them. A change of nothing wakes those who wait for this leader.
+		l.lostEnd, l.lead.Undecided = false, true
+	}
+	l.certain.Store(!l.lead.Undecided && !l.lostEnd)
 	to := l.lead.CommitTo()
 	for _, f := range l.copies {
 		if f.awaited() {

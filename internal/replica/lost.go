@@ -1,0 +1,56 @@
+package replica
+
+import (
+	"slices"
+
+	"github.com/narad-mq/narad/internal/commitlog"
+	"github.com/narad-mq/narad/internal/model"
+)
+
+// Nobody looks at the copies of an idle partition, so one whose disk has lost committed records may
+// come to lead. It finds that out by its own files, or from a copy that refuses to be cut (RS-4a).
+
+// nowhere is a place that no log is at.
+func nowhere() commitlog.Place { return commitlog.Place{End: -1} }
+
+// mayLead reports whether the record says that it has all that is committed. Caller holds the leader's lock.
+func (f *follower) mayLead() bool {
+	return f.inSync() || slices.Contains(f.l.lead.Set.Eligible, f.volume)
+}
+
+// unheard reports whether one of some copies has yet to say that it has no more than this log. Caller holds mu.
+func (l *Leader) unheard(copies []model.Volume) bool {
+	return slices.ContainsFunc(copies, func(v model.Volume) bool {
+		f := l.follower(v)
+		return v != l.lead.Self && (f == nil || !f.placed)
+	})
+}
+
+// withholds reports whether a copy is not to be given the gap that this log has at an offset. Who has
+// more at the end is found by asking: passing the lead on would not stop where all have lost the same.
+func (l *Leader) withholds(f *follower, offset int64) bool {
+	if offset < l.log.Held() {
+		return l.giveWay(f)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.lostEnd && (l.lead.Undecided || l.unheard(l.lead.Set.InSync))
+}
+
+// stepDown proposes that a copy leads which has committed records that this log lacks, and that
+// this one leaves the set. Caller holds mu.
+func (l *Leader) stepDown(f *follower) {
+	next, ok := TakeOver(*l.lead.Set, l.lead.MinInSync, func(v model.Volume) bool { return v == f.volume })
+	if !ok || f.gone || l.ended != nil {
+		return
+	}
+	f.owes = l.now() // it is not the one to be taken out
+	if l.asked != nil {
+		return // it will say so again
+	}
+	l.n.opts.Logger.Error("this node's log has lost committed records; a copy that has them takes the partition over",
+		"topic", l.key.Topic, "partition", l.key.Partition, "to", next.Leader)
+	next.Eligible = slices.DeleteFunc(next.Eligible, func(v model.Volume) bool { return v == l.lead.Self })
+	l.lead.Undecided = true
+	l.propose(&next)
+}

@@ -1,0 +1,133 @@
+package nodes
+
+import (
+	"context"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/narad-mq/narad/internal/broker"
+	"github.com/narad-mq/narad/internal/model"
+)
+
+// harm does something to those files of partition 0 of t whose names end so.
+func (n *node) harm(suffix string, f func(name string) error) {
+	infos, err := n.fs.List(logDir)
+	must(n.w.t, err)
+	for _, i := range infos {
+		if strings.HasSuffix(i.Name, suffix) {
+			must(n.w.t, f(logDir+"/"+i.Name))
+		}
+	}
+}
+
+func (n *node) loseLastCommit() {
+	n.harm(".log", func(name string) error { return n.fs.Corrupt(name, func(b []byte) []byte { return b[:len(b)-1] }) })
+}
+
+// rested is two commits of four messages, and a leader that has not opened its log since.
+func (w *world) rested(minInSync int) {
+	w.copies()
+	w.alter(func(v *model.Topic) { v.MinInSync = minInSync })
+	must(w.t, w.nodes[0].store(4))
+	must(w.t, w.nodes[0].store(4))
+	pass(3 * time.Second)
+	w.nodes[0].restart(func() {})
+}
+
+func (w *world) leader() *node {
+	v, _ := w.Topic("t")
+	return w.node(v.Sets[0].Leader)
+}
+
+// consumeFor acks all that whoever leads hands out in so many seconds, and notes the offsets.
+func (w *world) consumeFor(seconds int, got map[int64]bool) {
+	for range seconds {
+		if b := w.leader().running(); b != nil {
+			ds, _ := b.Consume(w.t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 100})
+			for _, d := range ds {
+				got[d.Offset] = true
+				_ = b.Settle(w.t.Context(), "t", d.Handle, model.Ack) // or it comes again
+			}
+		}
+		pass(time.Second)
+	}
+}
+
+// A disk loses committed records of an idle partition, and its node leads before anybody has seen that.
+func TestRS4aLeaderThatLostRecordsGivesWay(t *testing.T) {
+	harms := map[string]func(n *node){
+		"end":         (*node).loseLastCommit,
+		"end and hwm": func(n *node) { n.loseLastCommit(); n.harm("hwm", n.fs.Remove) },
+		"segments":    func(n *node) { n.harm(".log", n.fs.Remove) },
+		"all files":   func(n *node) { n.harm("", n.fs.Remove) },
+	}
+	ways := map[string]func(w *world, harm func(*node)){
+		"restart": func(w *world, harm func(*node)) { w.nodes[0].restart(func() { harm(w.nodes[0]) }) },
+		"takeover": func(w *world, harm func(*node)) {
+			w.nodes[1].restart(func() { harm(w.nodes[1]) })
+			w.nodes[0].kill(1)
+		},
+		"hand-over": func(w *world, harm func(*node)) {
+			w.nodes[1].restart(func() { harm(w.nodes[1]) })
+			w.nodes[0].running().HandOverAll(w.t.Context(), w.Range, func(string) bool { return true })
+			w.nodes[0].stop()
+		},
+	}
+	for what, harm := range harms {
+		for how, lead := range ways {
+			for _, minInSync := range []int{1, 2} {
+				bubble(t, 3, func(t *testing.T, w *world) {
+					w.rested(minInSync)
+					lead(w, harm)
+					ctx, stop := context.WithCancel(t.Context())
+					go w.watch(ctx, func(n *node) bool { return n.running() == nil })
+					got := map[int64]bool{}
+					w.consumeFor(15, got)
+					err := w.leader().store(1)
+					w.consumeFor(2, got)
+					stop()
+					if len(got) != 9 || err != nil || w.inSync("t") < 2 {
+						t.Errorf("%s lost, %s, min_in_sync %d: %d of 9 messages, %d in sync, %v", what, how, minInSync, len(got), w.inSync("t"), err)
+					}
+				})
+			}
+		}
+	}
+}
+
+// All nodes were down, and the one that lost records is back long before the others.
+func TestRS4aLeaderThatLostRecordsWaitsForWhoMayLead(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.rested(2)
+		w.nodes[1].stop()
+		w.nodes[2].stop()
+		w.nodes[0].restart(w.nodes[0].loseLastCommit)
+		got := map[int64]bool{}
+		w.consumeFor(10, got)
+		w.nodes[1].restart(func() {})
+		w.nodes[2].restart(func() {})
+		if w.consumeFor(10, got); len(got) != 8 {
+			t.Errorf("%d of 8 messages", len(got))
+		}
+	})
+}
+
+// What every copy has lost is passed over, and the lead comes to rest.
+func TestRS4aAllCopiesLostTheSame(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.rested(2)
+		for _, n := range w.nodes {
+			n.restart(n.loseLastCommit)
+		}
+		got := map[int64]bool{}
+		w.consumeFor(15, got)
+		before, _ := w.Topic("t")
+		w.consumeFor(5, got)
+		must(t, w.leader().store(1))
+		w.consumeFor(2, got)
+		if v, _ := w.Topic("t"); len(got) != 5 || !v.Sets[0].Settled() || v.Sets[0].Epoch != before.Sets[0].Epoch {
+			t.Errorf("got %v; %+v, then %+v", got, before.Sets[0], v.Sets[0])
+		}
+	})
+}

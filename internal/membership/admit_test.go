@@ -182,6 +182,21 @@ func TestSecondProcessOfARunningNodeIsRefused(t *testing.T) {
 	w.settled(3)
 }
 
+// A Raft server has no record until its first heartbeat is applied; the configuration says where it is.
+func TestSecondProcessOfAServerWithoutRecordIsRefused(t *testing.T) {
+	t.Parallel()
+	w := formed(t, 3, 3)
+	n := w.nodes[(w.leader()+1)%3]
+	var m *Membership
+	w.eventually(func() bool {
+		_, m = w.running(w.leader())
+		return m.store.Propose(t.Context(), catalog.RemoveMember{ID: n.id}) == nil && m.record(n.id) == nil
+	}, "the record to go")
+	if err := m.vacant(t.Context(), n.id, "second.test:7942", peer.Identity{Process: model.NewID()}); !errors.Is(err, model.ErrMemberRuns) {
+		t.Errorf("got %v, want %v", err, model.ErrMemberRuns)
+	}
+}
+
 // A node whose data directory is of another cluster is refused by every member, with both
 // ids; one of this cluster, and one that knows of none, is let in.
 func TestDirectoryOfAnotherClusterIsNotAdmitted(t *testing.T) {

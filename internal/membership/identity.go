@@ -110,14 +110,17 @@ func (m *Membership) isSelf(id, addr string, who peer.Identity) error {
 	return checkProcess(id, m.self.APIAddr, addr, m.self.Identity, who)
 }
 
-// vacant is CheckVacant of the address that is on record for an id. The process that passed
-// it last is not asked about again: a node is, once after each start, and of a new leader.
+// vacant is CheckVacant of where a member answers, or a Raft server that has no record yet. The process
+// that passed it last is not asked about again: a node is, once after each start, and of a new leader.
 func (m *Membership) vacant(ctx context.Context, id, addr string, who peer.Identity) error {
-	r := m.record(id)
-	if last, ok := m.passed.Load(id); r == nil || who.Process.IsZero() || ok && last == who.Process && r.Addr == addr {
+	if m.record(id) == nil && find(m.store.Servers(), id) == nil {
 		return nil
 	}
-	err := CheckVacant(ctx, m.nodes, id, r.Addr, addr, who)
+	known := m.apiAddr(id)
+	if last, ok := m.passed.Load(id); known == "" || who.Process.IsZero() || ok && last == who.Process && known == addr {
+		return nil
+	}
+	err := CheckVacant(ctx, m.nodes, id, known, addr, who)
 	if err == nil {
 		m.passed.Store(id, who.Process)
 	}

@@ -76,8 +76,8 @@ func (o *ConsumeOptions) fill() error {
 		return fmt.Errorf("narad client: consume: %d workers: want 1 to %d", o.Workers, workersMax)
 	case o.InFlight < o.Workers || o.InFlight > inFlightMax:
 		return fmt.Errorf("narad client: consume: %d in flight with %d workers: want at least as many, at most %d", o.InFlight, o.Workers, inFlightMax)
-	case o.Wait < 0 || o.Grace < 0:
-		return fmt.Errorf("narad client: consume: wait %v, grace %v: want 0 or more", o.Wait, o.Grace)
+	case min(o.Wait, o.Grace) < time.Millisecond:
+		return fmt.Errorf("narad client: consume: wait %v, grace %v: want 1ms or more, with a unit as in 30 * time.Second", o.Wait, o.Grace)
 	}
 	return nil
 }
@@ -86,7 +86,7 @@ func (o *ConsumeOptions) fill() error {
 // takes messages in batches by long polls, keeps their leases alive while they wait
 // and while h runs, acks and nacks in batches behind h's back, and repeats what
 // fails on the way. It returns early with an error that more tries will not cure:
-// no such topic, no right to it.
+// no such topic, no right to it, or at its start a certificate that is not trusted.
 //
 // When ctx ends it takes no more messages, gives back those no handler has begun, and
 // waits for the running handlers: Grace long, then it ends their contexts. It returns
@@ -98,7 +98,7 @@ func (c *Client) Consume(ctx context.Context, topic string, h Handler, o Consume
 	if err := o.fill(); err != nil {
 		return err
 	}
-	visibility, err := c.visibilityOf(ctx, topic, o.Pin)
+	visibility, err := c.awaitVisibility(ctx, topic, o.Pin)
 	if err != nil {
 		if ctx.Err() != nil {
 			return nil

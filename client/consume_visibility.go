@@ -2,6 +2,8 @@ package client
 
 import (
 	"context"
+	"crypto/tls"
+	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
@@ -46,6 +48,21 @@ func (k *consumer) followVisibility(ctx context.Context) {
 		if timeout, err := k.c.visibilityOf(ctx, k.topic, k.opt.Pin); err == nil && timeout != k.visibility.get() {
 			k.visibility.timeout.Store(int64(timeout))
 			nudge(k.visibility.changed)
+		}
+	}
+}
+
+// awaitVisibility is visibilityOf for the start of a consumer, which may come before that of the nodes.
+func (c *Client) awaitVisibility(ctx context.Context, topic string, pin Pin) (time.Duration, error) {
+	for fails := 1; ; fails++ {
+		timeout, err := c.visibilityOf(ctx, topic, pin)
+		if !Retryable(err) || ctx.Err() != nil || errors.As(err, new(*tls.CertificateVerificationError)) {
+			return timeout, err
+		}
+		c.opt.log.Warn("cannot begin to consume; trying again", "topic", topic, "err", err)
+		if !pause(ctx, c.backoff(fails)) {
+			<-ctx.Done() // a pause that would outlast it is not begun
+			return 0, err
 		}
 	}
 }

@@ -39,4 +39,9 @@ func TestADurationWithoutItsUnitIsRefused(t *testing.T) {
 			t.Errorf("%+v is sent as %s, %v", v, b, err)
 		}
 	}
+	for _, o := range []client.ConsumeOptions{{Wait: 20}, {Grace: 30}} {
+		if err := dial(t).Consume(bg, "no-such-topic", nil, o); err == nil || !strings.Contains(err.Error(), "with a unit") {
+			t.Errorf("%+v: %v", o, err)
+		}
+	}
 }

@@ -96,7 +96,7 @@ func (c *checker) objection(a answer) string {
 	case errors.Is(a.rpc, noderpc.ErrProof):
 		return "has another NARAD_CLUSTER_SECRET: give every node the same"
 	case errors.Is(a.raft, raftnet.ErrHandshake):
-		return "speaks no TLS that this node trusts (" + a.raft.Error() + "): give every node certificates of one CA"
+		return "and this node do not agree on TLS (" + a.raft.Error() + "): give every node certificates of one CA"
 	case a.rpc == nil && s.Node != a.ID:
 		return "is node " + s.Node + ": correct cluster.peers"
 	case s.Cluster.Differs(c.cluster) && !slices.Contains(s.FormerClusters, c.cluster):

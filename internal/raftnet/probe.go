@@ -1,6 +1,8 @@
 package raftnet
 
 import (
+	"context"
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -8,7 +10,7 @@ import (
 	"time"
 )
 
-// ErrHandshake: a port answers, but not with TLS that this node trusts.
+// ErrHandshake: a port answers, but not with TLS that both ends trust.
 var ErrHandshake = errors.New("no handshake")
 
 // Probe dials Raft ports as a node would, and says nothing to them.
@@ -57,5 +59,24 @@ func (p *Probe) Dial(addr string, timeout time.Duration) error {
 			return fmt.Errorf("%w: %w", ErrHandshake, err)
 		}
 	}
+	if secure, ok := conn.(*tls.Conn); ok {
+		return awaitVerdict(secure, timeout)
+	}
 	return conn.Close()
+}
+
+// awaitVerdict hangs up, and waits for the peer to do so: under TLS 1.3 a client learns only by
+// reading that its certificate was refused.
+func awaitVerdict(conn *tls.Conn, timeout time.Duration) error {
+	defer conn.Close()
+	limit, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	defer context.AfterFunc(limit, func() { _ = conn.NetConn().Close() })() // ends the read
+
+	_ = conn.CloseWrite() // fails if the peer has hung up; the read says why
+	_, err := conn.Read(make([]byte, 1))
+	if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Op == "remote error" {
+		return fmt.Errorf("%w: it refuses this node's certificate: %w", ErrHandshake, err)
+	}
+	return nil
 }

@@ -120,6 +120,8 @@ func TestDEP4_Refusals(t *testing.T) {
 		{"clusterPeerCount=6", "less than twice that"},
 		{"narad.defaultReplicas=4", "each copy needs a node"},
 		{"networkPolicy.enabled=false", "security.clusterTLS.enabled, networkPolicy.enabled, or security.allowPlaintextRaft"},
+		{"narad.config.topic.default_retention_age_ms=0", "set narad.defaultRetentionAgeMs instead"},
+		{"narad.config.topic.default_replicas=5", "set narad.defaultReplicas instead"},
 		{"networkPolicy=null", "Nothing protects Raft's port"},
 		{"security.enabled=false", "set security.allowInsecureCluster"},
 		{insecure + "remotes.allowedPorts={8443}", "remotes settings require security.enabled"},

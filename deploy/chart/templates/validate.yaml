@@ -29,6 +29,13 @@
 {{- end }}
 {{- end }}
 
+{{- /* Variables win over the file: messages would be kept less long, or less often, than it says. */}}
+{{- range $key, $value := dict "default_retention_age_ms" "defaultRetentionAgeMs" "default_replicas" "defaultReplicas" }}
+{{- if hasKey (($v.narad.config).topic | default dict) $key }}
+{{- fail (printf "narad.config.topic.%s is overridden by the chart: set narad.%s instead." $key $value) }}
+{{- end }}
+{{- end }}
+
 {{- if and (not $v.security.enabled) (include "narad.remotes" $v.remotes) }}
 {{- fail "remotes settings require security.enabled." }}
 {{- end }}

@@ -44,10 +44,8 @@ func (b *Broker) Commit(ctx context.Context, name string, p int, recs []model.Re
 	if b.opts.Replicas != nil {
 		b.opts.Replicas.Working()
 	}
-	err = b.with(name, p, true, func(t *topic, pt *partition.Partition) error {
-		if first, err = pt.Commit(ctx, recs); err == nil {
-			t.slot(p).tail.announce()
-		}
+	err = b.with(name, p, true, func(_ *topic, pt *partition.Partition) error {
+		first, err = pt.Commit(ctx, recs)
 		return err
 	})
 	return first, err

@@ -151,6 +151,10 @@ func (b *Broker) install(t *topic, s *slot, v *model.TopicView, pt *partition.Pa
 func (b *Broker) partitionOptions(t *topic, v *model.TopicView, p int, dir string) partition.Options {
 	log := b.logOptions(t, p, dir)
 	log.Copied = v.SetOf(p) != nil
+	log.Changed = func() { // also without a commit: copies may confirm what was inherited, or given up on
+		b.wake(t)
+		t.slot(p).tail.announce()
+	}
 	return partition.Options{
 		Log:       log,
 		Caps:      caps(v),

@@ -50,21 +50,24 @@ func (b *Broker) Tail(name string, id model.Incarnation, p int) (high int64, exa
 		return 0, false, err
 	}
 	s := t.slot(p)
-	switch {
-	case s == nil:
+	if s == nil {
 		return 0, false, errPartitionRange
-	case v.OwnerOf(p) != b.opts.Node:
-		return 0, false, fmt.Errorf("%w: %s/%d", model.ErrNotOwner, name, p)
 	}
-	if pt := s.part.Load(); pt != nil {
-		high, err := pt.OffsetAt(model.TimeNewest)
-		return high, err == nil, nil
+	if err := b.owns(v, p); err != nil {
+		return 0, false, err
 	}
-	st, exact, err := b.logStats(v, p)
-	if err != nil {
-		return 0, false, fmt.Errorf("tail of %s/%d: %w", name, p, err)
+	pt := s.part.Load()
+	if pt == nil {
+		st, clean, err := b.logStats(v, p)
+		if err != nil {
+			return 0, false, fmt.Errorf("tail of %s/%d: %w", name, p, err)
+		}
+		if pt = s.part.Load(); pt == nil { // else it was being opened, maybe by a new leader
+			return st.HighWatermark, clean, nil
+		}
 	}
-	return st.HighWatermark, exact, nil
+	high, err = pt.OffsetAt(model.TimeNewest)
+	return high, err == nil, nil
 }
 
 // HighWatermark is the exact high watermark of an owned partition: where an attach begins.
@@ -77,8 +80,8 @@ func (b *Broker) HighWatermark(name string, id model.Incarnation, p int) (int64,
 	return b.OffsetAt(b.ctx, model.PartitionID{Topic: name, Incarnation: id, Partition: p}, model.TimeNewest)
 }
 
-// Changed returns a channel that the next commit to the partition closes, whether its log
-// is open now or not. Obtain it, then look for records, then wait on it.
+// Changed returns a channel that is closed when the partition's high watermark moves, whether its log
+// is open now or not, and when that is closed. Obtain it, then look for records, then wait on it.
 func (b *Broker) Changed(name string, id model.Incarnation, p int) (<-chan struct{}, error) {
 	t, _, err := b.lookupLife(name, id)
 	if err != nil {

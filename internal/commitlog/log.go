@@ -214,9 +214,10 @@ func (l *Log) Close() error {
 }
 
 // storeHWM writes the high watermark, unless the file holds it. A poisoned log vouches for
-// nothing: what its last commit left on the disk, only the next open can tell.
+// nothing: what its last commit left on the disk, only the next open can tell. Nor does one with
+// records behind its high watermark: another node may have committed them.
 func (l *Log) storeHWM() error {
-	if l.tail.vouched || l.tail.poison != nil || l.hwm.Load() == 0 {
+	if hwm := l.hwm.Load(); l.tail.vouched || l.tail.poison != nil || hwm == 0 || hwm < l.next.Load() {
 		return nil
 	}
 	began := l.opt.Clock.Now()

@@ -17,7 +17,8 @@ import (
 )
 
 // Options say what a partition is made of. Log is handed to commitlog.Open; its Topic,
-// Partition, Incarnation, Dir, FS, Clock and Logger serve the queue state too.
+// Partition, Incarnation, Dir, FS, Clock and Logger serve the queue state too. Its Changed is Wake
+// unless it is set.
 type Options struct {
 	Log       commitlog.Options
 	Caps      lease.Caps
@@ -85,7 +86,9 @@ func Open(o Options) (*Partition, error) {
 			"topic", key.Topic, "partition", key.Partition, "err", unread)
 	}
 	o.Log.Reached = func() int64 { return reached(&o, pos) }
-	o.Log.Changed = o.Wake
+	if o.Log.Changed == nil {
+		o.Log.Changed = o.Wake
+	}
 	log, err := commitlog.Open(o.Log)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", key, err)

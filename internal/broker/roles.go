@@ -119,11 +119,14 @@ func (b *Broker) lead(t *topic, v *model.TopicView, s *slot, p int) error {
 	return b.beginLead(t, s, pt, v.SetOf(p))
 }
 
-// beginLead has the partition keep copies.
+// beginLead has the partition keep copies. Caller holds the slot's lock.
 func (b *Broker) beginLead(t *topic, s *slot, pt *partition.Partition, set *model.ReplicaSet) error {
 	s.seen.CompareAndSwap(0, set.Epoch)
 	return pt.Lead(func() (*replica.Leader, error) {
-		return b.opts.Replicas.Lead(pt.Key(), t.id, &s.seen, pt.Dir(), pt.Log(), func(to string) { b.handOver(t, pt, to) })
+		return b.opts.Replicas.Lead(pt.Key(), t.id, &s.seen, pt.Dir(), pt.Log(), func(to string) {
+			t.lock(s)() // a leader may want this at once: before the partition has it, and the slot the partition
+			b.handOver(t, pt, to)
+		})
 	})
 }
 

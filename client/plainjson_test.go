@@ -48,6 +48,7 @@ func FuzzPlainJSON(f *testing.F) {
 
 // What is encoded decodes to the same bytes and keys, and is JSON.
 func FuzzEncodeBatch(f *testing.F) {
+	f.Add([]byte("0"), []byte("0"), -21) // is sent, for the server to refuse
 	f.Add([]byte(`{"a":1}`), []byte("key"), 2)
 	f.Add([]byte("text"), []byte("\x00\"\\\x1f\xff"), -1)
 	f.Fuzz(func(t *testing.T, payload, key []byte, partition int) {
@@ -80,7 +81,7 @@ func FuzzEncodeBatch(f *testing.F) {
 		if string(stored) != string(payload) || string(k) != string(key) || err != nil {
 			t.Errorf("body %q: payload %q, key %q, %v", body, stored, k, err)
 		}
-		if pinned := fmt.Sprint(m.Partition != nil); pinned != fmt.Sprint(partition >= 0) || m.Partition != nil && *m.Partition != partition {
+		if pinned := fmt.Sprint(m.Partition != nil); pinned != fmt.Sprint(partition != AnyPartition) || m.Partition != nil && *m.Partition != partition {
 			t.Errorf("body %q: partition pinned is %s for %d", body, pinned, partition)
 		}
 	})

@@ -120,6 +120,7 @@ type Security struct {
 	Enabled                bool
 	AllowPlaintextRaft     bool // the Raft port is fenced by other means than TLS
 	AllowInsecureCluster   bool // several nodes with Enabled off
+	AllowDowngrade         bool // Enabled off in a cluster that was secured
 	AllowLegacyClusterAuth bool // node RPC also proves the secret as older releases do
 	// PEM files of Raft's mutual TLS, read once at start: all three or none.
 	ClusterTLSCertFile string
@@ -232,6 +233,7 @@ func (c *Config) keys() []key {
 		{"security.cluster_tls_ca_file", "NARAD_CLUSTER_TLS_CA_FILE", &c.Security.ClusterTLSCAFile},
 		{"security.allow_plaintext_raft", "NARAD_SECURITY_ALLOW_PLAINTEXT_RAFT", &c.Security.AllowPlaintextRaft},
 		{"security.allow_insecure_cluster", "NARAD_SECURITY_ALLOW_INSECURE_CLUSTER", &c.Security.AllowInsecureCluster},
+		{"security.allow_downgrade", "NARAD_SECURITY_ALLOW_DOWNGRADE", &c.Security.AllowDowngrade},
 		{"security.allow_legacy_cluster_auth", "NARAD_SECURITY_ALLOW_LEGACY_CLUSTER_AUTH", &c.Security.AllowLegacyClusterAuth},
 	}
 }

@@ -5,6 +5,10 @@ import (
 	"net"
 )
 
+// DowngradeRefusal ends the sentence that tells a node with security off that its cluster is secured.
+const DowngradeRefusal = "and with security off this node would serve anybody: " +
+	"turn security.enabled on, or set security.allow_downgrade (NARAD_SECURITY_ALLOW_DOWNGRADE=true)"
+
 // CheckPosture refuses settings that are right one by one and unsafe or unusable
 // together: the rows of CFG-5 that need nothing but the settings, and whether there is a
 // cluster secret, which is none. Every problem is reported, one per line.

@@ -61,6 +61,9 @@ func (n *Node) recoverOwned(ctx context.Context) error {
 		defer close(done)
 		err := n.store.WaitReady(work)
 		if err == nil {
+			err = n.checkDowngrade(work)
+		}
+		if err == nil {
 			err = n.broker.Recover(work, iter.Seq[*model.TopicView](func(yield func(*model.TopicView) bool) { n.store.Range(yield) }))
 		}
 		switch {

@@ -11,6 +11,7 @@ func (n *Node) status() peer.NodeStatus {
 	taking := n.ingress.InFlight()   // and these before those they become
 	s := peer.NodeStatus{
 		Node: n.self.ID, Instance: who.Instance, Process: who.Process, Cluster: n.store.Cluster(), Time: n.clk.Now().UTC(),
+		SecurityEnabled: n.cfg.Security.Enabled, RaftTLS: n.cfg.RaftTLS(),
 		Draining: draining, ProduceInFlight: taking, DispatchBacklog: int64(n.ingress.Backlog()),
 		Quarantine: peer.Quarantine{List: []peer.QuarantineCopy{}},
 	}

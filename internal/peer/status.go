@@ -16,7 +16,9 @@ type NodeStatus struct {
 	Cluster         model.ID   `json:"cluster,omitzero"`          // that its metadata is of
 	FormerClusters  []model.ID `json:"former_clusters,omitempty"` // its ids before it was recovered
 	Time            time.Time  `json:"time,omitzero"`             // by its clock
-	Draining        bool       `json:"draining"`                  // its own view
+	SecurityEnabled bool       `json:"security_enabled,omitempty"`
+	RaftTLS         bool       `json:"raft_tls,omitempty"`
+	Draining        bool       `json:"draining"` // its own view
 	ProduceInFlight int        `json:"produce_in_flight"`
 	DispatchBacklog int64      `json:"dispatch_backlog"` // records
 	Quarantine      Quarantine `json:"quarantine"`

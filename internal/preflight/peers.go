@@ -70,12 +70,14 @@ func (c *checker) ask(ctx context.Context, client *peer.Client, p config.Peer) a
 // judgePeers fails a node that is refused and that nobody takes. If another peer does, the one that
 // refuses is more likely wrong, and must not keep this node down.
 func (c *checker) judgePeers() {
-	refused := Fail
+	refused, sec := Fail, &c.Config.Security
 	if slices.ContainsFunc(c.peers, func(a answer) bool { return a.rpc == nil && a.raft == nil && c.objection(a) == "" }) {
 		refused = Warn
 	}
 	for _, a := range c.peers {
 		switch objection := c.objection(a); {
+		case a.status.SecurityEnabled && !sec.Enabled && !sec.AllowDowngrade:
+			c.note(Fail, "%s is secured, %s", a.Peer, config.DowngradeRefusal)
 		case objection != "":
 			c.note(refused, "%s %s", a.Peer, objection)
 		case a.rpc != nil && a.raft != nil:
@@ -97,6 +99,8 @@ func (c *checker) objection(a answer) string {
 		return "has another NARAD_CLUSTER_SECRET: give every node the same"
 	case errors.Is(a.raft, raftnet.ErrHandshake):
 		return "and this node do not agree on TLS (" + a.raft.Error() + "): give every node certificates of one CA"
+	case s.RaftTLS && !c.Config.RaftTLS():
+		return "has TLS on its raft port, and this node has none: set the security.cluster_tls files"
 	case a.rpc == nil && s.Node != a.ID:
 		return "is node " + s.Node + ": correct cluster.peers"
 	case s.Cluster.Differs(c.cluster) && !slices.Contains(s.FormerClusters, c.cluster):

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -143,6 +144,8 @@ func (c *checker) certificates() {
 		c.note(Fail, "http.tls_cert_file, http.tls_key_file: %v", err)
 	case len(names(pair.Leaf)) == 0:
 		c.note(Fail, "http.tls_cert_file names no host, so clients refuse it: give it a subjectAltName")
+	case !forServers(pair.Leaf):
+		c.note(Fail, "http.tls_cert_file is not for servers, so clients refuse it: give it the extendedKeyUsage serverAuth")
 	default:
 		c.validity("http.tls_cert_file", pair.Leaf)
 	}
@@ -175,6 +178,12 @@ func (c *checker) validity(what string, cert *x509.Certificate) {
 	default:
 		c.note(OK, "%s is valid until %s", what, end)
 	}
+}
+
+// forServers reports whether a server may show a certificate. One that names no usage has all.
+func forServers(cert *x509.Certificate) bool {
+	return len(cert.ExtKeyUsage)+len(cert.UnknownExtKeyUsage) == 0 ||
+		slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth) || slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageAny)
 }
 
 func names(cert *x509.Certificate) (hosts []string) {

@@ -1,6 +1,7 @@
 package preflight
 
 import (
+	"crypto/x509"
 	"errors"
 	"net"
 	"os"
@@ -125,6 +126,7 @@ func TestCHK3OneWrongPeerKeepsNoNodeDown(t *testing.T) {
 		{[]answer{{rpc: noderpc.ErrProof}, {rpc: silent}}, Finding{Fail, "", "SECRET"}},
 		{[]answer{{rpc: noderpc.ErrProof}, {}}, Finding{Warn, "", "SECRET"}},
 		{[]answer{{raft: raftnet.ErrHandshake}}, Finding{Fail, "", "one CA"}},
+		{[]answer{{status: peer.NodeStatus{RaftTLS: true}}}, Finding{Fail, "", "this node has none"}},
 		{[]answer{{status: peer.NodeStatus{Node: "n9"}}}, Finding{Fail, "", "is node n9"}},
 		{[]answer{{status: peer.NodeStatus{Cluster: model.NewID()}}}, Finding{Fail, "", "is of cluster"}},
 		{[]answer{{status: peer.NodeStatus{Cluster: model.NewID(), FormerClusters: []model.ID{cluster}}}}, Finding{OK, "", "answers"}},
@@ -134,6 +136,36 @@ func TestCHK3OneWrongPeerKeepsNoNodeDown(t *testing.T) {
 		k.judgePeers()
 		if k.clocks(); !has(k.findings, c.want) {
 			t.Errorf("found %v, want %v", k.findings, c.want)
+		}
+	}
+}
+
+func TestCHK2TheCertificateOfTheAPIIsForServers(t *testing.T) {
+	end := time.Now().AddDate(0, 0, 60)
+	ca := testutil.NewAuthority(t, end)
+	for _, c := range []struct {
+		usage []x509.ExtKeyUsage
+		want  Status
+	}{
+		{[]x509.ExtKeyUsage{}, OK},
+		{[]x509.ExtKeyUsage{x509.ExtKeyUsageAny}, OK},
+		{[]x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}, Fail},
+	} {
+		k := checker{Options: sound(t)}
+		ca.Usage = c.usage
+		k.Config.HTTP.TLSCertFile, k.Config.HTTP.TLSKeyFile, _ = ca.Files(t, "q.test", end)
+		if k.certificates(); !has(k.findings, Finding{c.want, "", "http.tls_cert_file"}) {
+			t.Errorf("%v: found %v, want %s", c.usage, k.findings, c.want)
+		}
+	}
+}
+
+func TestCHK3SecurityOffBesideASecuredPeer(t *testing.T) {
+	for sec, fails := range map[config.Security]bool{{}: true, {Enabled: true}: false, {AllowDowngrade: true}: false} {
+		k := checker{peers: []answer{{}, {status: peer.NodeStatus{SecurityEnabled: true}}}}
+		k.Config.Security = sec
+		if k.judgePeers(); has(k.findings, Finding{Fail, "", "would serve anybody"}) != fails {
+			t.Errorf("%+v: found %v", sec, k.findings)
 		}
 	}
 }

@@ -16,6 +16,8 @@ import (
 
 // Authority is a CA for Raft's TLS.
 type Authority struct {
+	Usage []x509.ExtKeyUsage // of what it issues; nil = for servers and clients
+
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 	pem  []byte
@@ -47,16 +49,19 @@ func NewAuthority(t testing.TB, notAfter time.Time) Authority {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return Authority{cert, key, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})}
+	return Authority{cert: cert, key: key, pem: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})}
 }
 
 // Files writes a certificate of this CA for a name, valid for 90 days until notAfter, with its key
 // and a bundle of CAs, and returns their paths.
 func (a Authority) Files(t testing.TB, name string, notAfter time.Time, bundle ...Authority) (cert, key, ca string) {
 	t.Helper()
+	if a.Usage == nil {
+		a.Usage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}
+	}
 	der, signer := issue(t, &x509.Certificate{
 		SerialNumber: big.NewInt(2), Subject: pkix.Name{CommonName: "node"}, NotBefore: notAfter.AddDate(0, 0, -90), NotAfter: notAfter,
-		DNSNames: []string{name}, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+		DNSNames: []string{name}, ExtKeyUsage: a.Usage,
 	}, a.cert, a.key)
 	pkcs, err := x509.MarshalPKCS8PrivateKey(signer)
 	if err != nil {

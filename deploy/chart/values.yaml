@@ -1,4 +1,5 @@
 # docs/kubernetes.md tells how to install, scale and upgrade.
+# values.schema.json refuses names that are not here.
 
 # Nodes. The only number that is changed to scale, and it restarts none of them.
 replicaCount: 3
@@ -86,6 +87,8 @@ security:
   allowPlaintextRaft: false
   # Lets several nodes run with security off.
   allowInsecureCluster: false
+  # Lets them do so in a cluster that was secured.
+  allowDowngrade: false
   allowLegacyClusterAuth: false
 
 # Replication to other clusters. Needs security.

@@ -51,6 +51,9 @@ NARAD_SECURITY_ENABLED: {{ .enabled }}
 NARAD_SECURITY_ALLOW_LEGACY_CLUSTER_AUTH: {{ .allowLegacyClusterAuth }}
 {{- if not .enabled }}
 NARAD_SECURITY_ALLOW_INSECURE_CLUSTER: {{ .allowInsecureCluster }}
+{{- if .allowDowngrade }}
+NARAD_SECURITY_ALLOW_DOWNGRADE: true
+{{- end }}
 {{- end }}
 {{- if .clusterTLS.enabled }}
 NARAD_CLUSTER_TLS_CERT_FILE: {{ .clusterTLS.mountPath }}/{{ .clusterTLS.certKey }}

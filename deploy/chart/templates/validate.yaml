@@ -29,10 +29,25 @@
 {{- end }}
 {{- end }}
 
-{{- /* Variables win over the file: messages would be kept less long, or less often, than it says. */}}
-{{- range $key, $value := dict "default_retention_age_ms" "defaultRetentionAgeMs" "default_replicas" "defaultReplicas" }}
-{{- if hasKey (($v.narad.config).topic | default dict) $key }}
-{{- fail (printf "narad.config.topic.%s is overridden by the chart: set narad.%s instead." $key $value) }}
+{{- /* Variables win over the file. They are called NARAD_<SECTION>_<KEY>, or as $renamed says. */}}
+{{- $variables := concat (keys (include "narad.settings" . | fromYaml)) (list "NARAD_NODE_ID" "NARAD_CLUSTER_ZONE") }}
+{{- $renamed := dict "cluster.node_id" "NARAD_NODE_ID" "storage.data_dir" "NARAD_DATA_DIR" }}
+{{- range list "cert" "key" "ca" }}
+{{- $_ := set $renamed (printf "security.cluster_tls_%s_file" .) (printf "NARAD_CLUSTER_TLS_%s_FILE" (upper .)) }}
+{{- end }}
+{{- range $section, $settings := $v.narad.config }}
+{{- range $key, $_ := $settings }}
+{{- $name := printf "%s.%s" $section $key }}
+{{- $variable := get $renamed $name | default (printf "NARAD_%s_%s" $section $key | upper) }}
+{{- if hasKey ($v.extraEnv | default dict) $variable }}
+{{- fail (printf "narad.config.%s is overridden by extraEnv.%s: set only one of them." $name $variable) }}
+{{- else if has $variable $variables }}
+{{- $value := "the chart's value for it (see values.yaml)" }}
+{{- range list (camelcase $key | untitle) (print $section (camelcase $key)) }}
+{{- if hasKey $v.narad . }}{{ $value = print "narad." . }}{{ end }}
+{{- end }}
+{{- fail (printf "narad.config.%s is overridden by the chart's %s: set %s instead." $name $variable $value) }}
+{{- end }}
 {{- end }}
 {{- end }}
 

@@ -195,6 +195,9 @@ func printArchive(w io.Writer, s backup.Summary) {
 	for _, child := range slices.Sorted(maps.Keys(s.Uncopied)) {
 		fmt.Fprintf(w, "LEFT OUT\tup to %d messages of the child %q, which the original had lost already\n", s.Uncopied[child], child)
 	}
+	for _, topic := range slices.Sorted(maps.Keys(s.Removed)) {
+		fmt.Fprintf(w, "LEFT OUT\t%d unacked messages of %q, which a purge or retention took meanwhile; after a purge, take another backup\n", s.Removed[topic], topic)
+	}
 	if len(s.Without) > 0 {
 		fmt.Fprintf(w, "LEFT OUT\twhat the members %q had accepted and not handed on\n", s.Without)
 	}

@@ -263,7 +263,7 @@ func TestBAK2ArchiveSaysWhatAChildCannotGetFromItsParent(t *testing.T) {
 	for cursor, want := range map[string]string{
 		`{"epoch":"e","next_offset":4}`: `"uncopied":{"b":3}`,
 		`{"epoch":"f","next_offset":7}`: `"uncopied":{"b":6}`, // from its attach point
-		`{"epoch":"e","next_offset":7}`: `"replicas":1}`,
+		`{"epoch":"e","next_offset":7}`: `"replicas":1,"removed":{"a":5}}`,
 	} {
 		g := golden()
 		s, err := verify(t, seal([]string{
@@ -273,6 +273,18 @@ func TestBAK2ArchiveSaysWhatAChildCannotGetFromItsParent(t *testing.T) {
 		}))
 		if said, _ := json.Marshal(s); err != nil || !strings.Contains(string(said), want) {
 			t.Errorf("cursor %s: %s, %v; want %s", cursor, said, err, want)
+		}
+	}
+}
+
+func TestBAK2WhatWasAckedIsNotMissed(t *testing.T) {
+	// The worked example of package position: all up to 41 is acked, and 44, 45 and 48.
+	slot := make([]byte, 4096)
+	copy(slot, unhex("4e504f31 5521ebdd 0000000000000007 0000000000000029 00112233aabbccdd 00000002 00000004 02020201"))
+	x := peer.Extent{Oldest: 10, End: 60, Files: []peer.CopyFile{{Name: "consumer.position", Data: slot}}}
+	for until, want := range map[int64]int64{10: 0, 42: 0, 43: 1, 45: 2, 50: 5} {
+		if got := unacked(x, "00112233aabbccdd", until); got != want {
+			t.Errorf("before %d: %d, want %d", until, got, want)
 		}
 	}
 }

@@ -14,7 +14,8 @@
 //     its parent, so it must have none that the restored parent gives out again.
 //  5. The logs up to those ends, frame by frame, from whoever leads them at that moment. Parents come
 //     first: what a child still needs of them must not expire while other logs are read. Where
-//     it does all the same, or is purged, the backup fails.
+//     it does all the same, or is purged, the backup fails. Whatever else a log has lost since
+//     step 1 stands in the archive as expired, and its reader counts what was not acked of that.
 //
 // A record may be met twice on its way. The dispatcher and the cursors of the restored cluster ask
 // for it before they store it, as after any crash.

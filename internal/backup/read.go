@@ -14,6 +14,7 @@ import (
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/noderpc"
 	"github.com/narad-mq/narad/internal/peer"
+	"github.com/narad-mq/narad/internal/position"
 	"github.com/narad-mq/narad/internal/replica"
 	"github.com/narad-mq/narad/internal/wal"
 )
@@ -34,6 +35,10 @@ type Summary struct {
 	// Uncopied is how many messages a child may lack, at most: its parent had lost them before the
 	// backup began, and the child's cursor was not past them. The original cannot read them either.
 	Uncopied map[string]int64 `json:"uncopied,omitempty"`
+
+	// Removed is how many messages of a topic a purge or retention took while the backup ran, of
+	// which the archive has no ack. What a consumer made of them may have come too late for it.
+	Removed map[string]int64 `json:"removed,omitempty"`
 }
 
 // Progress is told how many of an archive's messages were read, and in how many bytes.
@@ -90,7 +95,7 @@ func (r *reader) read(ctx context.Context, archive io.Reader) (err error) {
 	if r.scanner, err = newScanner(archive); err != nil {
 		return err
 	}
-	r.starts = map[string][]logStart{}
+	r.starts, r.summary.Removed = map[string][]logStart{}, map[string]int64{}
 	for kinds := []byte{kindHead}; r.kind != kindEnd; {
 		if err := cmp.Or(ctx.Err(), r.next(kinds...)); err != nil {
 			return err
@@ -165,6 +170,7 @@ func (r *reader) topic(ctx context.Context) error {
 		switch err := r.partition(ctx, &t.Topic, p); {
 		case errors.Is(err, errDeleted):
 			r.deleted, r.summary = append(r.deleted, t.Name), without
+			delete(r.summary.Removed, t.Name)
 			return nil
 		case err != nil:
 			return err
@@ -223,11 +229,29 @@ func (r *reader) partition(ctx context.Context, t *model.Topic, p int) error {
 		r.done, at = r.done+next-at, next
 		r.progress(r.done, r.manifest.Offsets, r.at)
 	}
+	if n := unacked(x, t.ID, start.oldest); n > 0 {
+		r.summary.Removed[t.Name] += n
+	}
 	if len(t.Children) == 0 || start.oldest == 0 {
 		return nil
 	}
 	r.starts[t.Name] = append(r.starts[t.Name], start)
 	return r.keep(size)
+}
+
+// unacked counts the offsets of an extent before until that its consumer position does not cover.
+func unacked(x peer.Extent, inc model.Incarnation, until int64) int64 {
+	acked := model.NoPosition()
+	for _, f := range x.Files {
+		if f.Name == position.FileName {
+			acked = position.Parse(f.Data, inc)
+		}
+	}
+	n := until - x.Oldest
+	for _, run := range append(acked.Ahead, model.Run{End: acked.Committed + 1}) {
+		n -= max(0, min(run.End, until)-max(run.Start, x.Oldest))
+	}
+	return n
 }
 
 func checkExtent(x peer.Extent) error {

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -18,6 +19,9 @@ import (
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
 )
+
+// answerMax is how long a member that is to be left out has to show that it runs.
+const answerMax = time.Second
 
 // Metadata is this node's replica.
 type Metadata interface {
@@ -62,7 +66,7 @@ func New(o Options) *Service {
 // later failure is also the archive's last entry.
 func (s *Service) Take(ctx context.Context, to io.Writer, without []string) (digest string, err error) {
 	cluster, err := s.opts.Cluster()
-	if err := cmp.Or(err, checkMembers(s.opts.Metadata.Members(), without)); err != nil {
+	if err := cmp.Or(err, s.checkMembers(ctx, without)); err != nil {
 		return "", err
 	}
 	if !s.busy.TryLock() {
@@ -70,7 +74,7 @@ func (s *Service) Take(ctx context.Context, to io.Writer, without []string) (dig
 	}
 	defer s.busy.Unlock()
 	head := Head{Cluster: cluster, Began: s.opts.Clock.Now().UTC(), EntryTypes: catalog.NewestType, Without: without}
-	t := taker{Options: s.opts, out: newWriter(to), extents: map[peer.LogRange]peer.Extent{}, oldest: map[peer.LogRange]int64{}}
+	t := taker{Options: s.opts, out: newWriter(to), extents: map[peer.LogRange]peer.Extent{}}
 	if err = t.take(ctx, head); err != nil {
 		err = cmp.Or(context.Cause(ctx), err)
 		_ = t.out.put(kindFailed, []byte(err.Error())) // if anybody still listens
@@ -84,18 +88,30 @@ func (s *Service) Take(ctx context.Context, to io.Writer, without []string) (dig
 	return hex.EncodeToString(t.out.sum.Sum(nil)), nil
 }
 
-func checkMembers(members []model.Member, without []string) error {
+func (s *Service) checkMembers(ctx context.Context, without []string) error {
+	members := s.opts.Metadata.Members()
 	for _, id := range without {
 		if !slices.ContainsFunc(members, func(m model.Member) bool { return m.ID == id }) {
 			return fmt.Errorf("%w: without: there is no member %q", model.ErrInvalid, id)
 		}
 	}
 	for _, m := range members {
-		if m.Status == model.MemberDead && !slices.Contains(without, m.ID) {
+		switch dead, named := m.Status == model.MemberDead, slices.Contains(without, m.ID); {
+		case named && !dead && s.answers(ctx, m):
+			return fmt.Errorf("%w: member %s answers, so what it has accepted can be read: drop --without %[2]s", model.ErrConflict, m.ID)
+		case dead && !named:
 			return fmt.Errorf("%w: %s", model.ErrConflict, missing(m.ID))
 		}
 	}
 	return nil
+}
+
+// answers reports whether the WAL of a member can be read: one that has just died still counts as alive.
+func (s *Service) answers(ctx context.Context, m model.Member) bool {
+	ctx, cancel := context.WithTimeout(ctx, answerMax)
+	defer cancel()
+	_, err := s.opts.Source(m).Backlog(ctx, 0)
+	return err == nil
 }
 
 func missing(member string) string {

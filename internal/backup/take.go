@@ -24,8 +24,7 @@ const (
 type taker struct {
 	Options
 	out     *writer
-	extents map[peer.LogRange]peer.Extent // the files of step 1, the offsets of step 4
-	oldest  map[peer.LogRange]int64       // at step 1
+	extents map[peer.LogRange]peer.Extent // as at step 1, with the end of step 4
 }
 
 func (t *taker) take(ctx context.Context, head Head) error {
@@ -72,14 +71,14 @@ func (t *taker) readPositions(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return t.eachExtent(ctx, all.Topics, func(r peer.LogRange, x peer.Extent) { t.extents[r], t.oldest[r] = x, x.Oldest })
+	return t.eachExtent(ctx, all.Topics, func(r peer.LogRange, x peer.Extent) { t.extents[r] = x })
 }
 
 func (t *taker) readEnds(ctx context.Context, topics []catalog.TopicContents) (offsets int64, err error) {
 	topics = slices.Clone(topics)
 	slices.Reverse(topics) // parents last
 	err = t.eachExtent(ctx, topics, func(r peer.LogRange, x peer.Extent) {
-		x.Files = t.extents[r].Files
+		x.Files, x.Oldest = t.extents[r].Files, min(x.Oldest, t.extents[r].Oldest) // what went since then shows as expired
 		t.extents[r] = x
 		offsets += x.End - x.Oldest
 	})
@@ -167,7 +166,7 @@ func (t *taker) copyPartition(ctx context.Context, children []*model.Topic, r pe
 	if _, err := t.view(r); err != nil {
 		return err
 	}
-	x, before := t.extents[r], t.oldest[r]
+	x, before := t.extents[r], t.extents[r].Oldest
 	if err := t.out.put(kindPartition, x.Encode()); err != nil {
 		return err
 	}

@@ -164,3 +164,26 @@ func TestBAK2ParentsAreReadFirst(t *testing.T) {
 		t.Errorf("read %s: %v, %v", got, failed, err)
 	}
 }
+
+func TestBAK2ArchiveSaysWhatWasPurgedMeanwhile(t *testing.T) {
+	for at, want := range map[string]int64{"metadata": 0, "wal n1": 1, "frames b": 1} {
+		s := newStage()
+		s.cursor, s.at = 1, map[string]func(*stage) error{at: func(s *stage) error { s.oldest = 1; return nil }}
+		var archive bytes.Buffer
+		_, failed := s.Take(t.Context(), &archive, nil)
+		if sum, err := verify(t, archive.Bytes()); err != nil || sum.Removed["b"] != want {
+			t.Errorf("purged at %s: %v, want %d of b; %v, %v", at, sum.Removed, want, failed, err)
+		}
+	}
+}
+
+func TestBK2AMemberThatAnswersIsNotLeftOut(t *testing.T) {
+	s := newStage()
+	if _, err := s.Take(t.Context(), io.Discard, []string{"n2"}); !errors.Is(err, model.ErrConflict) {
+		t.Errorf("it answers: %v", err)
+	}
+	s.at = map[string]func(*stage) error{"wal n2": func(*stage) error { return peer.ErrUnreached }}
+	if _, err := s.Take(t.Context(), io.Discard, []string{"n2"}); err != nil {
+		t.Errorf("it is down, and not yet dead: %v", err)
+	}
+}

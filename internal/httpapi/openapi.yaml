@@ -1451,7 +1451,7 @@ paths:
       parameters:
         - name: without
           in: query
-          description: Members, with commas between them, of which what they have accepted and not handed on is left out.
+          description: Members that are down, with commas between them, of which what they have accepted and not handed on is left out.
           schema:
             type: string
       responses:

@@ -1,6 +1,7 @@
 package position
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -42,6 +43,12 @@ func (c *Committer) Load(k model.PartitionKey, dir string, inc model.Incarnation
 	return st.position(), nil
 }
 
+// Parse is Load for the content of a file.
+func Parse(content []byte, inc model.Incarnation) model.Position {
+	st, _ := readSlots(bytes.NewReader(content), inc) // no read of memory fails
+	return st.position()
+}
+
 // state is what the file of a partition holds.
 type state struct {
 	slots  [2]slot
@@ -73,15 +80,19 @@ func (s *state) position() model.Position {
 // readState reads both slots. A read that fails is an error, whatever the other slot says: to
 // go on with the older one would forget the acks between the two for good.
 func readState(at opener, name string, inc model.Incarnation) (*state, error) {
-	st := &state{}
 	f, err := at.Open(name, os.O_RDONLY)
 	if errors.Is(err, fs.ErrNotExist) {
-		return st, nil
+		return &state{}, nil
 	}
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
+	return readSlots(f, inc)
+}
+
+func readSlots(f io.ReaderAt, inc model.Incarnation) (*state, error) {
+	st := &state{}
 	for i := range st.slots {
 		b, err := readSlot(f, int64(i))
 		if err != nil {
@@ -101,7 +112,7 @@ func readState(at opener, name string, inc model.Incarnation) (*state, error) {
 }
 
 // readSlot reads the pages of slot i, as far as the file has them.
-func readSlot(f disk.File, i int64) ([]byte, error) {
+func readSlot(f io.ReaderAt, i int64) ([]byte, error) {
 	var b []byte
 	for page, pages := int64(0), int64(1); page < pages; page++ {
 		b = append(b, make([]byte, pageSize)...)

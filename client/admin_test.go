@@ -161,7 +161,7 @@ func TestNewRefuses(t *testing.T) {
 			t.Errorf("%q: %v", a, err)
 		}
 	}
-	for i, o := range []client.Option{client.WithTimeout(0), client.WithRetries(0), client.WithBackoff(0, 1), client.WithBackoff(2, 1),
+	for i, o := range []client.Option{client.WithTimeout(0), client.WithTimeout(30), client.WithRetries(0), client.WithBackoff(0, 1), client.WithBackoff(2, 1),
 		client.WithBreaker(0, 1), client.WithBreaker(1, 0), client.WithIdleConnections(0), client.WithName("")} {
 		if _, err := client.New("h", o); err == nil {
 			t.Errorf("option %d is accepted", i)
@@ -229,5 +229,12 @@ func TestCluster(t *testing.T) {
 	}
 	if _, err := c.ForgetServer(bg, members[0].ID); err == nil {
 		t.Error("the only member was forgotten")
+	}
+}
+
+// As from a variable that was not set: the password must not travel in the clear for that.
+func TestAnEmptyCAFileStillMeansHTTPS(t *testing.T) {
+	if got := dialTo(t, "h:1", client.WithCAFile("")).Nodes()[0]; got != "https://h:1" {
+		t.Errorf("base URL %s", got)
 	}
 }

@@ -53,7 +53,7 @@ type options struct {
 	idleConnections int
 	cautious        bool
 	tls             *tls.Config
-	caFile          string
+	caFile          *string
 	log             *slog.Logger
 }
 
@@ -68,8 +68,8 @@ func defaults() options {
 
 func (o *options) validate() error {
 	switch {
-	case o.timeout <= 0:
-		return fmt.Errorf("narad client: timeout %v: want more than 0", o.timeout)
+	case o.timeout < time.Millisecond: // a bare number, which is nanoseconds
+		return fmt.Errorf("narad client: timeout %v: want 1ms or more, such as 30*time.Second", o.timeout)
 	case o.retries < 1:
 		return fmt.Errorf("narad client: %d attempts: want 1 or more", o.retries)
 	case o.backoff <= 0 || o.backoffMax < o.backoff:
@@ -86,19 +86,22 @@ func (o *options) validate() error {
 
 // loadCAFile makes the file of WithCAFile a part of the TLS settings.
 func (o *options) loadCAFile() error {
-	if o.caFile == "" {
+	if o.caFile == nil {
 		return nil
-	}
-	bundle, err := os.ReadFile(o.caFile)
-	if err != nil {
-		return fmt.Errorf("narad client: CA file: %w", err)
 	}
 	if o.tls = o.tls.Clone(); o.tls == nil {
 		o.tls = &tls.Config{}
 	}
+	if *o.caFile == "" {
+		return nil
+	}
+	bundle, err := os.ReadFile(*o.caFile)
+	if err != nil {
+		return fmt.Errorf("narad client: CA file: %w", err)
+	}
 	o.tls.RootCAs = x509.NewCertPool()
 	if !o.tls.RootCAs.AppendCertsFromPEM(bundle) {
-		return fmt.Errorf("narad client: CA file %s holds no certificate in PEM form", o.caFile)
+		return fmt.Errorf("narad client: CA file %s holds no certificate in PEM form", *o.caFile)
 	}
 	return nil
 }
@@ -142,8 +145,9 @@ func WithBasicAuth(user, password string) Option {
 func WithTLS(cfg *tls.Config) Option { return func(o *options) { o.tls = cfg } }
 
 // WithCAFile has https base URLs verified against the certificates of a PEM file in place of the
-// system's, or those of WithTLS. New reads it.
-func WithCAFile(path string) Option { return func(o *options) { o.caFile = path } }
+// system's, or those of WithTLS. New reads it. An empty path keeps those, and still makes https
+// the default scheme.
+func WithCAFile(path string) Option { return func(o *options) { o.caFile = &path } }
 
 // WithName sets the X-Narad-Client header, by which the server tells programs from
 // browsers, and its operators tell one program from another.

@@ -36,6 +36,9 @@ func backupCommand(r *remote) *cobra.Command {
 			if args[0] == "" {
 				return nil, usageError{errors.New("FILE is empty: want a name, or - for standard output")}
 			}
+			if args[0] == "-" && interactive(r.out) {
+				return nil, usageError{errors.New("standard output is a terminal: redirect it, or name a FILE")}
+			}
 			var s backup.Summary
 			take := func(to io.Writer) error {
 				archive, err := cl.Backup(ctx, without...)

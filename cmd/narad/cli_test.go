@@ -384,3 +384,20 @@ func TestDurations(t *testing.T) {
 		}
 	}
 }
+
+// The pipe stays open: only the refusal of its first line ends the command.
+func TestProduceLinesSendsWhatASlowPipeHasGiven(t *testing.T) {
+	s := httptest.NewServer(http.NotFoundHandler())
+	defer s.Close()
+	in, feed, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer in.Close()
+	defer feed.Close()
+	feed.WriteString("whole\nhal")
+	ctx, _ := testContext(t)
+	var e bytes.Buffer
+	run(ctx, []string{"produce", "t", "-s", s.URL, "--lines"}, stdio{in: untilInterrupted(ctx, in), out: io.Discard, err: &e})
+	want(t, "produce --lines", e.String(), `(?s)narad: produce to "t": 0 messages accepted; the batch of lines 1 to 1 of standard input failed: 404.*`)
+}

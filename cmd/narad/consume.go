@@ -159,7 +159,7 @@ func replayCommand(r *remote) *cobra.Command {
 	c := &cobra.Command{
 		Use: "replay <topic>", Short: "Read stored messages again, without leases",
 		Long: "Read stored messages again, one partition after the other, without leases. Consumers notice nothing.",
-		Example: "  narad replay orders --since 24h\n  narad replay orders --since 2026-12-31 --json\n" +
+		Example: "  narad replay orders --since 24h\n  narad replay orders --since 2026-01-31 --json\n" +
 			"  narad replay orders --partition 0 --from 100 --to 200",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -204,7 +204,7 @@ func replayCommand(r *remote) *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().StringVar(&since, "since", "", "only what was committed since then: how long ago, such as 24h or 7d, or a time such as 2026-12-31")
+	c.Flags().StringVar(&since, "since", "", "only what was committed since then: how long ago, such as 24h or 7d, or a time such as 2026-01-31")
 	partitionVar(c.Flags(), &partition, "partition to read (-1 = all, one after the other)")
 	c.Flags().Int64Var(&o.From, "from", 0, "with --partition: first offset (default: the oldest retained)")
 	c.Flags().Int64Var(&o.To, "to", 0, "with --partition: offset to stop before (default: the end when the command starts)")

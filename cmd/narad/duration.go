@@ -78,5 +78,5 @@ func parseSince(flag, s string, now time.Time) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, usageError{fmt.Errorf("--%s %q: want how long ago, such as 24h or 7d, or a time such as 2026-12-31 or 2026-12-31T23:59:59Z", flag, s)}
+	return time.Time{}, usageError{fmt.Errorf("--%s %q: want how long ago, such as 24h or 7d, or a time such as 2026-01-31 or 2026-01-31T23:59:59Z", flag, s)}
 }

@@ -3,6 +3,7 @@ package main
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,9 +18,10 @@ import (
 
 // Bounds of producing lines.
 const (
-	payloadBytesMax = 1 << 20 // one message, the server's limit
-	batchMessages   = 500     // lines in one request
-	batchBytesMax   = 4 << 20 // payload in one request
+	payloadBytesMax = 1 << 20                // one message, the server's limit
+	batchMessages   = 500                    // lines in one request
+	batchBytesMax   = 4 << 20                // payload in one request
+	batchLinger     = 100 * time.Millisecond // that a line of a pipe or a terminal waits for more
 	progressEvery   = 500 * time.Millisecond
 )
 
@@ -42,7 +44,7 @@ func produceCommand(r *remote) *cobra.Command {
 		Use: "produce <topic> [message]", Aliases: []string{"pub"}, Short: "Produce messages",
 		Long: "Produce one message: the argument, a file (--file), or standard input.\n" +
 			"With --lines every line of the file or of standard input is a message of its own,\n" +
-			"sent in batches, each once it is full or the input ends; a batch is stored as a whole or not at all.",
+			"sent in batches, each once it is full or has waited 100 ms; a batch is stored as a whole or not at all.",
 		Example: "  narad produce orders '{\"id\":1}' --key customer-7\n" +
 			"  narad produce orders --file order.json\n" +
 			"  narad produce orders --lines --file orders.ndjson",
@@ -71,7 +73,7 @@ func produceCommand(r *remote) *cobra.Command {
 					return err
 				}
 				defer file.Close()
-				in, name = file, f.file
+				in, name = untilInterrupted(cmd.Context(), file), f.file
 			} else {
 				r.prompt("reading from the terminal; end with Ctrl-D\n")
 			}
@@ -180,6 +182,7 @@ func (f *produceFlags) each(ctx context.Context, cl *client.Client, r *remote, t
 		start      = time.Now()
 		shown      = start
 		live       = interactive(r.err)
+		failed     error // of a batch that was sent while a read waited
 	)
 	flush := func() error {
 		if len(batch) == 0 {
@@ -196,14 +199,21 @@ func (f *produceFlags) each(ctx context.Context, cl *client.Client, r *remote, t
 		}
 		return nil
 	}
+	linger := time.NewTimer(batchLinger)
+	defer linger.Stop()
+	if pipe, ok := in.(*interruptible); ok {
+		pipe.alarm, pipe.onAlarm = linger.C, func() error { failed = flush(); return failed }
+	}
 	sc := bufio.NewScanner(in)
 	sc.Buffer(make([]byte, 64<<10), payloadBytesMax+2)
-	for sc.Scan() {
+	for sc.Scan() && sc.Err() == nil { // a read that fails leaves half a line
 		line++
 		if len(sc.Bytes()) == 0 {
 			continue
 		}
-		lines = append(lines, line)
+		if lines = append(lines, line); len(lines) == 1 {
+			linger.Reset(batchLinger)
+		}
 		batch = append(batch, f.message(bytes.Clone(sc.Bytes())))
 		size += len(sc.Bytes())
 		if len(batch) == batchMessages || size >= batchBytesMax {
@@ -216,7 +226,7 @@ func (f *produceFlags) each(ctx context.Context, cl *client.Client, r *remote, t
 		if errors.Is(err, bufio.ErrTooLong) {
 			err = fmt.Errorf("line %d is longer than one message may be (%d bytes)", line+1, payloadBytesMax)
 		}
-		return fmt.Errorf("read %s after %d accepted messages: %w", name, sent, err)
+		return cmp.Or(failed, fmt.Errorf("read %s after %d accepted messages: %w", name, sent, err))
 	}
 	if err := flush(); err != nil {
 		return err

@@ -106,8 +106,7 @@ func (r *remote) readPassword(l *login) (err error) {
 	case r.given("password"):
 		l.Password = r.password
 	case r.passwordStdin:
-		r.prompt("password (it shows as you type): ")
-		if l.Password, err = readSecret(r.in); err != nil {
+		if l.Password, err = r.askSecret("password"); err != nil {
 			return fmt.Errorf("--password-stdin: %w", err)
 		}
 	}
@@ -159,7 +158,10 @@ func (r *remote) openAt(server string, opts ...client.Option) (*client.Client, e
 
 // connect makes the client for a login.
 func (r *remote) connect(l login, opts ...client.Option) (*client.Client, error) {
-	opts = append([]client.Option{client.WithName("narad-cli/" + version()), client.WithLogger(warnings(r.err)), client.WithCAFile(l.CAFile)}, opts...)
+	opts = append([]client.Option{client.WithName("narad-cli/" + version()), client.WithLogger(warnings(r.err))}, opts...)
+	if l.CAFile != "" {
+		opts = append(opts, client.WithCAFile(l.CAFile))
+	}
 	if l.User != "" {
 		opts = append(opts, client.WithBasicAuth(l.User, l.Password))
 	}

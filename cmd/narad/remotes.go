@@ -68,7 +68,7 @@ func (f *remoteFlags) read(r *remote, servers []string) (err error) {
 			return usageError{fmt.Errorf("a remote's password is not sent over plain http to %s; use an https:// server URL", server)}
 		}
 	}
-	f.Password, err = readSecret(r.in)
+	f.Password, err = r.askSecret("password at the remote")
 	return err
 }
 

@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
+	"time"
 )
 
 // interruptible reads a terminal or a pipe until ctx ends. The command catches Ctrl-C, so
@@ -13,6 +15,9 @@ type interruptible struct {
 	ctx  context.Context
 	file *os.File
 	buf  []byte // a read that was given up keeps it; none follows that one
+
+	alarm   <-chan time.Time // has a read that waits call onAlarm; nil = never
+	onAlarm func() error     // an error gives the read up
 }
 
 // untilInterrupted leaves a regular file as it is: it keeps nobody waiting, and can be read twice.
@@ -37,11 +42,17 @@ func (r *interruptible) Read(p []byte) (int, error) {
 		n, err = r.file.Read(r.buf[:len(p)])
 		done <- err
 	}()
-	select {
-	case err := <-done:
-		return copy(p, r.buf[:n]), err
-	case <-r.ctx.Done():
-		return 0, r.ctx.Err()
+	for {
+		select {
+		case err := <-done:
+			return copy(p, r.buf[:n]), err
+		case <-r.ctx.Done():
+			return 0, r.ctx.Err()
+		case <-r.alarm:
+			if err := r.onAlarm(); err != nil {
+				return 0, err
+			}
+		}
 	}
 }
 
@@ -50,4 +61,29 @@ func (s stdio) prompt(text string) {
 	if interactive(s.in) {
 		fmt.Fprint(s.err, text)
 	}
+}
+
+// askSecret reads a password from standard input; a terminal does not show it.
+func (s stdio) askSecret(what string) (string, error) {
+	restore, err := hideTyping(fileOf(s.in))
+	if err != nil {
+		s.prompt(what + " (it shows as you type): ")
+		return readSecret(s.in)
+	}
+	s.prompt(what + ": ")
+	secret, err := readSecret(s.in)
+	s.prompt("\n")
+	return secret, errors.Join(err, restore())
+}
+
+// interactive reports whether a stream is a terminal.
+func interactive(stream any) bool { return isTerminal(fileOf(stream)) }
+
+// fileOf is the file behind a stream; or nil, on which every call fails.
+func fileOf(stream any) *os.File {
+	if in, ok := stream.(*interruptible); ok {
+		return in.file
+	}
+	f, _ := stream.(*os.File)
+	return f
 }

@@ -264,17 +264,3 @@ func confirm(io stdio, question string) error {
 	}
 	return errors.New("not confirmed; nothing was changed")
 }
-
-// interactive reports whether v is a terminal: a character device that is not the
-// null device.
-func interactive(v any) bool {
-	if in, ok := v.(*interruptible); ok {
-		v = in.file
-	}
-	f, ok := v.(*os.File)
-	if !ok || f.Name() == os.DevNull {
-		return false
-	}
-	info, err := f.Stat()
-	return err == nil && info.Mode()&os.ModeCharDevice != 0
-}

@@ -65,8 +65,7 @@ func (p *newPassword) read(r *remote) (string, error) {
 	case p.stdin && p.text != "":
 		return "", usageError{errors.New("--user-password and --user-password-stdin exclude each other")}
 	case p.stdin:
-		r.prompt("new password (it shows as you type): ")
-		return readSecret(r.in)
+		return r.askSecret("new password")
 	case p.text == "":
 		return "", usageError{errors.New("--user-password-stdin or --user-password is required")}
 	}

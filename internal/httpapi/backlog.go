@@ -127,7 +127,7 @@ func parseTime(name, s string) (int64, error) {
 		}
 		return int64(ms), nil
 	}
-	return 0, invalid(name + " must be a time like 2026-12-31T23:59:00Z, Unix milliseconds, oldest or newest")
+	return 0, invalid(name + " must be a time like 2026-01-31T23:59:00Z, Unix milliseconds, oldest or newest")
 }
 
 // offsets serves GET /v1/topics/{topic}/offsets.

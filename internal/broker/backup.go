@@ -56,6 +56,12 @@ func (b *Broker) Frames(_ context.Context, r peer.LogRange) (peer.Frames, error)
 	if aged, ok := errors.AsType[*model.AgedOutError](err); ok {
 		return peer.Frames{Chunk: commitlog.Chunk{Next: min(aged.Oldest, r.Until)}, Expired: true}, nil
 	}
+	if l := pt.Leader(); l != nil && c.Lost {
+		// A backup waits for no copy: it says what it lacks.
+		if lent, _ := l.Borrow(r.From, c.First()); len(lent.Frames) > 0 && lent.First() >= r.From && lent.Next <= c.First() {
+			c = lent
+		}
+	}
 	return peer.Frames{Chunk: c}, err
 }
 

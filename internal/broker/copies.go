@@ -75,6 +75,20 @@ func (b *Broker) copyStep(s *peer.CopyStep) peer.CopyAnswer {
 	return c.Take(s)
 }
 
+// ReadCopy reads from this node's copy what its leader has lost: peer.Copier.
+func (b *Broker) ReadCopy(_ context.Context, r peer.CopyRead) (commitlog.Chunk, error) {
+	c, _, err := b.copyOf(&peer.CopyStep{
+		Topic: r.Topic, Incarnation: r.Incarnation, Partition: r.Partition, Epoch: r.Epoch, Recovered: r.Recovered, Volume: r.Volume,
+	})
+	if c != nil {
+		return c.Lend(r.From, r.Until)
+	}
+	if err == nil {
+		err = fmt.Errorf("%w: no copy of %s/%d is open here for epoch %d", model.ErrUnavailable, r.Topic, r.Partition, r.Epoch)
+	}
+	return commitlog.Chunk{}, err
+}
+
 // inSync reports whether commits wait for this node's copy.
 func (b *Broker) inSync(topic string, p int) bool {
 	v, ok := b.opts.Topics.Topic(topic)

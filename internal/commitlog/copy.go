@@ -141,6 +141,15 @@ func (l *Log) Frames(buf []byte, from int64, most int) (Chunk, error) {
 
 // FramesBefore is Frames of the log as it was when it ended at until.
 func (l *Log) FramesBefore(buf []byte, from, until int64, most int) (Chunk, error) {
+	c, err := l.framesAround(buf, from, until, most)
+	if first := c.First(); err == nil && first < from {
+		return Chunk{}, fmt.Errorf("%w: offset %d of %s lies within the frame at %d", model.ErrInvalid, from, l.opt.Dir, first)
+	}
+	return c, err
+}
+
+// framesAround is FramesBefore for an offset anywhere in a frame.
+func (l *Log) framesAround(buf []byte, from, until int64, most int) (Chunk, error) {
 	for at := from; ; {
 		end := min(l.next.Load(), until)
 		if at > from && (at == end || at > until) {
@@ -177,9 +186,6 @@ func (l *Log) frames(buf []byte, from, until int64, most int) (Chunk, error) {
 	k, first, err := l.seek(p, from, newWindow(p.file.f, p.limit, n, buf))
 	if err != nil {
 		return Chunk{}, err
-	}
-	if first.base != from {
-		return Chunk{}, fmt.Errorf("%w: offset %d lies within the frame at %d", model.ErrInvalid, from, first.base)
 	}
 	last := first
 	for {

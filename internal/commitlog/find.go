@@ -56,7 +56,7 @@ func (l *Log) Walk(ctx context.Context, next, end int64, f func(*Stored) bool) e
 		case errors.As(err, &aged):
 			next = max(next+1, aged.Oldest)
 			continue
-		case errors.As(err, &unread) && unread.Unreadable():
+		case errors.As(err, &unread) && (unread.Unreadable() || errors.Is(err, model.ErrNotEnoughReplicas)): // no commit waits for a Lender
 			next = max(next+1, unread.Next)
 			continue
 		case err != nil:

@@ -64,6 +64,8 @@ type Log struct {
 	unread atomic.Int32 // commits since the last read, see unreadCommitsMax
 	closed atomic.Bool  // set under write and mu
 
+	lender atomic.Pointer[Lender] // nil = there are no other copies
+
 	write sync.Mutex // serialises whatever changes files or the high watermark; held across I/O; guards tail
 	tail  tail
 

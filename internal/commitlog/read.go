@@ -146,8 +146,8 @@ func (l *Log) read(r *run) error {
 		}
 		if b := l.cached(r.next); b != nil && b.copyTo(r) {
 			// Taken from memory; nothing when it was dropped since the look-up.
-		} else if recs, err := l.load(r.next); err != nil {
-			return l.readFailed(r.next, r.end, err)
+		} else if recs, err := l.loadOrBorrow(r.next, r.end); err != nil {
+			return err
 		} else {
 			r.copy(recs)
 		}
@@ -272,20 +272,27 @@ func (l *Log) load(offset int64) ([]Stored, error) {
 	if err != nil {
 		return nil, err
 	}
-	frames, err := k.gather(first, p.end)
-	if err != nil {
-		return nil, err
-	}
-	recs, err := l.decode(k.w, frames)
-	if errors.Is(err, model.ErrCorrupt) {
-		return nil, &DamageError{Offset: offset, Next: frames[0].end()}
-	}
+	recs, err := l.decodeFrom(k, first, offset, p.end)
 	if err != nil {
 		return nil, err
 	}
 	l.learn(p, k.found)
 	l.remember(p, recs)
 	return recs, nil
+}
+
+// decodeFrom returns the records of the frame that a walk has found for offset, and of the small
+// ones between it and end.
+func (l *Log) decodeFrom(k *walk, first framed, offset, end int64) ([]Stored, error) {
+	frames, err := k.gather(first, end)
+	if err != nil {
+		return nil, err
+	}
+	recs, err := l.decode(k.w, frames)
+	if errors.Is(err, model.ErrCorrupt) {
+		return nil, &DamageError{Offset: offset, Next: first.end()}
+	}
+	return recs, err
 }
 
 // seek walks to the frame that covers offset, and keeps what it learns about the way when

@@ -28,15 +28,20 @@ func (l *Log) cached(offset int64) *block {
 
 // remember caches the decoded records of a cold read as a block.
 func (l *Log) remember(p plan, recs []Stored) {
-	b := &block{base: recs[0].Offset, recs: recs}
-	for i := range recs {
-		b.size += cachedSize(recs[i].Key, recs[i].Payload)
-	}
+	b := blockOf(recs)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.view.cuts == p.cuts {
 		l.admit(b)
 	}
+}
+
+func blockOf(recs []Stored) *block {
+	b := &block{base: recs[0].Offset, recs: recs}
+	for i := range recs {
+		b.size += cachedSize(recs[i].Key, recs[i].Payload)
+	}
+	return b
 }
 
 // admit puts a block in front and drops what no longer fits. Caller holds mu.

@@ -18,6 +18,7 @@ import (
 	"github.com/narad-mq/narad/internal/broker"
 	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/clock"
+	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/config"
 	"github.com/narad-mq/narad/internal/controller"
 	"github.com/narad-mq/narad/internal/disk"
@@ -216,4 +217,8 @@ func (alone) ChangeReplicas(context.Context, []catalog.ReplicaChange) error { re
 
 func (alone) Copy(context.Context, string, []peer.CopyStep) ([]peer.CopyAnswer, error) {
 	return nil, peer.ErrUnreached
+}
+
+func (alone) ReadCopy(context.Context, string, peer.CopyRead) (commitlog.Chunk, error) {
+	return commitlog.Chunk{}, peer.ErrUnreached
 }

@@ -52,6 +52,7 @@ const (
 	OpReadBacklog         Op = 52
 	OpReadExtent          Op = 53
 	OpReadFrames          Op = 54
+	OpReadCopy            Op = 55
 	OpPauseChild          Op = 56
 	OpResumeChild         Op = 57
 	OpSkipRecord          Op = 58
@@ -79,7 +80,7 @@ var opNames = [opCount]string{
 	OpRelease: "release", OpCopy: "copy", OpChangeReplicas: "change_replicas",
 	OpRebalance: "rebalance", OpDecommission: "decommission", OpFind: "find", OpTakeOn: "take_on",
 	OpChangePartition: "change_partition",
-	OpReadBacklog:     "read_backlog", OpReadExtent: "read_extent", OpReadFrames: "read_frames",
+	OpReadBacklog:     "read_backlog", OpReadExtent: "read_extent", OpReadFrames: "read_frames", OpReadCopy: "read_copy",
 }
 
 // known reports whether o is an operation of this release.
@@ -121,7 +122,7 @@ var laneStreams = [laneCount]int{laneProduce: 16, laneConsume: 16, laneAck: 16, 
 
 func laneOf(o Op) lane {
 	switch o {
-	case OpCommitProduce, OpCommitProduceBatch, OpCopy, OpReadBacklog, OpReadFrames:
+	case OpCommitProduce, OpCommitProduceBatch, OpCopy, OpReadBacklog, OpReadFrames, OpReadCopy:
 		return laneProduce
 	case OpConsume:
 		return laneConsume

@@ -75,6 +75,7 @@ type CopyAnswer struct {
 // one answer for each step, and may keep the frames.
 type Copier interface {
 	Copy(ctx context.Context, steps []CopyStep) []CopyAnswer
+	ReadCopy(ctx context.Context, r CopyRead) (commitlog.Chunk, error)
 }
 
 func encodeCopySteps(e *noderpc.Encoder, steps []CopyStep) {
@@ -230,7 +231,7 @@ func (c *Client) Copy(ctx context.Context, addr string, steps []CopyStep) ([]Cop
 	return answers, nil
 }
 
-// ServeCopies serves op 38.
+// ServeCopies serves ops 38 and 55.
 func (s Server) ServeCopies(c Copier) {
 	handle(s, noderpc.OpCopy, always(noderpc.GateCopy), decodeCopySteps, func(ctx context.Context, steps []CopyStep) (any, error) {
 		for i := range steps {
@@ -239,6 +240,10 @@ func (s Server) ServeCopies(c Copier) {
 			}
 		}
 		return encodeCopyAnswers(c.Copy(ctx, steps)), nil
+	})
+	handle(s, noderpc.OpReadCopy, nil, decodeCopyRead, func(ctx context.Context, r CopyRead) (any, error) {
+		chunk, err := c.ReadCopy(ctx, r)
+		return Frames{Chunk: chunk}.Encode(), err
 	})
 }
 

@@ -26,7 +26,16 @@ func copyMessages() []message {
 		{Status: CopyDone, Place: commitlog.Place{Salt: 1, End: 2}, Segments: []commitlog.SegmentID{}},
 		{Status: CopyElsewhere, Segments: []commitlog.SegmentID{{Base: 3, Salt: 4, End: 5}}},
 	}
+	read := CopyRead{Epoch: 3, Recovered: 2, Volume: model.ID{4}, LogRange: LogRange{Topic: "t", Incarnation: life1, Partition: 1, From: 5, Until: 6}}
 	return []message{
+		{
+			name:   "read copy",
+			encode: func(e *noderpc.Encoder) error { *e = append(*e, read.encode()...); return nil },
+			decode: func(d *noderpc.Decoder) (any, error) { return decodeCopyRead(d) },
+			want:   read,
+			golden: "0000000000000003" + "0000000000000002" + "04000000000000000000000000000000" +
+				str("t") + str(string(life1)) + "00000001" + "0000000000000005" + "0000000000000006",
+		},
 		{
 			name:   "copy",
 			encode: func(e *noderpc.Encoder) error { encodeCopySteps(e, steps); return nil },

@@ -126,6 +126,9 @@ func FuzzRequests(f *testing.F) {
 		if r, err := decodeLogRange(noderpc.NewDecoder(b)); err == nil && string(r.encode()) != string(b) {
 			t.Fatalf("range %+v", r)
 		}
+		if r, err := decodeCopyRead(noderpc.NewDecoder(b)); err == nil && string(r.encode()) != string(b) {
+			t.Fatalf("read %+v", r)
+		}
 		for _, r := range releases {
 			for i, decode := range requestDecoders(r.level) {
 				v, again, err := decode(b)

@@ -42,6 +42,7 @@ type follower struct {
 	told      int               // which of the leader's news it has, see Leader.news
 	telling   int               // which it has when the step under way is made
 	sums      map[string]uint32 // of the files it has; the link's while busy
+	outage    outage            // zero = it answered the last read
 }
 
 // kick has the follower sent what it lacks. Caller holds the leader's lock.

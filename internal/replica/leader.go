@@ -57,6 +57,7 @@ func (n *Node) Lead(key model.PartitionKey, id model.Incarnation, since *atomic.
 	l.trimmed = l.purged()
 	l.lead = Lead{Self: n.opts.Self, Confirmed: l.confirmed, Silent: l.silent}
 	l.Update()
+	log.BorrowFrom(l.Borrow)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l, l.ended

@@ -11,6 +11,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/clock"
+	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
@@ -38,9 +39,10 @@ type Metadata interface {
 	ChangeReplicas(ctx context.Context, changes []catalog.ReplicaChange) error
 }
 
-// Sender sends steps to copies on other nodes: a *peer.Client.
+// Sender sends steps to copies on other nodes, and reads from them: a *peer.Client.
 type Sender interface {
 	Copy(ctx context.Context, addr string, steps []peer.CopyStep) ([]peer.CopyAnswer, error)
+	ReadCopy(ctx context.Context, addr string, r peer.CopyRead) (commitlog.Chunk, error)
 }
 
 // Options configure a Node.
@@ -60,10 +62,11 @@ type Options struct {
 // Node is what the partitions that this node leads share: a link to each other node, and the
 // changes of their records that are on their way.
 type Node struct {
-	opts    Options
-	warn    *telemetry.Limiter
-	changes changes
-	moved   prometheus.Counter
+	opts     Options
+	warn     *telemetry.Limiter
+	changes  changes
+	moved    prometheus.Counter
+	borrowed prometheus.Counter
 
 	worked atomic.Int64 // when Working was called last, Unix ms
 
@@ -81,6 +84,9 @@ func New(o Options) *Node {
 	n := &Node{opts: o, warn: telemetry.NewLimiter(o.Clock, time.Minute), links: map[string]*link{}}
 	n.moved = telemetry.Register(o.Registry, prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "narad_move_bytes_total", Help: "Bytes that this node sent to copies that were not in sync: moves and repairs.",
+	}))
+	n.borrowed = telemetry.Register(o.Registry, prometheus.NewCounter(prometheus.CounterOpts{
+		Name: "narad_reads_from_copies_total", Help: "Reads that another copy served because this node's log is damaged or unreadable there.",
 	}))
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	return n

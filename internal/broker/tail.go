@@ -51,7 +51,7 @@ func (b *Broker) Tail(name string, id model.Incarnation, p int) (high int64, exa
 	}
 	s := t.slot(p)
 	if s == nil {
-		return 0, false, errPartitionRange
+		return 0, false, model.PartitionOutOfRange(p, len(t.all()))
 	}
 	if err := b.owns(v, p); err != nil {
 		return 0, false, err
@@ -89,7 +89,7 @@ func (b *Broker) Changed(name string, id model.Incarnation, p int) (<-chan struc
 	}
 	s := t.slot(p)
 	if s == nil {
-		return nil, errPartitionRange
+		return nil, model.PartitionOutOfRange(p, len(t.all()))
 	}
 	return s.tail.channel(), nil
 }

@@ -3,7 +3,8 @@
 //
 // Every request names the cluster it comes from and the server it is meant for; one of another
 // cluster, or for the server that had this address before, does not reach Raft. A node that may not
-// vote refuses its vote here (the metastore says when it may).
+// vote refuses its vote here (the metastore says when it may). A request commits nothing past its own
+// end, which the library does not see to (limitCommit).
 //
 // Raft's own transport is extended where it would make others wait:
 //

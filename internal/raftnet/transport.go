@@ -110,6 +110,7 @@ func (t *Transport) receive() {
 				continue
 			}
 			t.observe(rpc.Command)
+			limitCommit(rpc.Command)
 			select {
 			case t.received <- rpc:
 			case <-t.quit:
@@ -133,6 +134,15 @@ func (t *Transport) observe(command any) {
 		t.leaderCommit.Store(request.LeaderCommitIndex)
 	}
 	t.contact.told(t.leaderCommit.Load())
+}
+
+// limitCommit has a request commit nothing past its own end, as the Raft paper says. The library
+// commits up to the end of the follower's log, where entries of a deposed leader may lie that the
+// request has not replaced yet: the follower would apply what the cluster never committed.
+func limitCommit(command any) {
+	if r, ok := command.(*raft.AppendEntriesRequest); ok {
+		r.LeaderCommitIndex = min(r.LeaderCommitIndex, r.PrevLogEntry+uint64(len(r.Entries)))
+	}
 }
 
 // Consumer implements raft.Transport.

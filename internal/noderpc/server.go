@@ -285,7 +285,7 @@ func (s *Server) serveConn(conn *quic.Conn) {
 			return
 		}
 		if c.streams.Add(1) <= 0 {
-			return
+			continue // leave is closing the connection, with the code that says what ran
 		}
 		s.running.Go(func() {
 			c.serveStream(stream)

@@ -274,10 +274,21 @@ func TestReplyTooLarge(t *testing.T) {
 	receive(t, undone, "the answer is taken back")
 }
 
+// readClock counts how often it was read.
+type readClock struct {
+	*clock.Fake
+	reads atomic.Int64
+}
+
+func (c *readClock) Now() time.Time {
+	defer c.reads.Add(1)
+	return c.Fake.Now()
+}
+
 // TestUndelivered: an answer is taken back once if its requester gave up before it was
 // written, or within the grace after, and never later or without a cancel.
 func TestUndelivered(t *testing.T) {
-	clk := clock.NewFake(time.Unix(1000, 0))
+	clk := &readClock{Fake: clock.NewFake(time.Unix(1000, 0))}
 	s := serve(t, func(o *ServerOptions) { o.Clock = clk })
 	undone := make(chan uint64, 10)
 	proceed := make(chan struct{}, 10)
@@ -337,8 +348,11 @@ func TestUndelivered(t *testing.T) {
 		t.Errorf("took back %d", id)
 	}
 	proceed <- struct{}{}
+	ordered(102)
+	reads := clk.reads.Load()
 	send(request(3))
 	answered(3)
+	testutil.Eventually(t, soon, func() bool { return clk.reads.Load() > reads }, "the grace to begin, after the write")
 	clk.Advance(cancelGrace)
 	send(cancel(3), cancel(4))
 	ordered(101)

@@ -338,12 +338,11 @@ func (st *serverStream) send(id uint64, res *Response) error {
 // answered a moment ago (SET-3).
 func (st *serverStream) cancelRequest(id uint64) {
 	st.mu.Lock()
-	cancel := st.requests[id]
+	if cancel := st.requests[id]; cancel != nil {
+		cancel() // under mu, or reply could take the request for delivered in between
+	}
 	undelivered := st.answered.take(id, st.clk.Now())
 	st.mu.Unlock()
-	if cancel != nil {
-		cancel()
-	}
 	if undelivered != nil {
 		st.running.Go(func() { st.undo(undelivered) })
 	}

@@ -457,9 +457,11 @@ func TestAUTH9CleanUsernamesFirst(t *testing.T) {
 	enter("spoilt", "suspect2", 6)
 	r.users.set(t, "late", "clean")
 	enter("late", "clean", 7)
-	for range verifySlots + 3 {
+	for i := range 3 {
 		gate <- struct{}{}
+		testutil.Eventually(t, 5*time.Second, func() bool { return r.runs.count() > before+verifySlots+i }, "the next to begin")
 	}
+	close(gate)
 	wg.Wait()
 	order := r.runs.begun()[before+verifySlots:]
 	if got := strings.Join(order, " "); got != "clean suspect1 suspect2" {

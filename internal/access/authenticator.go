@@ -192,6 +192,10 @@ func (a *Authenticator) check(ctx context.Context, acct model.Account, version u
 	c, refused := a.verifier.join(&check{
 		key: checkKey{mac: m, hash: acct.PasswordHash}, username: acct.Username, password: append([]byte(nil), password...),
 		verdict: func() { a.cache.put(acct.Username, newVerified(m, acct.PasswordHash, version, caller)) },
+		cached: func() bool {
+			known := a.cache.get([]byte(acct.Username))
+			return known != nil && known.is(m) && known.hash == acct.PasswordHash
+		},
 	})
 	if refused != nil {
 		return nil, a.refuse(acct.Username, refused)

@@ -31,9 +31,10 @@ type checkKey struct {
 type check struct {
 	key      checkKey
 	username string
-	password []byte // wiped after the run
-	verdict  func() // on a right password, before done closes
-	clean    bool   // the username's bucket was full
+	password []byte      // wiped after the run
+	verdict  func()      // on a right password, before done closes
+	cached   func() bool // whether an equal check has had that verdict
+	clean    bool        // the username's bucket was full
 
 	userUntil time.Duration // of the token taken from the username's bucket
 	nodeUntil time.Duration // of the one taken from the node's budget; 0 = none
@@ -89,6 +90,11 @@ func (v *verifier) join(c *check) (*check, *throttle) {
 		return running, nil
 	}
 	c.done = make(chan struct{})
+	if c.cached() { // it ended since the requester looked
+		clear(c.password)
+		close(c.done)
+		return c, nil
+	}
 	if v.closed {
 		c.err = model.ErrShuttingDown
 	} else if len(v.first)+len(v.second) >= queueMax {

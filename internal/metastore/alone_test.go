@@ -86,6 +86,9 @@ func TestFounderKilledWhileItIsSentTheLogLeadsNobody(t *testing.T) {
 	}
 	last := topicNamed("last", 3)
 	mustPropose(t, first, catalog.CreateTopic{Topic: last, Owners: []string{node, node, node}})
+	for i := 1; i < 3; i++ { // one that has not heard of the third voter is still one of two
+		testutil.Eventually(t, clusterWait, c.has(i, "last"), "a cluster of three")
+	}
 	c.kill(0)
 	c.wipe(0)
 	testutil.Eventually(t, clusterWait, func() bool { return c.nodes[1].store.Writable() == nil || c.nodes[2].store.Writable() == nil }, "another leader")

@@ -121,7 +121,7 @@ func Open(o Options) (*Broker, error) {
 		FS: o.FS, Clock: o.Clock, Logger: o.Logger, Registry: o.Registry, Interval: o.OffsetInterval, MaxFiles: o.OpenFiles,
 	})
 	b.pump = newPump(telemetry.NewLimiter(o.Clock, pumpWarnEvery))
-	b.notifier, b.expirer, b.maintenance = newNotifier(b), newExpirer(o.Clock, b.now), newMaintenance(b)
+	b.notifier, b.expirer, b.maintenance = newNotifier(b), newExpirer(o.Clock, b.epoch), newMaintenance(b)
 	b.roles = newRoles(b)
 	b.ctx, b.stop = context.WithCancel(context.Background())
 	b.workers.Go(func() { b.pump.run(b) })

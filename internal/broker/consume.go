@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/lease"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/partition"
@@ -224,11 +225,11 @@ func (c *Consumer) Park() {
 // left, or the node stops.
 func (c *Consumer) Wait(ctx context.Context) (got []model.Delivery, again bool, err error) {
 	w, t := c.waiter, c.topic
-	wait := c.Until.Sub(c.b.opts.Clock.Now())
-	if c.retry > 0 {
-		wait = min(wait, c.retry)
+	until := c.Until
+	if retry := c.b.opts.Clock.Now().Add(c.retry); c.retry > 0 && retry.Before(until) {
+		until = retry
 	}
-	timer := c.b.opts.Clock.NewTimer(wait)
+	timer := clock.TimerAt(c.b.opts.Clock, until)
 	defer timer.Stop()
 	defer c.b.freeWaiter(w)
 	c.waiter, c.referral, c.front = nil, nil, true

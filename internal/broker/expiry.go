@@ -18,20 +18,22 @@ const expireEvery = time.Second
 // of and holds no timer while no lease is out. Leases settled meanwhile only make it
 // look in vain, once per partition and lease length.
 type expirer struct {
-	clk  clock.Clock
-	now  func() int64
-	poke chan struct{} // one slot: the earliest deadline moved forward
+	clk   clock.Clock
+	epoch time.Time     // the broker's; deadlines count from it
+	poke  chan struct{} // one slot: the earliest deadline moved forward
 
 	mu    sync.Mutex // guards due and first
 	due   map[*partition.Partition]int64
 	first int64 // the earliest of due; MaxInt64 = there is none
 }
 
-func newExpirer(clk clock.Clock, now func() int64) *expirer {
+func newExpirer(clk clock.Clock, epoch time.Time) *expirer {
 	return &expirer{
-		clk: clk, now: now, poke: make(chan struct{}, 1), due: make(map[*partition.Partition]int64), first: math.MaxInt64,
+		clk: clk, epoch: epoch, poke: make(chan struct{}, 1), due: make(map[*partition.Partition]int64), first: math.MaxInt64,
 	}
 }
+
+func (g *expirer) now() int64 { return int64(g.clk.Now().Sub(g.epoch)) }
 
 // schedule has p expired at the time at, unless that happens earlier anyway.
 func (g *expirer) schedule(p *partition.Partition, at int64) {
@@ -85,8 +87,8 @@ func (g *expirer) run(ctx context.Context) {
 				return
 			}
 		}
-		if wait := max(at, last+int64(expireEvery)) - g.now(); wait > 0 {
-			if !g.sleep(ctx, time.Duration(wait)) {
+		if at = max(at, last+int64(expireEvery)); at > g.now() {
+			if !g.sleep(ctx, at) {
 				return
 			}
 			continue
@@ -100,9 +102,9 @@ func (g *expirer) run(ctx context.Context) {
 	}
 }
 
-// sleep waits for d or an earlier deadline; false = stop.
-func (g *expirer) sleep(ctx context.Context, d time.Duration) bool {
-	timer := g.clk.NewTimer(d)
+// sleep waits until at or an earlier deadline; false = stop.
+func (g *expirer) sleep(ctx context.Context, at int64) bool {
+	timer := clock.TimerAt(g.clk, g.epoch.Add(time.Duration(at)))
 	defer timer.Stop()
 	select {
 	case <-timer.C():

@@ -108,7 +108,7 @@ func (n *notifier) run() {
 				return
 			}
 		}
-		if left := time.Duration(a.until - n.b.now()); left > 0 && !clock.Sleep(n.b.ctx, n.b.opts.Clock, left) {
+		if a.until > n.b.now() && !clock.SleepUntil(n.b.ctx, n.b.opts.Clock, n.b.epoch.Add(time.Duration(a.until))) {
 			return
 		}
 		n.mu.Lock()

@@ -64,11 +64,11 @@ func (p *progress) reach(ctx context.Context, clk clock.Clock, stopped <-chan st
 		if began.Before(since) {
 			since = began // it moves, but not far enough
 		}
-		left := reachMax - clk.Now().Sub(since)
-		if left <= 0 {
+		until := since.Add(reachMax)
+		if !clk.Now().Before(until) {
 			return false
 		}
-		timer := clk.NewTimer(left)
+		timer := clock.TimerAt(clk, until)
 		select {
 		case <-moved:
 			timer.Stop()

@@ -22,6 +22,9 @@ type Clock interface {
 type Timer interface {
 	C() <-chan time.Time
 	Reset(d time.Duration) bool
+	// ResetAt is Reset for a deadline. A duration computed from Now would make the timer late
+	// by what the clock moves in between, and a fake clock then never gets there.
+	ResetAt(at time.Time) bool
 	Stop() bool
 }
 
@@ -38,6 +41,7 @@ type realTimer struct{ t *time.Timer }
 
 func (r realTimer) C() <-chan time.Time        { return r.t.C }
 func (r realTimer) Reset(d time.Duration) bool { return r.t.Reset(d) }
+func (r realTimer) ResetAt(at time.Time) bool  { return r.t.Reset(time.Until(at)) }
 func (r realTimer) Stop() bool                 { return r.t.Stop() }
 
 // Fake is a clock for tests. Its zero value is not usable; see NewFake.
@@ -98,9 +102,20 @@ func (t *fakeTimer) C() <-chan time.Time { return t.ch }
 func (t *fakeTimer) Reset(d time.Duration) bool {
 	t.f.mu.Lock()
 	defer t.f.mu.Unlock()
+	return t.arm(t.f.now.Add(d))
+}
+
+func (t *fakeTimer) ResetAt(at time.Time) bool {
+	t.f.mu.Lock()
+	defer t.f.mu.Unlock()
+	return t.arm(at)
+}
+
+// arm sets the timer and reports whether it was armed. Caller holds mu.
+func (t *fakeTimer) arm(due time.Time) bool {
 	was := t.disarm()
-	t.due = t.f.now.Add(d)
-	if d <= 0 {
+	t.due = due
+	if !due.After(t.f.now) {
 		t.ch <- t.f.now
 		return was
 	}

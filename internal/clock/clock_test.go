@@ -72,6 +72,26 @@ func TestFakeTimerDueAtOnce(t *testing.T) {
 	}
 }
 
+// A deadline holds, however far the clock moved between its reckoning and the timer.
+func TestTimerAt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := NewFake(start)
+		sleep := func(d time.Duration) { Sleep(t.Context(), Real(), d) }
+		for c, advance := range map[Clock]func(time.Duration){f: f.Advance, Real(): sleep} {
+			at := c.Now().Add(time.Second)
+			advance(time.Second - 1)
+			tm := TimerAt(c, at)
+			if !fired(tm).IsZero() {
+				t.Errorf("%T: fired early", c)
+			}
+			advance(1)
+			if fired(tm).IsZero() || fired(TimerAt(c, at)).IsZero() {
+				t.Errorf("%T: did not fire at its deadline", c)
+			}
+		}
+	})
+}
+
 // stopAndReset checks the promise both clocks make: no stale value after Stop or
 // Reset, and both report whether the timer was armed.
 func stopAndReset(t *testing.T, c Clock, advance func(time.Duration)) {

@@ -5,12 +5,34 @@ import (
 	"time"
 )
 
+// Stopped returns a timer that waits for its first Reset. Fake.Timers never counts it before.
+func Stopped(c Clock) Timer {
+	timer := c.NewTimer(0)
+	timer.Stop()
+	return timer
+}
+
+// TimerAt returns a timer that fires at a deadline; see Timer.ResetAt.
+func TimerAt(c Clock, at time.Time) Timer {
+	timer := Stopped(c)
+	timer.ResetAt(at)
+	return timer
+}
+
 // Sleep waits for d, and reports whether that passed before ctx ended.
 func Sleep(ctx context.Context, c Clock, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil
 	}
-	timer := c.NewTimer(d)
+	return await(ctx, c.NewTimer(d))
+}
+
+// SleepUntil is Sleep for a deadline.
+func SleepUntil(ctx context.Context, c Clock, at time.Time) bool {
+	return await(ctx, TimerAt(c, at))
+}
+
+func await(ctx context.Context, timer Timer) bool {
 	defer timer.Stop()
 	select {
 	case <-timer.C():

@@ -92,7 +92,7 @@ func (d *dispatcher) sleep(timer clock.Timer) bool {
 	var fire <-chan time.Time
 	now := d.clock.Now()
 	if at := d.sched.wakeAt(now); !at.IsZero() {
-		timer.Reset(at.Sub(now))
+		timer.ResetAt(at)
 		fire = timer.C()
 	}
 	select {

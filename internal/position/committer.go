@@ -167,13 +167,12 @@ func (c *Committer) Close() error {
 // all is durable.
 func (c *Committer) run() {
 	defer close(c.done)
-	timer := c.opts.Clock.NewTimer(c.tick)
-	timer.Stop()
+	timer := clock.Stopped(c.opts.Clock)
 	defer timer.Stop()
 	var due time.Time // of the armed timer; zero = none
 	arm := func(now time.Time, wait time.Duration) {
 		due = now.Add(wait)
-		timer.Reset(wait)
+		timer.ResetAt(due)
 	}
 	for {
 		select {

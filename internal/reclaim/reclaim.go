@@ -182,13 +182,12 @@ func (r *Reclaimer) run(ctx context.Context) {
 	defer close(r.done)
 	pause := retryFirst
 	var due time.Time // of the timer; zero = it is not armed
-	timer := r.clock.NewTimer(retryMax)
-	timer.Stop()
+	timer := clock.Stopped(r.clock)
 	defer timer.Stop()
 	arm := func(d time.Duration) {
 		if at := r.clock.Now().Add(d); due.IsZero() || at.Before(due) {
 			due = at
-			timer.Reset(d)
+			timer.ResetAt(at)
 		}
 	}
 	for {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/broker"
 	"github.com/narad-mq/narad/internal/catalog"
+	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/model"
 )
 
@@ -36,7 +37,7 @@ func newOwnerless(r *Router) *ownerless {
 func (r *Router) awaitOwner(ctx context.Context, req broker.ConsumeRequest, until time.Time) ([]model.Delivery, error) {
 	r.ownerless.join()
 	defer r.ownerless.leave()
-	timer := r.Clock.NewTimer(until.Sub(r.Clock.Now()))
+	timer := clock.TimerAt(r.Clock, until)
 	defer timer.Stop()
 	for {
 		changed := r.ownerless.next()

@@ -4,6 +4,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/narad-mq/narad/internal/clock"
 )
 
 // rotateBytes is the length from which a segment with nothing undone in it is
@@ -14,14 +16,13 @@ const rotateBytes = 1 << 20
 // the free space is low, or something that failed is to be tried again.
 func (l *Log) maintain() {
 	defer l.running.Done()
-	timer := l.opt.Clock.NewTimer(time.Hour)
-	timer.Stop()
+	timer := clock.Stopped(l.opt.Clock)
 	defer timer.Stop()
 	for {
 		now := l.opt.Clock.Now()
 		again := earliest(l.storeCheckpoint(now), l.retire(now), l.watchSpace(now))
 		if !again.IsZero() {
-			timer.Reset(again.Sub(l.opt.Clock.Now()))
+			timer.ResetAt(again)
 		}
 		select {
 		case <-l.signals.maintenance:

@@ -149,6 +149,9 @@ func receivers(members []model.Member, without string) (n int) {
 	return n
 }
 
+// free reports whether the metadata has nothing against a removal.
+func (d *Departure) free() bool { return d.Led+d.Copies == 0 && len(d.Blocked) == 0 }
+
 func (d *Departure) block(code, format string, args ...any) {
 	d.Blocked = append(d.Blocked, Blocker{code, fmt.Sprintf(format, args...)})
 }
@@ -179,7 +182,7 @@ func (d *Departure) judgeVoters(servers []metastore.Server, members []model.Memb
 // what it waits for. Each step shows in the metadata: whoever leads next goes on from there.
 func (m *Membership) seeOff(ctx context.Context, r *model.Member) []Blocker {
 	d := m.Departure(r.ID)
-	if d.Led+d.Copies > 0 || len(d.Blocked) > 0 {
+	if !d.free() {
 		return d.Blocked // the planner is at it
 	}
 	if r.ID == m.self.ID {
@@ -229,6 +232,9 @@ func (m *Membership) remove(ctx context.Context, id string) error {
 			if !ok {
 				return refusef(model.ErrConflict, "without %q the cluster might have no quorum: heartbeats to %s are failing", id, strings.Join(m.failing(servers, id, answered), ", "))
 			}
+		}
+		if d := m.Departure(id); !d.free() { // again, after all that was waited for: Raft checks none of it
+			return refusef(model.ErrConflict, "%q is needed again: it has %d copies of partitions, and is blocked by %v", id, d.Led+d.Copies, d.Blocked)
 		}
 		if err := m.store.Remove(ctx, id); err != nil && !errors.Is(err, metastore.ErrServerNotFound) {
 			return err

@@ -194,3 +194,33 @@ func TestDepartureOfADeadOwner(t *testing.T) {
 	w.propose(catalog.MarkDead{ID: id})
 	wantConflict(t, w.decommission(id, false), "it is dead, and has the only copy of 1 partitions")
 }
+
+// whileAsked is the key of a func() in a context: what happens while a node is asked for its status.
+type whileAsked struct{}
+
+// DM-3: a member gets a partition by a plan from before its decommission, just as it is seen off.
+func TestDM3MemberThatGotAPartitionMeanwhileStaysInRaft(t *testing.T) {
+	t.Parallel()
+	w := formed(t, 4, 4)
+	i := w.follower()
+	id := w.nodes[i].id
+	w.backlogOf(id, 1)
+	must(t, w.decommission(id, false))
+	_, self := w.running(i)
+	w.eventually(self.Draining, "the member to know")
+	asked := false
+	ctx := context.WithValue(t.Context(), whileAsked{}, func() {
+		create, _ := topicOn("t", nil, id)
+		w.propose(create)
+		w.backlogOf(id, 0)
+		asked = true
+	})
+	w.eventually(func() bool {
+		_, m := w.running(w.leader())
+		m.seeOff(ctx, m.record(id))
+		return asked
+	}, "the member to be asked")
+	if _, m := w.running(w.leader()); find(m.store.Servers(), id) == nil {
+		t.Errorf("%s has %+v, and is no Raft server", id, m.Departure(id))
+	}
+}

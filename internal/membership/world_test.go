@@ -350,7 +350,10 @@ func (c courier) Join(ctx context.Context, addr string, r peer.JoinRequest) (pee
 	return m.Join(ctx, r), nil
 }
 
-func (c courier) NodeStatus(_ context.Context, addr string) (peer.NodeStatus, error) {
+func (c courier) NodeStatus(ctx context.Context, addr string) (peer.NodeStatus, error) {
+	if f, ok := ctx.Value(whileAsked{}).(func()); ok {
+		f()
+	}
 	_, m, err := c.reach(addr)
 	if err != nil {
 		return peer.NodeStatus{}, err

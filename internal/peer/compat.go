@@ -36,6 +36,7 @@ const (
 	featureRelease                      // Release
 	featureZone                         // the zone of a heartbeat
 	featureSources                      // where the records of a commit come from, and Find
+	featureStepOrder                    // the order of steps towards a copy
 )
 
 // since is the release that added each feature.
@@ -45,6 +46,7 @@ var since = [...]model.ReleaseLevel{
 	featureStatus: model.Level31, featureForget: model.Level31, featureTail: model.Level32,
 	featurePurgeLife: model.Level30,
 	featureIdentity:  math.MaxUint8, featureRelease: math.MaxUint8, featureZone: math.MaxUint8, featureSources: math.MaxUint8, // none of these
+	featureStepOrder: math.MaxUint8,
 }
 
 // featureOf is what a release needs to have an operation, 0 where every release has it.

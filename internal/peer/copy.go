@@ -23,12 +23,14 @@ const (
 )
 
 // CopyStep is what the leader of a partition asks of one copy. All of it depends on where the copy
-// is: at At, or nothing changes. So it does no harm when it comes late, or twice.
+// is: at At, or nothing changes. Files do not move it, so Seq keeps them in order. Thus a step does no
+// harm when it comes late, or twice.
 type CopyStep struct {
 	Topic       string
 	Incarnation model.Incarnation
 	Partition   int
 	Epoch       uint64   // of the record that the leader leads by
+	Seq         uint64   // grows from step to step within an epoch; 0 from an older release
 	Recovered   uint64   // of that record: a copy from before it begins anew
 	Volume      model.ID // the data directory that is meant
 
@@ -78,11 +80,16 @@ type Copier interface {
 	ReadCopy(ctx context.Context, r CopyRead) (commitlog.Chunk, error)
 }
 
-func encodeCopySteps(e *noderpc.Encoder, steps []CopyStep) {
+func encodeCopySteps(e *noderpc.Encoder, steps []CopyStep) []shape {
 	e.AppendU32(uint32(len(steps)))
 	for i := range steps {
 		steps[i].encode(e)
 	}
+	unordered := len(*e)
+	for i := range steps {
+		e.AppendU64(steps[i].Seq)
+	}
+	return []shape{{featureStepOrder, len(*e)}, {0, unordered}}
 }
 
 func (s *CopyStep) encode(e *noderpc.Encoder) {
@@ -138,6 +145,11 @@ func decodeCopySteps(d *noderpc.Decoder) ([]CopyStep, error) {
 	for i := range steps {
 		if err := steps[i].decode(d); err != nil && bad == nil {
 			bad = err
+		}
+	}
+	if d.More() {
+		for i := range steps {
+			steps[i].Seq = d.U64()
 		}
 	}
 	if err := d.Done(); err != nil {
@@ -219,8 +231,10 @@ func (c *Client) Copy(ctx context.Context, addr string, steps []CopyStep) ([]Cop
 	for i := range packed {
 		packed[i].pack()
 	}
-	encodeCopySteps(e, packed)
-	res, err := c.call(ctx, addr, noderpc.OpCopy, copyBudget, *e)
+	shapes := encodeCopySteps(e, packed)
+	ctx, cancel := context.WithTimeout(ctx, copyBudget)
+	defer cancel()
+	res, err := accepted(c.sendCompatible(ctx, addr, noderpc.OpCopy, *e, shapes))
 	if err != nil {
 		return nil, err
 	}

@@ -2,6 +2,7 @@ package peer
 
 import (
 	"bytes"
+	"context"
 	"encoding/binary"
 	"errors"
 	"math/rand/v2"
@@ -17,7 +18,7 @@ import (
 
 func copyMessages() []message {
 	steps := []CopyStep{{
-		Topic: "t", Incarnation: life1, Partition: 2, Epoch: 3, Volume: model.ID{4},
+		Topic: "t", Incarnation: life1, Partition: 2, Epoch: 3, Seq: 11, Volume: model.ID{4},
 		At: commitlog.Place{Salt: 5, End: 6}, Cut: true, To: commitlog.Place{Salt: 7, End: 1},
 		Chunk: commitlog.Chunk{Header: [36]byte{0xab}, Frames: []byte("ff"), Next: 8}, Committed: 9, Oldest: 10, Recovered: 2,
 		Files: []CopyFile{{Name: "a.offset", Data: []byte("x")}},
@@ -44,7 +45,7 @@ func copyMessages() []message {
 			golden: "00000001" + str("t") + str(string(life1)) + "00000002" + "0000000000000003" + "04000000000000000000000000000000" +
 				"0000000000000005" + "0000000000000006" + "01" + "0000000000000007" + "0000000000000001" +
 				"ab" + strings.Repeat("00", 35) + "0000000000000008" + "00" + str("ff") + "0000000000000009" + "000000000000000a" +
-				"0000000000000002" + "00000001" + str("a.offset") + str("x"),
+				"0000000000000002" + "00000001" + str("a.offset") + str("x") + "000000000000000b",
 		},
 		{
 			name:   "copied",
@@ -121,4 +122,29 @@ func noise(n int) []byte {
 		b[i] = byte(r.Uint32())
 	}
 	return b
+}
+
+// echoCopier answers with numbers of the request.
+type echoCopier struct{}
+
+func (echoCopier) Copy(_ context.Context, steps []CopyStep) []CopyAnswer {
+	return []CopyAnswer{{Place: commitlog.Place{Salt: steps[0].Seq}}}
+}
+
+func (echoCopier) ReadCopy(_ context.Context, r CopyRead) (commitlog.Chunk, error) {
+	return commitlog.Chunk{Frames: []byte("ff"), Next: r.Until}, nil
+}
+
+func TestCopiesOverTheWire(t *testing.T) {
+	n := newNode(t)
+	Server{RPC: n}.ServeCopies(echoCopier{})
+	for level, seq := range map[model.ReleaseLevel]uint64{model.LevelNewest: 7, model.Level32: 0} {
+		if a, err := newCaller(t, level).Copy(t.Context(), n.Addr(), []CopyStep{{Topic: "t", Seq: 7}}); err != nil || a[0].Place.Salt != seq {
+			t.Errorf("a step of level %d: %+v, %v", level, a, err)
+		}
+	}
+	c, err := newCaller(t, model.LevelNewest).ReadCopy(t.Context(), n.Addr(), CopyRead{LogRange: LogRange{Topic: "t", Until: 9}})
+	if err != nil || c.Next != 9 || string(c.Frames) != "ff" {
+		t.Errorf("a read: %+v, %v", c, err)
+	}
 }

@@ -27,6 +27,7 @@ type Copy struct {
 	mu     sync.Mutex // one step at a time; guards what follows
 	log    *commitlog.Log
 	epoch  uint64      // the newest that a leader named
+	seq    uint64      // of the newest step of that epoch
 	handed atomic.Bool // the last leader left its queue here
 	closed bool
 }
@@ -66,7 +67,10 @@ func (c *Copy) Take(s *peer.CopyStep) peer.CopyAnswer {
 	if s.Epoch < c.epoch {
 		return peer.CopyAnswer{Status: peer.CopyDeposed}
 	}
-	c.epoch = s.Epoch
+	if s.Epoch == c.epoch && s.Seq < c.seq {
+		return peer.CopyAnswer{Status: peer.CopyUnable} // overtaken: its files may be older than those here
+	}
+	c.epoch, c.seq = s.Epoch, s.Seq
 	if s.Cut && s.At == nowhere() && c.holdsFrom(s.To.End) {
 		return peer.CopyAnswer{Status: peer.CopyAhead, Place: c.log.Place()}
 	}

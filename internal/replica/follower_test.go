@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"sync/atomic"
 	"testing"
@@ -187,4 +188,32 @@ func TestRS7aCopyThatLostItsLogMayNotTakeOver(t *testing.T) {
 			p.comesBack(b)
 		})
 	}
+}
+
+// A request that its leader has given up on arrives behind a later one, at the same place of the log.
+func TestRS10LateStepBringsNoOldPositionBack(t *testing.T) {
+	inBubble(t, []string{"a", "b"}, []string{"a", "b"}, func(p *pair) {
+		const name = partDir + "/consumer.position"
+		sim := disktest.NewSim(2)
+		c := p.join("b", sim, 0)
+		var late *peer.CopyStep
+		p.hear = func(_ string, s *peer.CopyStep) error {
+			if late == nil && len(s.Files) > 0 {
+				late = s
+				return context.DeadlineExceeded
+			}
+			return nil
+		}
+		p.lead()
+		p.commit(1)
+		for _, position := range []string{"old", "new"} {
+			p.must(disk.WriteFileAtomic(p.sim, name, []byte(position)))
+			p.must(p.leader.Flush(p.t.Context()))
+		}
+		c.Take(late)
+		pass(time.Minute)
+		if b, err := disk.ReadFile(sim, name, fileMax); string(b) != "new" {
+			p.t.Errorf("the copy has %q, %v", b, err)
+		}
+	})
 }

@@ -202,6 +202,10 @@ func (k *link) ask(steps []peer.CopyStep) ([]peer.CopyAnswer, error) {
 	if !ok {
 		return nil, errNoMember
 	}
+	seq := k.n.seq.Add(1)
+	for i := range steps {
+		steps[i].Seq = seq
+	}
 	return k.n.opts.Sender.Copy(k.n.ctx, m.Addr, steps)
 }
 

@@ -68,7 +68,8 @@ type Node struct {
 	moved    prometheus.Counter
 	borrowed prometheus.Counter
 
-	worked atomic.Int64 // when Working was called last, Unix ms
+	worked atomic.Int64  // when Working was called last, Unix ms
+	seq    atomic.Uint64 // of the last request to copies
 
 	mu    sync.Mutex // guards what follows
 	links map[string]*link
@@ -82,6 +83,8 @@ type Node struct {
 // New makes a node. It starts nothing: what runs, runs while there is something to send.
 func New(o Options) *Node {
 	n := &Node{opts: o, warn: telemetry.NewLimiter(o.Clock, time.Minute), links: map[string]*link{}}
+	// Above those of the process before. If the clock went back, steps are refused until the change that follows a start (RS-3a).
+	n.seq.Store(uint64(o.Clock.Now().UnixNano()))
 	n.moved = telemetry.Register(o.Registry, prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "narad_move_bytes_total", Help: "Bytes that this node sent to copies that were not in sync: moves and repairs.",
 	}))

@@ -33,6 +33,9 @@ func (b *Broker) Extent(ctx context.Context, r peer.LogRange) (x peer.Extent, er
 	x.End = pt.Log().End()
 	ctx, cancel := context.WithTimeout(ctx, extentWait)
 	defer cancel()
+	if l := pt.Leader(); l != nil && x.End == 0 {
+		return x, l.AwaitWitness(ctx)
+	}
 	for {
 		changed, err := b.Changed(r.Topic, r.Incarnation, r.Partition)
 		if err != nil || pt.Log().HighWatermark() >= x.End {

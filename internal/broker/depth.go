@@ -151,6 +151,7 @@ func (b *Broker) depth(v *model.TopicView, p int, g *partition.Gauges) *model.De
 
 // forget drops what is known of a partition that another node changes from now on.
 func (s *slot) forget() {
+	s.led.Store(false)
 	s.snapshot.Store(nil)
 	s.ages.ready.Store(nil)
 	s.ages.unsettled.Store(nil)

@@ -16,7 +16,7 @@ var errNotOpened = errors.New("partition has no files")
 
 // get returns an owned partition, opened if need be. With create false a partition
 // whose directory does not exist is errNotOpened: it holds nothing, and looking at it
-// must not make directories.
+// must not make directories. Unless it has other copies: only they can tell that it was not lost (RS-4c).
 func (b *Broker) get(t *topic, v *model.TopicView, p int, create bool) (*partition.Partition, error) {
 	s := t.slot(p)
 	if s == nil || p >= v.Partitions {
@@ -33,10 +33,16 @@ func (b *Broker) get(t *topic, v *model.TopicView, p int, create bool) (*partiti
 	if pt := s.part.Load(); pt != nil {
 		return pt, nil
 	}
+	create = create || hasSuccessors(v.SetOf(p))
 	if !create && s.absent.Load() {
 		return nil, errNotOpened
 	}
 	return b.open(t, s, p, create)
+}
+
+// hasSuccessors reports whether another volume than the leader's has all that is committed.
+func hasSuccessors(set *model.ReplicaSet) bool {
+	return set != nil && len(set.InSync)+len(set.Eligible) > 1
 }
 
 // lock keeps a slot from being opened or closed, and its topic's directory from being renamed,
@@ -137,6 +143,7 @@ func (b *Broker) install(t *topic, s *slot, v *model.TopicView, pt *partition.Pa
 	s.touch(b.now())
 	s.part.Store(pt)
 	s.absent.Store(false)
+	s.led.Store(true)
 	b.openLogs.Add(1)
 	t.vmu.Lock()
 	defer t.vmu.Unlock()

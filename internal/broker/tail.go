@@ -43,7 +43,8 @@ func (b *Broker) Slab(name string, id model.Incarnation, p int, dst []commitlog.
 
 // Tail is the high watermark of an owned partition, without opening its log or counting
 // as a use of it. exact is false for a closed log whose files do not vouch for it, and while a new
-// leader waits for its copies to confirm what it inherited: then it is a lower bound.
+// leader waits for its copies to confirm what it inherited: then it is a lower bound. An empty log with
+// copies is opened all the same, once: they may have what it lost (RS-4c).
 func (b *Broker) Tail(name string, id model.Incarnation, p int) (high int64, exact bool, err error) {
 	t, v, err := b.lookupLife(name, id)
 	if err != nil {
@@ -61,6 +62,11 @@ func (b *Broker) Tail(name string, id model.Incarnation, p int) (high int64, exa
 		st, clean, err := b.logStats(v, p)
 		if err != nil {
 			return 0, false, fmt.Errorf("tail of %s/%d: %w", name, p, err)
+		}
+		if st.HighWatermark == 0 && hasSuccessors(v.SetOf(p)) && !s.led.Load() {
+			if _, err := b.get(t, v, p, false); err != nil {
+				return 0, false, err
+			}
 		}
 		if pt = s.part.Load(); pt == nil { // else it was being opened, maybe by a new leader
 			return st.HighWatermark, clean, nil

@@ -45,6 +45,7 @@ type slot struct {
 	used     atomic.Int64                        // monotonic ns of the last use
 	avoid    atomic.Int64                        // monotonic ns until which consumers are served from others: its disk failed
 	absent   atomic.Bool                         // the directory is known not to exist; cleared under opening when a commit makes it
+	led      atomic.Bool                         // it has been open since this process came to lead it
 	snapshot atomic.Pointer[partition.Gauges]    // what is known while closed; nil = not looked at yet
 	ages     ages
 	tail     tailSignal // for readers that keep their own place

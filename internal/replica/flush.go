@@ -13,18 +13,23 @@ import (
 // Flush waits until every copy in sync has what lies beside the log now, and has
 // dropped what was trimmed. No other copy comes into sync without it.
 func (l *Leader) Flush(ctx context.Context) error {
-	defer context.AfterFunc(ctx, func() {
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		l.moved.Broadcast()
-	})()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.tell()
 	news := l.news
 	l.flushed = news
 	lacks := func(f *follower) bool { return f.told < news && f.counts() }
-	for l.ended == nil && (l.lead.Undecided || slices.ContainsFunc(l.copies, lacks)) {
+	return l.waitWhile(ctx, func() bool { return l.lead.Undecided || slices.ContainsFunc(l.copies, lacks) })
+}
+
+// waitWhile waits for the copies, at most until ctx or the leader ends. Caller holds mu.
+func (l *Leader) waitWhile(ctx context.Context, open func() bool) error {
+	defer context.AfterFunc(ctx, func() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		l.moved.Broadcast()
+	})()
+	for l.ended == nil && open() {
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("wait for the copies of %s: %w", l.key, err)
 		}

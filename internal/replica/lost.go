@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"context"
 	"slices"
 
 	"github.com/narad-mq/narad/internal/commitlog"
@@ -24,6 +25,15 @@ func (l *Leader) unheard(copies []model.Volume) bool {
 		f := l.follower(v)
 		return v != l.lead.Self && (f == nil || !f.placed)
 	})
+}
+
+// AwaitWitness waits until a copy has said that it knows of no commit that this log lacks, or no other
+// is in sync any more.
+func (l *Leader) AwaitWitness(ctx context.Context) error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	agrees := func(f *follower) bool { return f.inSync() && f.confirmed >= 0 }
+	return l.waitWhile(ctx, func() bool { return len(l.lead.Set.InSync) > 1 && !slices.ContainsFunc(l.copies, agrees) })
 }
 
 // withholds reports whether a copy is not to be given the gap that this log has at an offset. Who has

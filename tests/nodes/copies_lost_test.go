@@ -8,6 +8,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/broker"
 	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/peer"
 )
 
 // harm does something to those files of partition 0 of t whose names end so.
@@ -23,6 +24,11 @@ func (n *node) harm(suffix string, f func(name string) error) {
 
 func (n *node) loseLastCommit() {
 	n.harm(".log", func(name string) error { return n.fs.Corrupt(name, func(b []byte) []byte { return b[:len(b)-1] }) })
+}
+
+func (n *node) loseDirectory() {
+	n.harm("", n.fs.Remove)
+	must(n.w.t, n.fs.Remove(logDir))
 }
 
 // rested is two commits of four messages, and a leader that has not opened its log since.
@@ -61,6 +67,7 @@ func TestRS4aLeaderThatLostRecordsGivesWay(t *testing.T) {
 		"end and hwm": func(n *node) { n.loseLastCommit(); n.harm("hwm", n.fs.Remove) },
 		"segments":    func(n *node) { n.harm(".log", n.fs.Remove) },
 		"all files":   func(n *node) { n.harm("", n.fs.Remove) },
+		"directory":   (*node).loseDirectory,
 	}
 	ways := map[string]func(w *world, harm func(*node)){
 		"restart": func(w *world, harm func(*node)) { w.nodes[0].restart(func() { harm(w.nodes[0]) }) },
@@ -129,5 +136,52 @@ func TestRS4aAllCopiesLostTheSame(t *testing.T) {
 		if v, _ := w.Topic("t"); len(got) != 5 || !v.Sets[0].Settled() || v.Sets[0].Epoch != before.Sets[0].Epoch {
 			t.Errorf("got %v; %+v, then %+v", got, before.Sets[0], v.Sets[0])
 		}
+	})
+}
+
+// Nobody consumes the parent, and nothing is produced.
+func TestRS4cChildGetsWhatWasInALostDirectory(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.withChild()
+		w.nodes[0].e.Halt("t", 0)
+		w.commit("t", 0, "last")
+		pass(3 * time.Second)
+		w.nodes[0].restart(w.nodes[0].loseDirectory)
+		pass(time.Minute)
+		w.copied("c", []string{"first", "last"})
+	})
+}
+
+func (w *world) extent() (peer.Extent, error) {
+	return w.leader().running().Extent(w.t.Context(), peer.LogRange{Topic: "t", Incarnation: w.queue().Incarnation})
+}
+
+func TestRS4cBackupTakesNoLostDirectoryForEmpty(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.rested(2)
+		w.nodes[0].restart(w.nodes[0].loseDirectory)
+		if x, err := w.extent(); err == nil {
+			t.Errorf("at once: %+v", x)
+		}
+		pass(10 * time.Second)
+		if x, err := w.extent(); err != nil || x.End != 8 {
+			t.Errorf("later: %+v, %v", x, err)
+		}
+	})
+}
+
+func TestRS4cPartitionThatNeverHadAMessageIsEmpty(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.copies()
+		w.nodes[2].stop()
+		if x, err := w.extent(); err != nil || x.End != 0 {
+			t.Errorf("%+v, %v", x, err)
+		}
+		b := w.nodes[0].running()
+		_, err := b.Seek(t.Context(), w.queue(), model.TimeOldest)
+		must(t, err)
+		_, err = b.Purge(t.Context(), w.queue(), model.PurgeRequest{Storage: true})
+		must(t, err)
+		must(t, w.nodes[0].store(1))
 	})
 }

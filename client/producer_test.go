@@ -156,7 +156,7 @@ func TestProducerTakesRefusedMessagesOut(t *testing.T) {
 				switch {
 				case err == nil:
 					stored.Add(1)
-				case errors.As(err, &e) && strings.HasPrefix(e.Message, "invalid argument: partition out of range: ") && !client.Uncertain(err):
+				case errors.As(err, &e) && e.Message == "invalid argument: partition out of range" && !client.Uncertain(err):
 					refused.Add(1)
 				default:
 					t.Error(err)

@@ -10,6 +10,8 @@ import (
 	"github.com/narad-mq/narad/internal/partition"
 )
 
+var errPartitionRange = fmt.Errorf("%w: partition out of range", model.ErrInvalid)
+
 // resolveTriesMax bounds how often one request resolves its log again after it found a
 // closed one (LSE-9).
 const resolveTriesMax = 3

@@ -115,7 +115,7 @@ func (b *Broker) copyOf(s *peer.CopyStep) (c *replica.Copy, status peer.CopyStat
 	set := v.SetOf(s.Partition)
 	switch {
 	case at == nil:
-		return nil, peer.CopyUnable, model.PartitionOutOfRange(s.Partition, len(t.all()))
+		return nil, peer.CopyUnable, errPartitionRange
 	case set != nil && set.Epoch > s.Epoch:
 		return nil, peer.CopyDeposed, nil
 	case v.OwnerOf(s.Partition) == b.opts.Node:
@@ -213,7 +213,7 @@ func (b *Broker) RetireCopy(name string, id model.Incarnation, p int, confirmed 
 	}
 	s := t.slot(p)
 	if s == nil {
-		return "", model.PartitionOutOfRange(p, len(t.all()))
+		return "", errPartitionRange
 	}
 	defer t.lock(s)()
 	v, ok := b.opts.Topics.Topic(name)

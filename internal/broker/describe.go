@@ -16,7 +16,7 @@ import (
 func (b *Broker) Describe(v *model.TopicView, p int) (model.PartitionStats, error) {
 	out := model.PartitionStats{Index: p, OwnerNode: v.OwnerOf(p), Status: "ok"}
 	if p < 0 || p >= v.Partitions {
-		return out, model.PartitionOutOfRange(p, v.Partitions)
+		return out, errPartitionRange
 	}
 	if out.OwnerNode != b.opts.Node {
 		return out, fmt.Errorf("%w: %s/%d", model.ErrNotOwner, v.Name, p)

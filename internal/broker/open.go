@@ -20,7 +20,7 @@ var errNotOpened = errors.New("partition has no files")
 func (b *Broker) get(t *topic, v *model.TopicView, p int, create bool) (*partition.Partition, error) {
 	s := t.slot(p)
 	if s == nil || p >= v.Partitions {
-		return nil, model.PartitionOutOfRange(p, v.Partitions)
+		return nil, errPartitionRange
 	}
 	if err := b.owns(v, p); err != nil {
 		return nil, err

@@ -52,7 +52,7 @@ func (b *Broker) Tail(name string, id model.Incarnation, p int) (high int64, exa
 	}
 	s := t.slot(p)
 	if s == nil {
-		return 0, false, model.PartitionOutOfRange(p, len(t.all()))
+		return 0, false, errPartitionRange
 	}
 	if err := b.owns(v, p); err != nil {
 		return 0, false, err
@@ -95,7 +95,7 @@ func (b *Broker) Changed(name string, id model.Incarnation, p int) (<-chan struc
 	}
 	s := t.slot(p)
 	if s == nil {
-		return nil, model.PartitionOutOfRange(p, len(t.all()))
+		return nil, errPartitionRange
 	}
 	return s.tail.channel(), nil
 }

@@ -39,7 +39,7 @@ func TestProduce(t *testing.T) {
 		text             string
 	}{
 		{"P-2", "t/produce", "", 400, `{"error":"message required","code":"message_required"}`},
-		{"P-3 range", "t/produce?partition=3", "x", 400, `{"error":"invalid argument: partition out of range: 3, want 0 to 2","code":"invalid_argument"}`},
+		{"P-3 range", "t/produce?partition=3", "x", 400, `{"error":"invalid argument: partition out of range","code":"invalid_argument"}`},
 		{"P-3 not an int", "t/produce?partition=x", "x", 400, "invalid argument: partition out of range"},
 		{"P-3 negative", "t/produce?partition=-1", "x", 400, "invalid argument: partition out of range"},
 		{"P-4 key twice", "t/produce?key=a&key=b", "x", 400, "key is given more than once"},

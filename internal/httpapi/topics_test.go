@@ -162,7 +162,7 @@ func TestTopicsDescribe(t *testing.T) {
 		t.Fatalf("%s", one.body)
 	}
 	for _, p := range []string{"3", "-1", "x", ""} {
-		n.do(t, "GET", "/v1/topics/t?partition="+p, "").expect(t, 400, `"invalid argument: partition out of range`)
+		n.do(t, "GET", "/v1/topics/t?partition="+p, "").expect(t, 400, `"invalid argument: partition out of range"`)
 	}
 	for _, name := range []string{"nope", "T", "a%2Fb", "%00", "..%2ft", "%2e%2e"} {
 		n.do(t, "GET", "/v1/topics/"+name, "").expect(t, 404, `{"error":"topic not found","code":"topic_not_found"}`)

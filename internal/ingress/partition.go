@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"sync"
 	"time"
@@ -8,12 +9,14 @@ import (
 	"github.com/narad-mq/narad/internal/model"
 )
 
+var errPartitionRange = fmt.Errorf("%w: partition out of range", model.ErrInvalid)
+
 // choosePartition is the partition that the message names, else that of its key, else the
 // topic's next one in turn that takes commits, whoever owns it.
 func (in *Ingress) choosePartition(view *model.TopicView, m Message) (int, error) {
 	switch p := m.Partition; {
 	case p < AnyPartition || p >= view.Partitions || view.Partitions < 1:
-		return 0, model.PartitionOutOfRange(p, view.Partitions)
+		return 0, errPartitionRange
 	case p != AnyPartition:
 		return p, nil
 	case len(m.Key) > 0:

@@ -121,8 +121,3 @@ func (e *AgedOutError) Error() string {
 
 // Is makes the error match ErrOffsetGone.
 func (e *AgedOutError) Is(target error) bool { return target == ErrOffsetGone }
-
-// PartitionOutOfRange is the ErrInvalid for a partition that a topic of so many does not have.
-func PartitionOutOfRange(partition, partitions int) error {
-	return fmt.Errorf("%w: partition out of range: %d, want 0 to %d", ErrInvalid, partition, partitions-1)
-}

@@ -43,7 +43,7 @@ func (r *Router) consume(ctx context.Context, req broker.ConsumeRequest) (got []
 		return nil, true, err
 	}
 	if req.Partition >= view.Partitions || req.Partition < -1 {
-		return nil, true, model.PartitionOutOfRange(req.Partition, view.Partitions)
+		return nil, true, errPartitionRange
 	}
 	if req.Partition < 0 {
 		to := r.Table.route(view)

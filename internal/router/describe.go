@@ -65,7 +65,7 @@ func (r *Router) DescribeAll(ctx context.Context, views []*model.TopicView) ([]D
 func span(view *model.TopicView, partition int) (first, end int, err error) {
 	switch {
 	case partition < -1 || partition >= view.Partitions:
-		return 0, 0, model.PartitionOutOfRange(partition, view.Partitions)
+		return 0, 0, errPartitionRange
 	case partition >= 0:
 		return partition, partition + 1, nil
 	}

@@ -79,7 +79,7 @@ func (r *Router) now() int64 { return int64(r.Clock.Now().Sub(r.epoch)) }
 func (r *Router) Read(ctx context.Context, topic string, partition int, offset int64) (m model.Message, ok bool, err error) {
 	err = r.atOwner(ctx, topic, partition, func(view *model.TopicView) (err error) {
 		if partition < 0 || partition >= view.Partitions {
-			return model.PartitionOutOfRange(partition, view.Partitions)
+			return errPartitionRange
 		}
 		if view.OwnerOf(partition) == r.Table.node {
 			m, ok, err = r.Local.Read(ctx, topic, partition, offset)
@@ -151,3 +151,5 @@ func refused(err error) bool {
 	var answer *peer.StatusError
 	return errors.As(err, &answer)
 }
+
+var errPartitionRange = fmt.Errorf("%w: partition out of range", model.ErrInvalid)

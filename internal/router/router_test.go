@@ -3,7 +3,6 @@ package router
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"reflect"
 	"strings"
@@ -219,7 +218,7 @@ func TestDescribe(t *testing.T) {
 		t.Fatalf("%+v %v", one, err)
 	}
 	for _, p := range []int{-2, 4} {
-		if _, err := n.router.Describe(t.Context(), "t", p); !errors.Is(err, model.ErrInvalid) || !strings.HasSuffix(err.Error(), fmt.Sprintf("invalid argument: partition out of range: %d, want 0 to 3", p)) {
+		if _, err := n.router.Describe(t.Context(), "t", p); !errors.Is(err, model.ErrInvalid) || !strings.HasSuffix(err.Error(), "invalid argument: partition out of range") {
 			t.Errorf("partition %d: %v", p, err)
 		}
 	}

@@ -77,7 +77,7 @@ func (t *Table) Owner(topic string, p int) (Target, error) {
 		return Target{}, err
 	}
 	if p < 0 || p >= v.Partitions {
-		return Target{}, model.PartitionOutOfRange(p, v.Partitions)
+		return Target{}, errPartitionRange
 	}
 	owner := v.OwnerOf(p)
 	if owner == "" {

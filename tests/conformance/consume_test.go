@@ -106,7 +106,7 @@ var consumeChecks = map[string]check{
 	"C-4": rows(
 		consumeRefused("wait=5", "invalid argument: …"), consumeRefused("wait=-1s", "invalid argument: …"), consumeRefused("wait=x", "invalid argument: …"),
 		consumeRefused("wait=", "invalid argument: …"), consumeRefused("wait=10d", "invalid argument: …"),
-		consumeRefused("partition=3", textRange3), consumeRefused("partition=-1", textRange), consumeRefused("partition=x", textRange), consumeRefused("partition=", textRange),
+		consumeRefused("partition=3", textRange), consumeRefused("partition=-1", textRange), consumeRefused("partition=x", textRange), consumeRefused("partition=", textRange),
 		consumeRefused("partition=0&offset=x", "invalid argument: …"), consumeRefused("partition=0&offset=-1", "invalid argument: …"),
 		consumeRefused("max=0", "invalid argument: …"), consumeRefused("max=101", "invalid argument: …"), consumeRefused("max=x", "invalid argument: …"), consumeRefused("max=", "invalid argument: …"),
 	),
@@ -529,7 +529,7 @@ var replayChecks = map[string]check{
 		p.ask(s, replay(topic, 1), "").is(204, "")
 	}),
 	"R-5": rows(consumeRefused("partition=0&offset=-1", "invalid argument: …"), consumeRefused("partition=0&offset=99999999999999999999", "invalid argument: …")),
-	"R-6": rows(consumeRefused("partition=3&offset=0", textRange3), consumeRefused("partition=-1&offset=0", textRange)),
+	"R-6": rows(consumeRefused("partition=3&offset=0", textRange), consumeRefused("partition=-1&offset=0", textRange)),
 	"R-8": func(p *probe) {
 		s := p.server()
 		topic := p.newTopic(s)

@@ -13,10 +13,7 @@ func (p *probe) produce(s *server, topic, query, payload string) {
 	p.ask(s, "POST /v1/topics/"+topic+"/produce"+query, payload).is(202, "")
 }
 
-const (
-	textRange  = "invalid argument: partition out of range"
-	textRange3 = textRange + ": 3, want 0 to 2"
-)
+const textRange = "invalid argument: partition out of range"
 
 // produceChecks are P.
 var produceChecks = map[string]check{
@@ -38,12 +35,12 @@ var produceChecks = map[string]check{
 		row{"POST /v1/topics/{t}/produce?partition=0", "", 400, "message required", nil},
 	),
 	"P-3": rows(
-		row{"POST /v1/topics/{t}/produce?partition=3", "x", 400, textRange3, nil},
+		row{"POST /v1/topics/{t}/produce?partition=3", "x", 400, textRange, nil},
 		row{"POST /v1/topics/{t}/produce?partition=-1", "x", 400, textRange, nil},
 		row{"POST /v1/topics/{t}/produce?partition=", "x", 400, textRange, nil},
 		row{"POST /v1/topics/{t}/produce?partition=1.0", "x", 400, textRange, nil},
 		row{"POST /v1/topics/{t}/produce?partition=99999999999", "x", 400, textRange, nil},
-		row{"POST /v1/topics/{t}/produce?partition=3&key=a", "x", 400, textRange3, nil},
+		row{"POST /v1/topics/{t}/produce?partition=3&key=a", "x", 400, textRange, nil},
 	),
 	"P-4": rows(
 		row{"POST /v1/topics/{t}/produce?key=a&key=b", "x", 400, "invalid argument: …", nil},
@@ -89,7 +86,7 @@ var produceChecks = map[string]check{
 		p.ask(s, line+"false", "x").is(202, "")
 		p.ask(s, line+"1", "x").is(400, "invalid argument: …")
 		p.ask(s, line+"true&committed=true", "x").is(400, "invalid argument: …")
-		p.ask(s, line+"true&partition=3", "x").is(400, textRange3)
+		p.ask(s, line+"true&partition=3", "x").is(400, textRange)
 		p.ask(s, "POST /v1/topics/missing/produce?committed=true", "x").is(404, "topic not found")
 	},
 }
@@ -170,7 +167,7 @@ var batchProduceChecks = map[string]check{
 		nothing,
 	),
 	"PB-5": rows(
-		row{batchLine, batch(`{"payload":1},{"payload":1,"partition":3}`), 400, "message 1: " + textRange3, nil},
+		row{batchLine, batch(`{"payload":1},{"payload":1,"partition":3}`), 400, "message 1: " + textRange, nil},
 		nothing,
 	),
 	"PB-7": rows(
@@ -219,7 +216,7 @@ var batchProduceChecks = map[string]check{
 		p.ask(s, line, gzipped(padded(`{"messages":[{"payload":1}]}`, 1<<20)), "Content-Encoding: gzip").is(202, "")
 	},
 	"PB-15": rows(
-		row{batchLine, batch(`{"payload":1},{"payload":1,"partition":3}`), 400, "message 1: " + textRange3, nil},
+		row{batchLine, batch(`{"payload":1},{"payload":1,"partition":3}`), 400, "message 1: " + textRange, nil},
 		row{"POST /v1/topics/missing/produce/batch", batch(`{"payload":1}`), 404, "topic not found", nil},
 		nothing,
 	),
@@ -276,7 +273,7 @@ var batchProduceChecks = map[string]check{
 				a.fatalf("want payload %s", payload)
 			}
 		}
-		p.ask(s, line+"true", batch(`{"payload":1},{"payload":1,"partition":3}`)).is(400, "message 1: "+textRange3)
+		p.ask(s, line+"true", batch(`{"payload":1},{"payload":1,"partition":3}`)).is(400, "message 1: "+textRange)
 		p.ask(s, line+"yes", batch(`{"payload":1}`)).is(400, "invalid argument: …")
 		p.ask(s, line+"false", batch(`{"payload":1}`)).is(202, "").equals(`{"accepted":1}`)
 	},

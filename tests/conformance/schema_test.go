@@ -276,7 +276,7 @@ var schemaChecks = map[string]check{
 		s := p.server()
 		topic := p.newTopic(s, `"schema":{"type":"integer"}`)
 		p.ask(s, "POST /v1/topics/"+topic+"/produce", `"x"`).is(400, textSchema)
-		p.ask(s, "POST /v1/topics/"+topic+"/produce?partition=9", `"x"`).is(400, textRange+": 9, want 0 to 2")
+		p.ask(s, "POST /v1/topics/"+topic+"/produce?partition=9", `"x"`).is(400, textRange)
 		p.empty(s, topic, "")
 		p.produce(s, topic, "", `1`)
 	},

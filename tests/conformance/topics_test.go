@@ -79,7 +79,7 @@ var topicChecks = map[string]check{
 
 	"TG-1": describeTopic,
 	"TG-3": rows(
-		row{"GET /v1/topics/{t}?partition=3", "", 400, textRange3, nil},
+		row{"GET /v1/topics/{t}?partition=3", "", 400, "invalid argument: partition out of range", nil},
 		row{"GET /v1/topics/{t}?partition=-1", "", 400, "invalid argument: partition out of range", nil},
 		row{"GET /v1/topics/{t}?partition=x", "", 400, "invalid argument: partition out of range", nil},
 		row{"GET /v1/topics/{t}?partition=", "", 400, "invalid argument: partition out of range", nil},

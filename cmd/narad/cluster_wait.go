@@ -32,7 +32,7 @@ func clusterWait(r *remote) *cobra.Command {
 			return nil, awaitCluster(ctx, cl, r, timeout)
 		}, client.WithLogger(slog.New(slog.DiscardHandler))), // it says itself who does not answer
 	}
-	durationVar(c.Flags(), &timeout, "timeout", 10*time.Minute, "give up after this long (0 = look once)")
+	durationVar(c, &timeout, "timeout", 10*time.Minute, "give up after this long (0 = look once)")
 	return c
 }
 

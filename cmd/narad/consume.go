@@ -66,9 +66,9 @@ func consumeCommand(r *remote) *cobra.Command {
 			}
 		},
 	}
-	partitionVar(c.Flags(), &f.partition, "take from this partition only (-1 = any)")
+	partitionVar(c, &f.partition, "take from this partition only (-1 = any)")
 	c.Flags().IntVar(&f.max, "max", 1, "messages to take at once, 1 to 100")
-	durationVar(c.Flags(), &f.wait, "wait", 0, "wait this long for a message when there is none")
+	durationVar(c, &f.wait, "wait", 0, "wait this long for a message when there is none")
 	c.Flags().BoolVar(&f.follow, "follow", false, "keep consuming until interrupted")
 	c.Flags().BoolVar(&f.ack, "ack", false, "ack each message after printing it")
 	c.Flags().BoolVar(&f.raw, "raw", false, "print payloads alone")
@@ -205,7 +205,7 @@ func replayCommand(r *remote) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&since, "since", "", "only what was committed since then: how long ago, such as 24h or 7d, or a time such as 2026-01-31")
-	partitionVar(c.Flags(), &partition, "partition to read (-1 = all, one after the other)")
+	partitionVar(c, &partition, "partition to read (-1 = all, one after the other)")
 	c.Flags().Int64Var(&o.From, "from", 0, "with --partition: first offset (default: the oldest retained)")
 	c.Flags().Int64Var(&o.To, "to", 0, "with --partition: offset to stop before (default: the end when the command starts)")
 	c.Flags().BoolVar(&out.raw, "raw", false, "print payloads alone")

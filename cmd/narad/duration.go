@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
 
 	"github.com/narad-mq/narad/client"
 )
@@ -49,9 +49,9 @@ func durationText(d time.Duration) string {
 // durationFlag is a flag that takes what parseDuration does.
 type durationFlag struct{ to *time.Duration }
 
-func durationVar(f *pflag.FlagSet, to *time.Duration, name string, value time.Duration, usage string) {
+func durationVar(c *cobra.Command, to *time.Duration, name string, value time.Duration, usage string) {
 	*to = value
-	f.Var(durationFlag{to}, name, usage)
+	c.Flags().Var(durationFlag{to}, name, usage)
 }
 
 func (d durationFlag) String() string { return d.to.String() }

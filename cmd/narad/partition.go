@@ -4,7 +4,7 @@ import (
 	"errors"
 	"strconv"
 
-	"github.com/spf13/pflag"
+	"github.com/spf13/cobra"
 
 	"github.com/narad-mq/narad/client"
 )
@@ -12,9 +12,9 @@ import (
 // partitionFlag is --partition: the number of one, or client.AnyPartition.
 type partitionFlag struct{ to *int }
 
-func partitionVar(f *pflag.FlagSet, to *int, usage string) {
+func partitionVar(c *cobra.Command, to *int, usage string) {
 	*to = client.AnyPartition
-	f.Var(partitionFlag{to}, "partition", usage)
+	c.Flags().Var(partitionFlag{to}, "partition", usage)
 }
 
 func (p partitionFlag) String() string { return strconv.Itoa(*p.to) }

@@ -92,7 +92,7 @@ func produceCommand(r *remote) *cobra.Command {
 	}
 	c.Flags().StringVarP(&f.key, "key", "k", "", "message key: the same key goes to the same partition")
 	c.Flags().StringVar(&f.idempotencyKey, "idempotency-key", "", "name of the message: it is stored once, however often it is produced within 10 minutes")
-	partitionVar(c.Flags(), &f.partition, "store in this partition (-1 = by key, or in turn)")
+	partitionVar(c, &f.partition, "store in this partition (-1 = by key, or in turn)")
 	c.Flags().StringVarP(&f.file, "file", "f", "", "read from this file instead of standard input")
 	c.Flags().BoolVar(&f.lines, "lines", false, "every line is a message; empty lines are passed over")
 	c.Flags().IntVar(&f.count, "count", 1, "produce the message so many times")

@@ -49,7 +49,7 @@ func subscribeCommand(r *remote) *cobra.Command {
 	c.Flags().BoolVar(&f.noAck, "no-ack", false, "leave the messages to their leases: they come back")
 	c.Flags().BoolVar(&f.peek, "peek", false, "read along without leases")
 	c.Flags().BoolVar(&f.raw, "raw", false, "print payloads alone")
-	partitionVar(c.Flags(), &f.partition, "this partition only (-1 = all)")
+	partitionVar(c, &f.partition, "this partition only (-1 = all)")
 	c.Flags().Int64Var(&f.from, "from", 0, "with --peek and --partition: start at this offset instead of the end")
 	return c
 }

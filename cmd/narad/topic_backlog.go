@@ -41,7 +41,7 @@ func topicPeek(r *remote) *cobra.Command {
 			return nil, errors.Join(r.show(jsonPeeked(seen), func(w io.Writer) { printPeeked(w, seen) }), failed)
 		}),
 	}
-	partitionVar(c.Flags(), &partition, partitionUsage)
+	partitionVar(c, &partition, partitionUsage)
 	c.Flags().BoolVar(&o.Leased, "leased", false, "those that consumers hold, instead of the ready ones")
 	c.Flags().IntVar(&limit, "limit", 20, "messages to show at most (0 = all)")
 	c.Flags().IntVar(&o.PreviewBytes, "preview-bytes", 120, "bytes to show of each payload")
@@ -119,7 +119,7 @@ func topicPurge(r *remote) *cobra.Command {
 			})
 		}),
 	}
-	partitionVar(c.Flags(), &partition, partitionUsage)
+	partitionVar(c, &partition, partitionUsage)
 	c.Flags().BoolVar(&o.Storage, "storage", false, "also remove them, and the acked ones, from the disks: no replay or seek brings them back")
 	c.Flags().BoolVar(&o.AckedOnly, "acked-only", false, "only remove the acked ones from the disks; what is ready stays")
 	c.Flags().BoolVarP(&force, "force", "f", false, "do not ask")
@@ -159,7 +159,7 @@ func topicSeek(r *remote) *cobra.Command {
 			})
 		}),
 	}
-	partitionVar(c.Flags(), &partition, partitionUsage)
+	partitionVar(c, &partition, partitionUsage)
 	c.Flags().StringVar((*string)(&to), "to", "", "how long ago, such as 2h; a past time, such as 2026-01-31 (local) or 2026-01-31T09:00:00Z; oldest; or newest")
 	c.Flags().BoolVarP(&force, "force", "f", false, "do not ask")
 	return c

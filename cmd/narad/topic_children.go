@@ -30,7 +30,7 @@ func topicAttach(r *remote) *cobra.Command {
 		}),
 	}
 	f := c.Flags()
-	durationVar(f, &to.Delay, "delay", 0, "copy each message this long after it was committed to the parent")
+	durationVar(c, &to.Delay, "delay", 0, "copy each message this long after it was committed to the parent")
 	f.StringVar(&to.Remote, "remote", "", "copy to this other cluster ('narad remote add'); the child is made here, as the name of the link")
 	f.StringVar(&to.Topic, "remote-topic", "", "the topic there, which has to exist (default: the parent's name)")
 	f.StringVar((*string)(&to.From), "from", "", "begin at the attach (default), the first unconsumed message or the earliest: attach, unconsumed, earliest")
@@ -125,9 +125,9 @@ func topicWait(r *remote) *cobra.Command {
 	f := c.Flags()
 	f.BoolVar(&w.lagZero, "lag-zero", false, "wait for a lag of 0, reported by every partition")
 	f.BoolVar(&w.drained, "source-drained", false, "wait until the parent's consumers have acked all that a remote child does not get")
-	durationVar(f, &w.stable, "stable", 0, "for this long without interruption")
-	durationVar(f, &w.timeout, "timeout", 30*time.Minute, "give up after this long")
-	durationVar(f, &w.interval, "interval", 2*time.Second, "ask this often")
+	durationVar(c, &w.stable, "stable", 0, "for this long without interruption")
+	durationVar(c, &w.timeout, "timeout", 30*time.Minute, "give up after this long")
+	durationVar(c, &w.interval, "interval", 2*time.Second, "ask this often")
 	return c
 }
 

@@ -283,10 +283,10 @@ func TestF12_AfterAFailedFsyncThePartitionGoesOn(t *testing.T) {
 func (r *rig) settleDown() {
 	r.t.Helper()
 	testutil.Eventually(r.t, 10*time.Second, func() bool {
-		r.clk.Advance(time.Second)
 		for _, e := range r.b.names.Range {
 			for _, s := range e.(*topic).all() {
 				if pt := s.part.Load(); pt != nil && pt.Gauges().InFlight == 0 && !pt.Idle() {
+					r.clk.Advance(time.Second) // only then: a partition is not idle during a tick
 					return false
 				}
 			}

@@ -260,9 +260,11 @@ func TestTokensLapse(t *testing.T) {
 	r.clk.Advance(900 * time.Millisecond)
 	r.token("b", "orders", time.Second)
 	r.clk.Advance(100 * time.Millisecond)
+	r.settled("orders") // or a visit that has read the clock before would see the record
 	r.commit("orders", 0, "m0")
 	r.awaitTold(n, "b/orders")
 	r.clk.Advance(tokenTTLMax)
+	r.settled("orders")
 	r.commit("orders", 0, "m1")
 	r.awaitParked("orders", 0)
 	r.settled("orders")

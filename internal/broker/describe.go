@@ -31,8 +31,10 @@ func (b *Broker) Describe(v *model.TopicView, p int) (model.PartitionStats, erro
 	if !st.OldestSegmentAt.IsZero() {
 		out.OldestSegmentAt = st.OldestSegmentAt.Unix()
 	}
-	if t := b.entry(v.Name); t != nil && t.id == v.ID && t.open(p) != nil && t.open(p).Leader() != nil {
-		out.BehindBytes = t.open(p).Leader().Behind()
+	if t := b.entry(v.Name); t != nil && t.id == v.ID {
+		if pt := t.open(p); pt != nil && pt.Leader() != nil {
+			out.BehindBytes = pt.Leader().Behind()
+		}
 	}
 	return out, nil
 }

@@ -133,7 +133,7 @@ func (l *Leader) giveWay(f *follower) bool {
 				return true
 			}
 			l.gaveWay = true
-			l.leaving = l.n.spawn(func() { l.handOver(id) })
+			l.leaving = l.n.spawn(func() { l.handOver(l, id) })
 			return l.leaving
 		}
 	}

@@ -23,7 +23,7 @@ type Leader struct {
 	dir   string         // what lies beside the log
 	log   *commitlog.Log
 	// handOver is told, on a goroutine of its own, that the lead is to go to another node.
-	handOver func(to string)
+	handOver func(l *Leader, to string)
 
 	certain atomic.Bool  // nobody else may lead by a change under way; set under mu
 	soon    atomic.Bool  // there will be news in a moment
@@ -51,7 +51,7 @@ type Leader struct {
 // and shows nothing yet of which the copies may lack something. since is the newest epoch at which
 // a change may have been proposed that nobody here knows of: by the process before this one, or by
 // an earlier leader of the partition, which raises it at its end.
-func (n *Node) Lead(key model.PartitionKey, id model.Incarnation, since *atomic.Uint64, dir string, log *commitlog.Log, handOver func(to string)) (*Leader, error) {
+func (n *Node) Lead(key model.PartitionKey, id model.Incarnation, since *atomic.Uint64, dir string, log *commitlog.Log, handOver func(l *Leader, to string)) (*Leader, error) {
 	l := &Leader{n: n, key: key, id: id, since: since, dir: dir, log: log, handOver: handOver}
 	l.moved.L = &l.mu
 	l.trimmed = l.purged()
@@ -228,7 +228,7 @@ func (l *Leader) decide() {
 	case !ok:
 	case next.Leader != l.lead.Set.Leader:
 		if !l.leaving {
-			l.leaving = l.n.spawn(func() { l.handOver(next.Leader) })
+			l.leaving = l.n.spawn(func() { l.handOver(l, next.Leader) })
 		}
 	default:
 		for _, v := range next.InSync {

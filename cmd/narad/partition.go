@@ -10,20 +10,27 @@ import (
 )
 
 // partitionFlag is --partition: the number of one, or client.AnyPartition.
-type partitionFlag struct{ to *int }
+type partitionFlag struct {
+	to    *int
+	given bool
+}
 
 func partitionVar(c *cobra.Command, to *int, usage string) {
 	*to = client.AnyPartition
-	c.Flags().Var(partitionFlag{to}, "partition", usage)
+	c.Flags().Var(&partitionFlag{to: to}, "partition", usage)
 }
 
-func (p partitionFlag) String() string { return strconv.Itoa(*p.to) }
+func (p *partitionFlag) String() string { return strconv.Itoa(*p.to) }
 
 // Type implements pflag.Value.
-func (partitionFlag) Type() string { return "int" }
+func (*partitionFlag) Type() string { return "int" }
 
 // Set implements pflag.Value.
-func (p partitionFlag) Set(s string) (err error) {
+func (p *partitionFlag) Set(s string) (err error) {
+	if p.given {
+		return errors.New("want it once: run the command for each partition")
+	}
+	p.given = true
 	if *p.to, err = strconv.Atoi(s); err != nil || *p.to < client.AnyPartition {
 		return errors.New("want the number of a partition, from 0 on")
 	}

@@ -19,6 +19,7 @@ func serverCheck(r *remote) *cobra.Command {
 			"the user and with the settings of 'narad serve'. It changes nothing. Exit code 1 if a check\n" +
 			"fails; a warning, as of a peer that does not run yet, leaves it 0.",
 		Example: "  narad server check --data-dir /var/lib/narad",
+		PreRunE: r.localOnly,
 	}
 	settings := nodeFlags(c)
 	c.RunE = func(cmd *cobra.Command, _ []string) error {

@@ -4,11 +4,13 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -32,6 +34,7 @@ func serverHealth(r *remote) *cobra.Command {
 		Long: "Ask the node on this machine whether it is alive, or ready: exit code 0, or 1 with its reason.\n" +
 			"It is found by the settings it is served with, and needs no credentials.",
 		Example: "  narad server health --config /etc/narad/narad.json --ready --wait 2m",
+		PreRunE: r.localOnly,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, err := settings(cmd, file)
 			if err != nil {
@@ -54,6 +57,15 @@ func serverHealth(r *remote) *cobra.Command {
 	c.Flags().BoolVar(&ready, "ready", false, "ask whether it can do its part (/readyz), not only whether it is alive (/healthz)")
 	c.Flags().DurationVar(&wait, "wait", 0, "ask again for this long")
 	return c
+}
+
+// localOnly keeps a verdict on this machine from passing for one on the server that was named.
+func (r *remote) localOnly(cmd *cobra.Command, _ []string) error {
+	if r.given("server") || r.given("ctx") {
+		return usageError{fmt.Errorf("'%s' is about the node on this machine: want its settings, without --server or --ctx; "+
+			"'narad cluster wait' asks others", cmd.CommandPath())}
+	}
+	return nil
 }
 
 // healthURL is where to ask (DEP-2): whether a node is alive must not queue behind its clients,
@@ -82,6 +94,9 @@ func askHealth(ctx context.Context, url string) (answer string, err error) {
 	// The certificate has the names that clients use, not this address; and nothing secret is sent.
 	local := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}
 	resp, err := (&http.Client{Transport: local, Timeout: healthTimeout}).Do(req)
+	if errors.Is(err, syscall.ECONNREFUSED) { // not wrapped: the usual advice names flags that do not apply
+		return "", fmt.Errorf("%s: connection refused; if the node runs, give this command the --config, --addr or variables that it is served with", url)
+	}
 	if err != nil {
 		return "", err
 	}

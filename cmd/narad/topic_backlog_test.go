@@ -64,7 +64,8 @@ func TestCLI22ASlipIsNotTakenForEverything(t *testing.T) {
 		"topic purge t -f --partition -2", "topic seek t -f --to 1h --partition -2", "topic peek t --partition -2",
 		"produce t m --partition -2", "consume t --partition -2", "replay t --partition -2", "sub t --peek --partition -2",
 		"topic seek t -f --to -2h", "topic seek t -f --to 0", "replay t --since -1d", "topic delete t -f --server=",
-		"restore monday.narad", "restore . --verify-only",
+		"restore monday.narad", "restore . --verify-only", "server health --addr 127.0.0.1:1", "server check --config missing.json",
+		"topic purge t -f --partition 0 --partition 1", "topic seek t -f --to 1h --partition 0 --partition 1",
 	} {
 		if code, _, said := cli(t, "", strings.Fields("-s 127.0.0.1:1 "+line)...); code != exitUsage || !strings.Contains(said, ": want ") {
 			t.Errorf("narad %s: exit code %d, %s", line, code, said)

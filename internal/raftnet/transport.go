@@ -67,7 +67,7 @@ type Transport struct {
 	heartbeats map[raft.ServerID]heartbeats
 	committed  entryID                // newest one that was handed to this node's state machine
 	pipelines  map[*pipeline]struct{} // open
-	closed     bool                   // no more pipelines
+	closed     bool                   // no more pipelines or heartbeats
 }
 
 // Listen opens Raft's port. Requests wait until Start.
@@ -151,11 +151,27 @@ func (t *Transport) Consumer() <-chan raft.RPC { return t.received }
 // SetHeartbeatHandler implements raft.Transport.
 func (t *Transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
+		if !t.enter() {
+			rpc.Respond(nil, raft.ErrTransportShutdown)
+			return
+		}
+		defer t.wg.Done()
 		if !t.refuse(rpc) {
 			t.observeHeartbeat(rpc.Command)
 			handle(rpc)
 		}
 	})
+}
+
+// enter has Close wait for a heartbeat; false = too late. Raft handles it on the goroutine of its
+// connection, which no shutdown waits for, and panics if it cannot store a new term.
+func (t *Transport) enter() bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if !t.closed {
+		t.wg.Add(1)
+	}
+	return !t.closed
 }
 
 // LeaderCommit is the highest commit index that a leader told this node.
@@ -178,6 +194,7 @@ func (t *Transport) Disconnect() {
 func (t *Transport) Close() error {
 	t.closeOnce.Do(func() {
 		close(t.quit)
+		t.closePipelines()
 		t.closeErr = t.NetworkTransport.Close()
 		t.CloseStreams()
 		t.wg.Wait()

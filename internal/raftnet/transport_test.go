@@ -2,6 +2,7 @@ package raftnet
 
 import (
 	"testing"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -36,4 +37,25 @@ func TestFollowerCommitsNoEntryOfADeposedLeader(t *testing.T) {
 	}
 	next.Entries = []*raft.Log{{Index: 2, Term: 2}}
 	send(next, 2)
+}
+
+// Raft's files are closed after its transport, and a heartbeat may write to them.
+func TestCloseWaitsForAHeartbeat(t *testing.T) {
+	leader := listen(t, Options{NodeID: "leader"})
+	follower := listen(t, Options{NodeID: "follower", Shows: func(uint64) bool { return true }})
+	closed, early := make(chan error, 1), make(chan bool, 1)
+	follower.SetHeartbeatHandler(func(raft.RPC) {
+		go func() { closed <- follower.Close() }()
+		select {
+		case <-closed:
+			early <- true
+		case <-time.After(100 * time.Millisecond):
+			early <- false
+		}
+	})
+	beat := raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{Addr: []byte(leader.LocalAddr())}, Term: 1}
+	_ = leader.AppendEntries("follower", follower.LocalAddr(), &beat, new(raft.AppendEntriesResponse)) // it is not answered
+	if <-early {
+		t.Error("Close returned while a heartbeat was handled")
+	}
 }

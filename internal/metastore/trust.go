@@ -113,7 +113,8 @@ func (s *Store) awaitCurrent() {
 	timer := s.clock.NewTimer(currentPoll)
 	defer timer.Stop()
 	for {
-		if !s.IsLeader() && s.AppliedCaughtUp() == nil && s.complete() && !s.Cluster().IsZero() && s.checkCluster() == nil {
+		// In this order: one that has just been elected must not pass for a follower.
+		if s.AppliedCaughtUp() == nil && !s.IsLeader() && s.complete() && !s.Cluster().IsZero() && s.checkCluster() == nil {
 			s.caughtUpOnce.Do(func() { close(s.caughtUp) })
 		}
 		select {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/narad-mq/narad/internal/model"
@@ -220,24 +221,28 @@ func TestReleaseWaitersEndsEveryLongPoll(t *testing.T) {
 }
 
 func TestWaitEndsOnTime(t *testing.T) {
-	r := newRig(t)
-	r.create(view("orders", 1))
-	ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: 10 * time.Second})
-	r.awaitParked("orders", 1)
-	if p := advanceUntil(r, ch, time.Second, 12); p.ds != nil || p.err != nil {
-		t.Fatalf("at the end of the wait: %+v", p)
-	}
-	r.awaitParked("orders", 0)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.create(view("orders", 1))
+		ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: 10 * time.Second})
+		r.awaitParked("orders", 1)
+		if p := advanceUntil(r, ch, time.Second, 12); p.ds != nil || p.err != nil {
+			t.Fatalf("at the end of the wait: %+v", p)
+		}
+		r.awaitParked("orders", 0)
+	})
 }
 
-// advanceUntil moves the clock in steps until the poll returns; at most n of them.
+// advanceUntil moves the clock in steps until the poll returns; at most n of them. It is for
+// a synctest bubble, where each step waits until the broker has done all about the one before.
 func advanceUntil(r *rig, ch <-chan polled, step time.Duration, n int) polled {
 	r.t.Helper()
 	for range n {
+		synctest.Wait()
 		select {
 		case p := <-ch:
 			return p
-		case <-time.After(5 * time.Millisecond):
+		default:
 			r.clk.Advance(step)
 		}
 	}

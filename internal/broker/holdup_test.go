@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/narad-mq/narad/internal/disk"
@@ -53,22 +54,24 @@ func TestShortenedVisibilityWakesInTime(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t)
-			v := r.create(view("orders", 1, func(v *model.TopicView) { v.VisibilityTimeoutMS = 6 * 3_600_000 }))
-			r.commit("orders", 0, "a")
-			first := r.one("orders")
-			short := *v
-			short.VisibilityTimeoutMS = 1000
-			r.create(&short)
-			if name == "a new lease" {
-				r.commit("orders", 0, "b")
-			}
-			second(r, first) // its consumer dies
-			ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
-			r.awaitParked("orders", 1)
-			if p := advanceUntil(r, ch, time.Second, 3); len(p.ds) != 1 || p.ds[0].Count != 2 {
-				t.Errorf("after the end of the short lease: %+v", p)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				r := newRig(t)
+				v := r.create(view("orders", 1, func(v *model.TopicView) { v.VisibilityTimeoutMS = 6 * 3_600_000 }))
+				r.commit("orders", 0, "a")
+				first := r.one("orders")
+				short := *v
+				short.VisibilityTimeoutMS = 1000
+				r.create(&short)
+				if name == "a new lease" {
+					r.commit("orders", 0, "b")
+				}
+				second(r, first) // its consumer dies
+				ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
+				r.awaitParked("orders", 1)
+				if p := advanceUntil(r, ch, time.Second, 3); len(p.ds) != 1 || p.ds[0].Count != 2 {
+					t.Errorf("after the end of the short lease: %+v", p)
+				}
+			})
 		})
 	}
 }
@@ -76,32 +79,34 @@ func TestShortenedVisibilityWakesInTime(t *testing.T) {
 // The disk of one partition does not read: consumers get the messages of the others, and its
 // own once it reads again.
 func TestC_16_OnePartitionThatCannotBeReadIsPassedOver(t *testing.T) {
-	r := newRig(t)
-	r.create(view("orders", 3))
-	for p := range 3 {
-		r.commit("orders", p, "x", "y", "z")
-	}
-	r.reopen()
-	r.sim.Fail(disktest.Rule{Op: disktest.OpRead, Path: "/data/topics/orders/p00001/*.log", Err: syscall.EIO})
-	near := 0
-	for range 60 {
-		for _, d := range r.consume("orders", 1) {
-			near++
-			r.ack(d)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.create(view("orders", 3))
+		for p := range 3 {
+			r.commit("orders", p, "x", "y", "z")
 		}
-	}
-	if near != 6 {
-		t.Errorf("%d served here, want the 6 that can be read", near)
-	}
-	if !strings.Contains(r.log.String(), "topic=orders partition=1") {
-		t.Errorf("nothing logged of the partition:\n%s", r.log)
-	}
-	ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 3, Wait: time.Hour})
-	r.awaitParked("orders", 1)
-	r.sim.ClearRules()
-	if p := advanceUntil(r, ch, 10*time.Second, 4); !slices.Equal(payloads(p.ds), []string{"x", "y", "z"}) || p.ds[0].Count != 1 {
-		t.Errorf("once it reads again: %+v", p)
-	}
+		r.reopen()
+		r.sim.Fail(disktest.Rule{Op: disktest.OpRead, Path: "/data/topics/orders/p00001/*.log", Err: syscall.EIO})
+		near := 0
+		for range 60 {
+			for _, d := range r.consume("orders", 1) {
+				near++
+				r.ack(d)
+			}
+		}
+		if near != 6 {
+			t.Errorf("%d served here, want the 6 that can be read", near)
+		}
+		if !strings.Contains(r.log.String(), "topic=orders partition=1") {
+			t.Errorf("nothing logged of the partition:\n%s", r.log)
+		}
+		ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 3, Wait: time.Hour})
+		r.awaitParked("orders", 1)
+		r.sim.ClearRules()
+		if p := advanceUntil(r, ch, 10*time.Second, 4); !slices.Equal(payloads(p.ds), []string{"x", "y", "z"}) || p.ds[0].Count != 1 {
+			t.Errorf("once it reads again: %+v", p)
+		}
+	})
 }
 
 // slowPosition is a volume on which consumer.position fails, and then takes its time.

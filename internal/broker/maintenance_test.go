@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	promtest "github.com/prometheus/client_golang/prometheus/testutil"
@@ -222,44 +223,48 @@ func TestExpirerSleepsWithoutLeases(t *testing.T) {
 }
 
 func TestINV7_ExpiredLeasesOfManyPartitionsComeBack(t *testing.T) {
-	r := newRig(t)
-	const topics = 50
-	for i := range topics {
-		name := fmt.Sprintf("t%d", i)
-		r.create(view(name, 1, func(v *model.TopicView) { v.VisibilityTimeoutMS = int64(1000 + 100*i) }))
-		r.commit(name, 0, "a")
-		r.one(name)
-	}
-	chs := make([]<-chan polled, topics)
-	for i := range topics {
-		chs[i] = r.poll(context.Background(), ConsumeRequest{Topic: fmt.Sprintf("t%d", i), Partition: -1, Max: 1, Wait: time.Hour})
-		r.awaitParked(fmt.Sprintf("t%d", i), 1)
-	}
-	for i := range topics {
-		p := advanceUntil(r, chs[i], 100*time.Millisecond, 200)
-		if len(p.ds) != 1 || p.ds[0].Count != 2 {
-			t.Fatalf("topic %d: %+v", i, p)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		const topics = 50
+		for i := range topics {
+			name := fmt.Sprintf("t%d", i)
+			r.create(view(name, 1, func(v *model.TopicView) { v.VisibilityTimeoutMS = int64(1000 + 100*i) }))
+			r.commit(name, 0, "a")
+			r.one(name)
 		}
-	}
+		chs := make([]<-chan polled, topics)
+		for i := range topics {
+			chs[i] = r.poll(context.Background(), ConsumeRequest{Topic: fmt.Sprintf("t%d", i), Partition: -1, Max: 1, Wait: time.Hour})
+			r.awaitParked(fmt.Sprintf("t%d", i), 1)
+		}
+		for i := range topics {
+			p := advanceUntil(r, chs[i], 100*time.Millisecond, 200)
+			if len(p.ds) != 1 || p.ds[0].Count != 2 {
+				t.Fatalf("topic %d: %+v", i, p)
+			}
+		}
+	})
 }
 
 func TestINV7_EveryLeaseOfAPartitionExpires(t *testing.T) {
-	r := newRig(t)
-	r.create(view("orders", 1))
-	r.commit("orders", 0, "a", "b")
-	for range 2 {
-		r.one("orders")
-		r.clk.Advance(10 * time.Second)
-	}
-	for i, at := range []time.Duration{30 * time.Second, 40 * time.Second} {
-		ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
-		r.awaitParked("orders", 1)
-		p := advanceUntil(r, ch, 500*time.Millisecond, 200)
-		if len(p.ds) != 1 || p.ds[0].Offset != int64(i) || p.ds[0].Count != 2 {
-			t.Fatalf("lease %d: %+v", i, p)
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.create(view("orders", 1))
+		r.commit("orders", 0, "a", "b")
+		for range 2 {
+			r.one("orders")
+			r.clk.Advance(10 * time.Second)
 		}
-		if late := r.clk.Now().Sub(start) - at; late < 0 {
-			t.Errorf("lease %d ended %v early", i, -late)
+		for i, at := range []time.Duration{30 * time.Second, 40 * time.Second} {
+			ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
+			r.awaitParked("orders", 1)
+			p := advanceUntil(r, ch, 500*time.Millisecond, 200)
+			if len(p.ds) != 1 || p.ds[0].Offset != int64(i) || p.ds[0].Count != 2 {
+				t.Fatalf("lease %d: %+v", i, p)
+			}
+			if late := r.clk.Now().Sub(start) - at; late < 0 {
+				t.Errorf("lease %d ended %v early", i, -late)
+			}
 		}
-	}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/narad-mq/narad/internal/model"
@@ -440,37 +441,39 @@ func TestTopUp(t *testing.T) {
 // Messages that came for a parked consumer keep their log open until the pump has seen them, and
 // one that had not parked yet looks again: the pump sees nothing of a closed log.
 func TestNoConsumerMissesALogThatCloses(t *testing.T) {
-	for _, parked := range []bool{true, false} {
-		r := newRig(t)
-		r.create(view("orders", 1))
-		r.commit("orders", 0, "a")
-		r.ack(r.one("orders"))
-		r.settleDown()
-		e := r.b.entry("orders")
-		c := r.b.Consumer(ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
-		if _, err := c.Take(t.Context()); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		for _, parked := range []bool{true, false} {
+			r := newRig(t)
+			r.create(view("orders", 1))
+			r.commit("orders", 0, "a")
+			r.ack(r.one("orders"))
+			r.settleDown()
+			e := r.b.entry("orders")
+			c := r.b.Consumer(ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
+			if _, err := c.Take(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			if parked {
+				c.Park()
+			}
+			e.waiters.mu.Lock() // the pump is about to look
+			r.commit("orders", 0, "b")
+			closed, err := r.b.closeIdle(e, e.slot(0), r.b.now())
+			e.waiters.mu.Unlock()
+			if err != nil || closed == parked {
+				t.Fatalf("parked %v: closed %v, %v", parked, closed, err)
+			}
+			if !parked {
+				r.settled("orders")
+				c.Park()
+			}
+			ds, again, err := c.Wait(t.Context())
+			if again {
+				ds, err = c.Take(t.Context())
+			}
+			if err != nil || len(ds) != 1 {
+				t.Errorf("parked %v: %v %v", parked, payloads(ds), err)
+			}
 		}
-		if parked {
-			c.Park()
-		}
-		e.waiters.mu.Lock() // the pump is about to look
-		r.commit("orders", 0, "b")
-		closed, err := r.b.closeIdle(e, e.slot(0), r.b.now())
-		e.waiters.mu.Unlock()
-		if err != nil || closed == parked {
-			t.Fatalf("parked %v: closed %v, %v", parked, closed, err)
-		}
-		if !parked {
-			r.settled("orders")
-			c.Park()
-		}
-		ds, again, err := c.Wait(t.Context())
-		if again {
-			ds, err = c.Take(t.Context())
-		}
-		if err != nil || len(ds) != 1 {
-			t.Errorf("parked %v: %v %v", parked, payloads(ds), err)
-		}
-	}
+	})
 }

@@ -12,6 +12,7 @@ import (
 // TG-9: a topic shows how many copies it is to have, each partition who has one.
 func TestTG9PartitionsShowTheirCopies(t *testing.T) {
 	n := newNode(t, nil)
+	_ = n.duties.Close() // it would take over and repair what is to be shown
 	propose := func(c catalog.Command) {
 		t.Helper()
 		if err := n.store.Propose(t.Context(), c); err != nil {

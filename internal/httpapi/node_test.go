@@ -43,6 +43,7 @@ type node struct {
 	broker *broker.Broker
 	fanout *fanout.Engine
 	router *router.Router
+	duties *controller.Controller
 	be     Backends
 	stops  []func()
 }
@@ -127,11 +128,11 @@ func openNodeWith(t testing.TB, dir string, edit func(*config.HTTP), secured boo
 	n.server = serveWith(t, edit, secured)
 	n.reg.MustRegister(reg)
 	n.stops = append(n.stops, n.server.stop)
-	duties := controller.New(controller.Options{Store: store, Self: nodeName, Clock: clock.Real(), Logger: log})
-	n.stops = append(n.stops, func() { _ = duties.Close() })
-	duties.Start()
+	n.duties = controller.New(controller.Options{Store: store, Self: nodeName, Clock: clock.Real(), Logger: log})
+	n.stops = append(n.stops, func() { _ = n.duties.Close() })
+	n.duties.Start()
 	manager := topics.New(topics.Options{
-		Store: store, Placer: duties, Users: callers, Tails: n.router, Node: nodeName, Clock: clock.Real(), Logger: log,
+		Store: store, Placer: n.duties, Users: callers, Tails: n.router, Node: nodeName, Clock: clock.Real(), Logger: log,
 		OnDeleted: func(string, model.Incarnation) {},
 		Defaults:  config.Default().Topic,
 	})

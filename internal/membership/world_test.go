@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -170,7 +171,7 @@ func (w *world) options(i int, join bool) metastore.Options {
 		Dial:  func(addr string, timeout time.Duration) (net.Conn, error) { return w.dial(i, addr, timeout) },
 		Peers: map[string]string{},
 		Tune: func(c *raft.Config) {
-			c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = 300*time.Millisecond, 300*time.Millisecond, 200*time.Millisecond
+			c.HeartbeatTimeout, c.ElectionTimeout, c.LeaderLeaseTimeout = 300*time.Millisecond, 300*time.Millisecond, 300*time.Millisecond
 			c.CommitTimeout = 10 * time.Millisecond
 		},
 	}
@@ -461,12 +462,9 @@ func (w *world) settled(n int) {
 			if s.Ready() != nil || w.suffrage(i) != "voter" {
 				return false
 			}
-			for _, m := range s.Members() {
-				if m.ID == w.nodes[i].id && m.Status == model.MemberAlive {
-					return true
-				}
-			}
-			return false
+			alive := func(m model.Member) bool { return m.ID == w.nodes[i].id && m.Status == model.MemberAlive }
+			// A follower may apply its record before the leader does.
+			return slices.ContainsFunc(s.Members(), alive) && slices.ContainsFunc(w.store(w.leader()).Members(), alive)
 		}, w.nodes[i].id+" to be a voter, ready and registered")
 	}
 }

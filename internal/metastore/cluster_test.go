@@ -100,7 +100,7 @@ func (c *cluster) options(i int) Options {
 		Reader: clusterPeers{c, i},
 		Dial:   func(addr string, timeout time.Duration) (net.Conn, error) { return c.dial(i, addr, timeout) },
 		Tune: func(conf *raft.Config) {
-			conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = 300*time.Millisecond, 300*time.Millisecond, 200*time.Millisecond
+			conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = 300*time.Millisecond, 300*time.Millisecond, 300*time.Millisecond
 			conf.CommitTimeout = 10 * time.Millisecond
 		},
 	}

@@ -250,6 +250,7 @@ func TestHungReadHoldsUpNoOtherCopy(t *testing.T) {
 		p.lead()
 		p.commit(1)
 		p.leader.End(model.ErrLogClosed)
+		synctest.Wait() // for its last request
 		p.must(p.log.Close())
 		p.open(0)
 		hang := make(chan struct{})

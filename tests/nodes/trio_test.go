@@ -78,7 +78,7 @@ func (c *trio) start(i int) *metastore.Store {
 		Dir: filepath.Join(c.dirs[i], "metastore"), NodeID: nodeID(i), BindAddr: "127.0.0.1:0", Advertise: raftAddr(i), APIAddr: nodeID(i) + ":7942",
 		Initial: servers, Reader: c, Dial: c.dial, Clock: clock.Real(), Logger: telemetry.Discard(), TrailingLogs: 10240,
 		Tune: func(conf *raft.Config) {
-			conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = 300*time.Millisecond, 300*time.Millisecond, 200*time.Millisecond
+			conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout = 300*time.Millisecond, 300*time.Millisecond, 300*time.Millisecond
 			conf.CommitTimeout = 10 * time.Millisecond
 		},
 	})

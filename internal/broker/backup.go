@@ -33,8 +33,10 @@ func (b *Broker) Extent(ctx context.Context, r peer.LogRange) (x peer.Extent, er
 	x.End = pt.Log().End()
 	ctx, cancel := context.WithTimeout(ctx, extentWait)
 	defer cancel()
-	if l := pt.Leader(); l != nil && x.End == 0 {
-		return x, l.AwaitWitness(ctx)
+	if l := pt.Leader(); l != nil {
+		if err := l.AwaitWitness(ctx); err != nil { // the files may be gone, or those of an earlier day
+			return x, err
+		}
 	}
 	for {
 		changed, err := b.Changed(r.Topic, r.Incarnation, r.Partition)

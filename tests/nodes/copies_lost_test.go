@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/broker"
+	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
 )
@@ -183,5 +184,45 @@ func TestRS4cPartitionThatNeverHadAMessageIsEmpty(t *testing.T) {
 		_, err = b.Purge(t.Context(), w.queue(), model.PurgeRequest{Storage: true})
 		must(t, err)
 		must(t, w.nodes[0].store(1))
+	})
+}
+
+// The leader's files are whole, and those of an earlier day: nothing in them tells of a loss.
+func TestRS4cBackupTakesNoOlderLogForAll(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.rested(2)
+		n, older := w.nodes[0], map[string][]byte{}
+		n.harm("", func(name string) (err error) {
+			older[name], err = disk.ReadFile(n.fs, name, 1<<20)
+			return err
+		})
+		must(t, n.store(4))
+		pass(3 * time.Second)
+		n.restart(func() {
+			n.harm("", n.fs.Remove)
+			for name, b := range older {
+				must(t, disk.WriteFileAtomic(n.fs, name, b))
+			}
+		})
+		if x, err := w.extent(); err == nil {
+			t.Errorf("at once it ends at %d of 12", x.End)
+		}
+		pass(10 * time.Second)
+		if x, err := w.extent(); err != nil || x.End != 12 {
+			t.Errorf("later it ends at %d of 12, %v", x.End, err)
+		}
+	})
+}
+
+func TestRS4cBackupOutlastsCopiesThatAreDown(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.rested(2)
+		w.nodes[1].kill(1)
+		w.nodes[2].kill(1)
+		_, _ = w.extent() // a backup tries again
+		pass(10 * time.Second)
+		if x, err := w.extent(); err != nil || x.End != 8 {
+			t.Errorf("it ends at %d of 8, %v", x.End, err)
+		}
 	})
 }

@@ -72,7 +72,7 @@ func (b *Broker) Tail(name string, id model.Incarnation, p int) (high int64, exa
 			return st.HighWatermark, clean, nil
 		}
 	}
-	high, err = pt.OffsetAt(model.TimeNewest)
+	high, err = pt.OffsetAt(b.ctx, model.TimeNewest)
 	return high, err == nil, nil
 }
 

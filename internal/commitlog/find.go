@@ -72,17 +72,53 @@ func (l *Log) Walk(ctx context.Context, next, end int64, f func(*Stored) bool) e
 	return nil
 }
 
-// Since is the first offset that was committed at a time or later. What cannot be read counts as
-// later.
+// Since is an offset before which all was committed earlier than a time: that of Search, or a lower one
+// where something cannot be read. It is for those who go through the records from there.
 func (l *Log) Since(at int64) int64 {
+	from, _ := l.bisect(at, func(offset, _ int64) (Stored, bool, error) {
+		s, err := l.Read(offset)
+		return s, err == nil, nil
+	})
+	return from
+}
+
+// Search is the first offset that was committed at a time or later. What is damaged or unreadable counts
+// as committed with the next record that is not; any other failure, like a want of descriptors, is an error.
+func (l *Log) Search(ctx context.Context, at int64) (int64, error) {
+	from, err := l.bisect(at, func(offset, end int64) (Stored, bool, error) { return l.firstReadable(ctx, offset, end) })
+	return max(from, l.OldestOffset()), err
+}
+
+// bisect finds a time by probe, which answers a record of [offset, end). Without one, offset counts as later.
+func (l *Log) bisect(at int64, probe func(offset, end int64) (Stored, bool, error)) (int64, error) {
 	from, to := l.OldestOffset(), l.HighWatermark()
 	for from < to {
 		mid := from + (to-from)/2
-		if s, err := l.Read(mid); err == nil && s.CommittedAt < at {
-			from = mid + 1
-		} else {
+		switch s, ok, err := probe(mid, to); {
+		case err != nil:
+			return 0, err
+		case ok && s.CommittedAt < at:
+			from = s.Offset + 1
+		default:
 			to = mid
 		}
 	}
-	return from
+	return from, nil
+}
+
+// firstReadable is the first record of [next, end) that is not gone, damaged or unreadable.
+func (l *Log) firstReadable(ctx context.Context, next, end int64) (Stored, bool, error) {
+	for next < end && ctx.Err() == nil {
+		s, err := l.Read(next)
+		if aged, ok := errors.AsType[*model.AgedOutError](err); ok {
+			next = max(next+1, aged.Oldest)
+		} else if damage, ok := errors.AsType[*DamageError](err); ok {
+			next = max(next+1, damage.Next)
+		} else if unread, ok := errors.AsType[*ReadError](err); ok && unread.Unreadable() {
+			next = max(next+1, unread.Next)
+		} else {
+			return s, err == nil, err
+		}
+	}
+	return Stored{}, false, ctx.Err()
 }

@@ -96,14 +96,14 @@ func preview(payload []byte, n int) []byte {
 }
 
 // OffsetAt is the first retained offset that was committed at a time or later, else the high watermark.
-func (p *Partition) OffsetAt(at int64) (int64, error) {
+func (p *Partition) OffsetAt(ctx context.Context, at int64) (int64, error) {
 	if at == model.TimeOldest {
 		return p.log.OldestOffset(), nil
 	}
 	end := p.log.HighWatermark()
 	if at != model.TimeNewest {
-		if offset := p.log.Since(at); offset < end {
-			return offset, nil
+		if offset, err := p.log.Search(ctx, at); err != nil || offset < end {
+			return offset, err
 		}
 	}
 	return end, p.checkEnd(end)
@@ -118,7 +118,7 @@ func (p *Partition) Seek(ctx context.Context, at int64) (offset int64, err error
 	if err := p.flushSuccessors(ctx); err != nil {
 		return 0, err
 	}
-	if offset, err = p.OffsetAt(at); err != nil {
+	if offset, err = p.OffsetAt(ctx, at); err != nil {
 		return 0, err
 	}
 	return offset, p.rewrite(ctx, p.flushSuccessors, func(t *lease.Table) { t.Restart(offset) })

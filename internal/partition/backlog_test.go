@@ -65,7 +65,7 @@ func TestQ39NothingIsConfirmedOrRemovedBeforeThePositionIsSynced(t *testing.T) {
 	})
 }
 
-// The search for a time meets a damaged record first: what lies before it is not passed over.
+// The search for a time meets a damaged record first: it goes on at either side of it.
 func TestQ35DamageHidesNoOtherRecord(t *testing.T) {
 	r := newRig(t)
 	began := r.clk.Now()
@@ -80,8 +80,10 @@ func TestQ35DamageHidesNoOtherRecord(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.open()
-	if got, err := r.OffsetAt(began.Add(2 * time.Second).UnixMilli()); err != nil || got != 2 {
-		t.Errorf("offset %d, %v; want 2", got, err)
+	for second, want := range []int64{0, 1, 2, 3, 4, 4, 6, 7, 8, 9} { // the damaged one may be as late as the next
+		if got, err := r.OffsetAt(t.Context(), began.Add(time.Duration(second) * time.Second).UnixMilli()); err != nil || got != want {
+			t.Errorf("second %d: offset %d, %v; want %d", second, got, err, want)
+		}
 	}
 	if page, err := r.Peek(t.Context(), model.PeekRequest{Limit: 9, Bytes: 1}); err != nil || len(page.Messages) != 8 {
 		t.Errorf("%d messages seen, %v; want all but one", len(page.Messages), err)
@@ -110,6 +112,22 @@ func TestQ32APurgeFailsUntilItsFilesAreGone(t *testing.T) {
 		r.open()
 		if _, ok, _ := r.Read(0); ok {
 			t.Error("the record is back")
+		}
+	})
+}
+
+// To go on would bring back all that was ever acked.
+func TestQ35ASeekThatCannotReadFails(t *testing.T) {
+	ticking(t, func(ctx context.Context, t *testing.T, r *rig) {
+		for range 9 {
+			r.commit("a")
+			r.clk.Advance(time.Second)
+		}
+		r.Close()
+		r.open()
+		r.sim.Fail(disktest.Rule{Op: disktest.OpRead, Path: disk.NumberedName(0, ".log"), Err: syscall.ENOMEM})
+		if got, err := r.Seek(ctx, r.clk.Now().Add(-time.Second).UnixMilli()); !errors.Is(err, syscall.ENOMEM) {
+			t.Errorf("a seek to offset 8 went to %d, %v", got, err)
 		}
 	})
 }

@@ -88,7 +88,10 @@ func TestChaosOnThreeNodes(t *testing.T) {
 			gone := c.others(c.initial[i%3])
 			over := c.kill(gone...)
 			l.through("two of three killed")
+			l.electing.Store(true)
 			c.revive(over, gone...)
+			l.through("all three are back")
+			l.electing.Store(false)
 		}
 	})
 	l.step("restarted in turn", func() {

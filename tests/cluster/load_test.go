@@ -4,12 +4,14 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/narad-mq/narad/client"
+	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/testutil"
 	"github.com/narad-mq/narad/tests/ledger"
 )
@@ -41,10 +43,11 @@ type load struct {
 	paths map[string]*ledger.Ledger // by topic: the one produced to, and its children
 	next  atomic.Int64              // number of the next message
 
-	sending atomic.Bool   // producers send
-	flight  sync.RWMutex  // held for reading during a produce
-	stop    chan struct{} // closed to end the workers
-	wg      sync.WaitGroup
+	sending  atomic.Bool   // producers send
+	electing atomic.Bool   // a majority comes back, and has no leader yet
+	flight   sync.RWMutex  // held for reading during a produce
+	stop     chan struct{} // closed to end the workers
+	wg       sync.WaitGroup
 }
 
 // newLoad makes a topic and its children and prepares the load; run starts it. Of the
@@ -156,7 +159,7 @@ func (l *load) produce(n *node) {
 		if i%2 == 1 {
 			count = batchSize
 		}
-		began := time.Now()
+		began, electing := time.Now(), l.electing.Load()
 		l.flight.RLock()
 		err := l.send(c, n.ID, count)
 		l.flight.RUnlock()
@@ -166,6 +169,8 @@ func (l *load) produce(n *node) {
 			continue
 		case l.c.copied && began.Sub(time.Unix(0, l.c.faulted.Load())) < takeover+failover:
 			// It waits for copies, and those for a takeover: it may be left in doubt.
+		case (electing || l.electing.Load()) && strings.Contains(err.Error(), model.ErrBehind.Error()):
+			// It missed the last entry before the others died, and only a leader can send that.
 		case up%2 == 1 && n.up.Load() == up:
 			l.paths[l.topic].Problem("%s is up and did not accept a message after %v: %v", n.ID, time.Since(began), err)
 		}

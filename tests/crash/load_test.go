@@ -225,8 +225,11 @@ func (l *load) consumeOnce(c *client.Client, batch bool, ack func() bool) (int, 
 		if id == "" || !ack() {
 			continue
 		}
-		if sent := time.Now(); c.Ack(ctx, l.topic, d.Handle) == nil {
+		sent := time.Now()
+		if err := c.Ack(ctx, l.topic, d.Handle); err == nil {
 			l.ledger.Acked(id, d, sent)
+		} else {
+			l.ledger.AckFailed(id, err) // a kill may take the answer to an ack that is stored
 		}
 	}
 	return len(ds), nil

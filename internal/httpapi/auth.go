@@ -52,6 +52,15 @@ func (a *API) stillMayConsume(c *call, be *Backends) error {
 	return caller.MayConsume(c.topic)
 }
 
+// stillOpen comes between a body, which a client may hold back, and what no leader checks again: a
+// node with security off may have learnt meanwhile that its cluster is secured (AUTH-15).
+func (a *API) stillOpen(c *call, be *Backends) error {
+	if a.secured {
+		return nil
+	}
+	return c.mayAct(be)
+}
+
 // admit finds out who calls (PIPE-3). Unknown paths need credentials as well: without
 // them nobody learns which paths there are. A path that needs none has no caller, who
 // may do nothing. r is nil for an unknown one.

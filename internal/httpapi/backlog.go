@@ -199,7 +199,7 @@ func managing[T any](a *API, c *call, be *Backends, do func(context.Context, *mo
 	if !ok {
 		return none, model.ErrTopicNotFound
 	}
-	if err := cmp.Or(c.caller.MayManage(&view.Topic), view.CheckLocal()); err != nil {
+	if err := cmp.Or(a.stillOpen(c, be), c.caller.MayManage(&view.Topic), view.CheckLocal()); err != nil {
 		return none, err
 	}
 	ctx, cancel := a.changeContext(c.req)

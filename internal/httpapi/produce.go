@@ -56,6 +56,9 @@ func (a *API) produce(c *call, be *Backends) error {
 	if len(m.Payload) == 0 {
 		return errMessage
 	}
+	if err := a.stillOpen(c, be); err != nil {
+		return err
+	}
 	if committed {
 		place, err := be.Produce.Commit(c.req.Context(), c.topic, m)
 		if err != nil {
@@ -110,6 +113,9 @@ func (a *API) produceBatch(c *call, be *Backends) error {
 	}
 	messages, stream, err := a.readBatch(c)
 	if err != nil {
+		return err
+	}
+	if err := a.stillOpen(c, be); err != nil {
 		return err
 	}
 	if err := share.raise(len(messages)); err != nil {

@@ -1,8 +1,14 @@
 package node
 
 import (
+	"bufio"
 	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
 	"testing"
+	"time"
 
 	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/config"
@@ -51,4 +57,46 @@ func TestAUTH15SecurityIsTurnedOffOnlyOnPurpose(t *testing.T) {
 	}
 	cfg.Security.AllowDowngrade = true
 	must(run(func(*Node) {}))
+}
+
+// A request is let in while the replica knows no root admin, and sends its body once it does.
+func TestAUTH15NoBodyIsHeldBackPastTheRefusal(t *testing.T) {
+	cfg := settings(t)
+	cfg.HTTP.ReadTimeout, cfg.HTTP.WriteTimeout = time.Hour, time.Hour
+	n, err := start(t.Context(), cfg)
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(err)
+	defer n.Close()
+	request(t, n, 201, "POST", "/v1/topics", `{"name":"t"}`)
+	n.stopRecovery()
+	n.cfg.Cluster.Peers = []config.Peer{{ID: "n1", RaftAddr: cfg.Cluster.Addr, APIAddr: cfg.HTTP.Addr}}
+	n.recovered.Store(false)
+	var finish []func()
+	for route, body := range map[string]string{"purge": `{}`, "seek": `{"to":"newest"}`, "produce": `1`, "produce/batch": `{"messages":[{"payload":1}]}`} {
+		conn, err := net.Dial("tcp", n.listeners.api.Addr().String())
+		must(err)
+		defer conn.Close()
+		answers := bufio.NewReader(conn)
+		send := func(text string, want int) {
+			_, err := io.WriteString(conn, text)
+			must(err)
+			resp, err := http.ReadResponse(answers, nil)
+			must(err)
+			if must(resp.Body.Close()); resp.StatusCode != want {
+				t.Errorf("%s: %d, want %d", route, resp.StatusCode, want)
+			}
+		}
+		send(fmt.Sprintf("POST /v1/topics/t/%s HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n"+
+			"Content-Length: %d\r\nExpect: 100-continue\r\n\r\n", route, len(body)), 100)
+		finish = append(finish, func() { send(body, 503) })
+	}
+	must(n.store.Propose(t.Context(), catalog.CreateUser{Username: model.RootUsername, PasswordHash: "x", Root: true}))
+	for _, f := range finish {
+		f()
+	}
 }

@@ -52,9 +52,9 @@ func (g *gate) try(ctx context.Context, asked bool, check func() error) error {
 		}
 	}
 	err := check()
-	switch state := stateOf(err); {
+	switch {
 	case ctx.Err() != nil: // says nothing of the remote
-	case state.ofRemote(), state == State(remote.Unavailable):
+	case stateOf(err).ofRemote(), remote.ClassOf(err) == remote.Unavailable:
 		g.close(err)
 	default:
 		g.mu.Lock()

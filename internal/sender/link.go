@@ -2,6 +2,7 @@ package sender
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ type link struct {
 	stub    *model.Topic // for what never changes; settings has the rest
 	counts  linkCounts
 	streams int
+	refused int // checks that a proxy has answered since one passed; of its goroutine
 
 	edited   chan struct{} // the stub changed
 	doubted  chan struct{} // a stream has withdrawn the route
@@ -129,7 +131,12 @@ func (l *link) check(ctx context.Context, to *model.RemoteChild, asked bool) (r 
 		return err
 	})
 	if err == nil {
+		l.refused = 0
 		return r, jittered(time.Duration(g.client.Remote().Limits.CheckIntervalMS) * time.Millisecond), nil
+	}
+	if f, ok := errors.AsType[*remote.Failure](err); ok && f.Class == remote.Edge { // it may mind this topic alone
+		l.refused++
+		return nil, max(backoff(l.refused, gateBackoffMax), f.RetryAfter), err
 	}
 	if state := stateOf(err); state.NeedsPerson() && !state.ofRemote() {
 		return nil, stallRetry, err

@@ -43,6 +43,9 @@ func TestRC25OneProbeForEachBackoff(t *testing.T) {
 	if n := probes(true, &remote.Failure{Class: remote.TargetMissing}); n != 10 || !g.isOpen() {
 		t.Errorf("%d checks that a person asked for, open %t; want 10, and one topic's failure to hold up no other", n, g.isOpen())
 	}
+	if probes(false, &remote.Failure{Class: remote.Edge}); !g.isOpen() {
+		t.Error("a proxy that refuses one topic holds up the others")
+	}
 }
 
 func TestBatchGolden(t *testing.T) {

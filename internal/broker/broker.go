@@ -60,7 +60,7 @@ type Options struct {
 	Needed func(fsys disk.FS, dir string, partition int, child *model.Topic) int64
 	// Rewind has a child begin no later than at end, where the log in dir ends as it is opened; nil = no
 	// child is copied to.
-	Rewind func(fsys disk.FS, dir string, partition int, child *model.Topic, end int64) error
+	Rewind func(fsys disk.FS, dir string, partition int, child *model.Topic, end int64, replicated bool) error
 	// TakeSpace is asked before copies for child topics are written; written ends what it gave.
 	// Nobody was promised them, so they leave the disk reserve alone. nil = there is room.
 	TakeSpace func(bytes int64) (written func(), err error)

@@ -39,6 +39,15 @@ func (b *Broker) Describe(v *model.TopicView, p int) (model.PartitionStats, erro
 	return out, nil
 }
 
+// FirstUnsettled is that field of Describe alone, for which no record has to be read.
+func (b *Broker) FirstUnsettled(v *model.TopicView, p int) (int64, error) {
+	if err := b.owns(v, p); err != nil {
+		return 0, err
+	}
+	st, err := b.gauges(v, p)
+	return max(st.FirstUnsettled, st.OldestOffset), err
+}
+
 // logStats waits for an open or close of the partition that is under way. clean is false for a
 // closed log whose files do not vouch for its high watermark.
 func (b *Broker) logStats(v *model.TopicView, p int) (st commitlog.Stats, clean bool, err error) {

@@ -129,9 +129,10 @@ func (b *Broker) open(t *topic, s *slot, p int, create bool) (*partition.Partiti
 
 // rewindChildren comes before the first commit: later nothing tells that a log was lost (FO-16).
 func (b *Broker) rewindChildren(v *model.TopicView, pt *partition.Partition) (err error) {
+	p := pt.Key().Partition
 	for _, name := range v.Children {
 		if child, ok := b.opts.Topics.Topic(name); ok && child.Parent == v.Name && b.opts.Rewind != nil {
-			err = errors.Join(err, b.opts.Rewind(b.opts.FS, pt.Dir(), pt.Key().Partition, &child.Topic, pt.Log().End()))
+			err = errors.Join(err, b.opts.Rewind(b.opts.FS, pt.Dir(), p, &child.Topic, pt.Log().End(), v.SetOf(p) != nil))
 		}
 	}
 	return err
@@ -145,6 +146,7 @@ func (b *Broker) install(t *topic, s *slot, v *model.TopicView, pt *partition.Pa
 	s.absent.Store(false)
 	s.led.Store(true)
 	b.openLogs.Add(1)
+	s.tail.announce() // recovery may have found a commit behind the end that the files vouched for
 	t.vmu.Lock()
 	defer t.vmu.Unlock()
 	if now := t.view.Load(); now != nil && now != v {

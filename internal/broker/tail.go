@@ -87,7 +87,7 @@ func (b *Broker) HighWatermark(name string, id model.Incarnation, p int) (int64,
 }
 
 // Changed returns a channel that is closed when the partition's high watermark moves, whether its log
-// is open now or not, and when that is closed. Obtain it, then look for records, then wait on it.
+// is open now or not, and when that is opened or closed. Obtain it, then look for records, then wait on it.
 func (b *Broker) Changed(name string, id model.Incarnation, p int) (<-chan struct{}, error) {
 	t, _, err := b.lookupLife(name, id)
 	if err != nil {

@@ -130,8 +130,8 @@ func (e *Engine) lag(parent, child *model.TopicView, p int) *peer.CursorLag {
 	}
 	l.HighWatermark = high
 	if l.Remote != nil {
-		if s, err := e.opts.Remote.Describe(parent, p); err == nil {
-			l.Remote.AckFrontier = &s.FirstUnsettled
+		if frontier, err := e.opts.Remote.FirstUnsettled(parent, p); err == nil {
+			l.Remote.AckFrontier = &frontier
 		}
 	}
 	return l

@@ -17,7 +17,7 @@ var (
 	// decides what follows.
 	errGone = errors.New("fan-out link or ownership ended")
 	// errUnconfirmed: the leader did not confirm the epoch. Nothing was written; the
-	// reconciler starts the cursor again.
+	// cursor starts again.
 	errUnconfirmed = errors.New("fan-out epoch is not confirmed by the leader")
 )
 
@@ -83,7 +83,7 @@ func (c *cursor) ended() bool {
 // main is the goroutine.
 func (c *cursor) main(ctx context.Context) {
 	err := c.run(ctx)
-	for c.stream != nil && c.retries(ctx, err) {
+	for c.retries(ctx, err) {
 		err = c.run(ctx)
 	}
 	if c.unsaved {
@@ -100,6 +100,22 @@ func (c *cursor) main(ctx context.Context) {
 	close(c.done)
 }
 
+// retries reports, after a wait, whether the cursor begins again after err. It does not leave that to the
+// reconciler: the state and the series that tell of the failure would end with it (RC-28). Behind a foreign
+// file may be another log, which needs another cursor.
+func (c *cursor) retries(ctx context.Context, err error) bool {
+	if err == nil || ctx.Err() != nil || over(err) || errors.Is(err, errForeign) {
+		return false
+	}
+	if c.stream != nil {
+		c.stream.SetSourceFailing(true)
+	} else if c.unsaved {
+		return false // it has to end to leave what it copied of a slab
+	}
+	c.warn("fanout: cursor stopped; it starts again", err)
+	return c.wait(ctx, pauseKind{sleep: retryBackoff}, nil)
+}
+
 // over reports whether an error only says what the reconciler is about to act on.
 func over(err error) bool {
 	for _, is := range []error{errGone, model.ErrTopicNotFound, model.ErrTopicChanged, model.ErrNotOwner, model.ErrShuttingDown} {
@@ -112,6 +128,7 @@ func over(err error) bool {
 
 // run copies until ctx ends (nil) or the cursor cannot go on.
 func (c *cursor) run(ctx context.Context) error {
+	c.setBusy(true)
 	if err := c.begin(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
@@ -145,6 +162,8 @@ type pauseKind struct {
 // descriptor and no buffer. A commit does not end the sleep of a delay cursor: what is
 // behind the record it waits for cannot be due earlier.
 func (c *cursor) wait(ctx context.Context, p pauseKind, changed <-chan struct{}) bool {
+	c.setBusy(false)
+	defer c.setBusy(true)
 	switch {
 	case p.forCommit:
 		c.file.release()
@@ -180,12 +199,13 @@ func (c *cursor) step(ctx context.Context) (pauseKind, error) {
 	if err != nil {
 		return pauseKind{}, err
 	}
+	caughtUp := exact && next >= high
 	if !c.mine && next > 0 {
-		if moved, err := c.rewound(exact); moved || err != nil {
+		if moved, err := c.rewound(caughtUp); moved || err != nil {
 			return pauseKind{}, err
 		}
 	}
-	if exact && next >= high {
+	if caughtUp {
 		c.head.Store(0)
 		return pauseKind{forCommit: true}, nil
 	}

@@ -13,20 +13,15 @@ import (
 // Remote is what remote children need.
 type Remote struct {
 	Sender *sender.Sender
-	// Describe tells of a partition of this node without opening it.
-	Describe func(v *model.TopicView, p int) (model.PartitionStats, error)
+	// FirstUnsettled is how far the consumers of a partition of this node have come.
+	FirstUnsettled func(v *model.TopicView, p int) (int64, error)
 }
 
-// retries reports, after a wait, whether the cursor of a remote child begins again after err. It does not
-// leave that to the reconciler: its stream would end, and with it the state and the series that tell of the
-// failure (RC-28). Behind a foreign file may be another log, which needs another stream.
-func (c *cursor) retries(ctx context.Context, err error) bool {
-	if err == nil || ctx.Err() != nil || over(err) || errors.Is(err, errForeign) {
-		return false
+// setBusy tells the stream of a remote child that its cursor begins some work, or to wait.
+func (c *cursor) setBusy(busy bool) {
+	if c.stream != nil {
+		c.stream.SetSourceBusy(busy)
 	}
-	c.warn("fanout: cursor stopped; it starts again", err)
-	c.stream.SetSourceFailing(true)
-	return c.wait(ctx, pauseKind{sleep: retryBackoff}, nil)
 }
 
 // sendSlab is copySlab for a remote child. While it is not the stream's turn the cursor has nothing in

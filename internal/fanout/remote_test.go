@@ -1,6 +1,7 @@
 package fanout
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -77,8 +78,8 @@ func withRemote(west http.Handler) func(*rig) {
 		})
 		must(t, err)
 		r.opt.Remote = Remote{
-			Sender:   sender.New(sender.Options{Replica: r.rep, Remotes: remotes, Clock: r.clk, Logger: r.log}),
-			Describe: func(v *model.TopicView, p int) (model.PartitionStats, error) { return r.b.Describe(v, p) },
+			Sender:         sender.New(sender.Options{Replica: r.rep, Remotes: remotes, Clock: r.clk, Logger: r.log}),
+			FirstUnsettled: func(v *model.TopicView, p int) (int64, error) { return r.b.FirstUnsettled(v, p) },
 		}
 	}
 }
@@ -111,9 +112,10 @@ func TestRC20DropBehindIsCountedAndEndsAStall(t *testing.T) {
 		c := listed()
 		return c.LagComplete && c.LagMessages == 0
 	}, "the records age out")
-	if c := listed(); c.State != sender.Running || c.BlockedAt != nil {
+	if c := listed(); c.BlockedAt != nil {
 		t.Errorf("%s at %+v, with nothing left to send", c.State, c.BlockedAt)
 	}
+	r.pump(func() bool { return listed().State == sender.Running }, "the step is over in which an hour passed")
 	r.commit("p", 0, "kept")
 	r.caughtUp("p", "c")
 	if dropped := promtest.ToFloat64(r.e.metrics.dropped.WithLabelValues("p", "c")); dropped != 2 || taken.Load() != 2 {
@@ -182,11 +184,13 @@ func TestRC28ACursorThatKeepsFailingSaysSo(t *testing.T) {
 			r.attachRemote()
 			p, _ := r.rep.Topic("p")
 			listed := func() Child { return r.e.Children(t.Context(), p)[0] }
+			var c Child
 			r.pump(func() bool {
 				r.clk.Advance(5 * time.Second)
-				return listed().NeedsAttention
+				c = listed()
+				return c.NeedsAttention
 			}, "the child needs attention")
-			if c := listed(); c.State != "source_failing" || c.LagSeconds < 60 || c.Advice == "" {
+			if c.State != "source_failing" || c.LagSeconds < 60 || c.Advice == "" {
 				t.Errorf("listed as %+v", c.RemoteStatus)
 			}
 			if n := promtest.CollectAndCount(r.e.metrics, "narad_fanout_remote_state", "narad_fanout_remote_lag_seconds"); n != 2 {
@@ -201,5 +205,43 @@ func TestRC28ACursorThatKeepsFailingSaysSo(t *testing.T) {
 				t.Errorf("%d records were sent, want both", n)
 			}
 		})
+	}
+}
+
+func TestRC28ACursorWhoseDiskHangsSaysSo(t *testing.T) {
+	r := newRig(t, withRemote(target(func([]string) bool { return true })))
+	r.topic("p", 1)
+	r.commit("p", 0, "cold")
+	r.reopen()
+	r.commit("p", 0, "opens the log")
+	hang, letGo := context.WithCancel(t.Context())
+	defer letGo()
+	r.fs.Fail(disktest.Rule{Op: disktest.OpRead, Path: "*.log", Hang: hang.Done()})
+	r.attachRemote()
+	p, _ := r.rep.Topic("p")
+	r.pump(func() bool {
+		r.clk.Advance(5 * time.Second)
+		c := r.e.Children(t.Context(), p)[0]
+		return c.State == sender.SourceFailing && c.LagSeconds >= 60
+	}, "the source is failing")
+	letGo()
+	r.pump(func() bool {
+		c := r.e.Children(t.Context(), p)[0]
+		return c.State == sender.Running && c.LagMessages == 0
+	}, "it goes on by itself")
+}
+
+func TestRC25ALinkThatAProxyRefusesBacksOff(t *testing.T) {
+	var checks atomic.Int64
+	r := newRig(t, withRemote(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		checks.Add(1)
+		w.Header().Set("Retry-After", "10")
+		http.Error(w, "a page of a proxy", http.StatusForbidden)
+	})))
+	r.topic("p", 1)
+	r.attachRemote()
+	r.pump(func() bool { r.clk.Advance(time.Second); return checks.Load() >= 5 }, "the target is checked again")
+	if took := r.clk.Now().Sub(epoch0); took < 20*time.Second { // the new remote and the new stub may each cause one
+		t.Errorf("5 checks in %v, want them 10 s apart", took)
 	}
 }

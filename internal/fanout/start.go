@@ -60,7 +60,7 @@ func (c *cursor) begin(ctx context.Context) error {
 		return err
 	}
 	b := decide(have, c.link, c.at.partition)
-	c.mine = b.from == resumed
+	c.mine, c.copied = b.from == resumed, ""
 	if c.mine {
 		c.copied = have.copied
 	}
@@ -86,16 +86,25 @@ func (c *cursor) begin(ctx context.Context) error {
 
 // Rewind gives a child the position end if the log in dir ends there, before the attach point. That log was
 // lost, or is an old copy: it gives out offsets again that the child would pass over (FO-16).
-func Rewind(fsys disk.FS, dir string, partition int, child *model.Topic, end int64) error {
-	if partition >= len(child.AttachOffsets) || child.AttachOffsets[partition] <= end {
+//
+// A replicated log that is whole gets the attach point if it has no position. That goes to the copies, and
+// replaces what one of them rewound to before it learnt that the records are still here (FO-17).
+func Rewind(fsys disk.FS, dir string, partition int, child *model.Topic, end int64, replicated bool) error {
+	start := Positions{}.Needed(partition, child)
+	whole := start <= end
+	if start == 0 || whole && !replicated {
 		return nil
 	}
 	f := cursorFile{fs: fsys, name: path.Join(dir, fileName(child.Name))}
 	switch have, err := f.read(); {
-	case err == nil && have.epoch == child.AttachEpoch:
+	case err == nil && have.epoch == child.AttachEpoch, whole && !errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil && !isCorrupt(err) && !errors.Is(err, fs.ErrNotExist):
 		return err
+	}
+	if whole {
+		_ = f.anchor(record{epoch: child.AttachEpoch, next: start}) // no record depends on it: a full disk still opens its logs
+		return nil
 	}
 	if err := disk.MkdirDurable(fsys, dir); err != nil {
 		return err
@@ -104,8 +113,8 @@ func Rewind(fsys disk.FS, dir string, partition int, child *model.Topic, end int
 }
 
 // rewound has a cursor without a file take the one that Rewind has written since it began, if any.
-func (c *cursor) rewound(exact bool) (bool, error) {
-	if !exact { // the log has to be opened first, or the anchor may overwrite what Rewind writes then
+func (c *cursor) rewound(caughtUp bool) (bool, error) {
+	if !caughtUp { // the log has to be opened first, or the anchor may overwrite what Rewind writes then
 		_, err := c.peek(c.next.Load())
 		_, aged := errors.AsType[*model.AgedOutError](err)
 		if _, unread := errors.AsType[*commitlog.ReadError](err); err != nil && !aged && !unread {

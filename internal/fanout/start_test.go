@@ -4,6 +4,7 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/narad-mq/narad/internal/disktest"
@@ -68,4 +69,29 @@ func TestFO16NoAnchorBeforeTheLogIsOpened(t *testing.T) {
 	if got := r.keys("c"); len(got) != 3 {
 		t.Errorf("the child has %v, want a, b and c", got)
 	}
+}
+
+// A crash between a commit's sync and the emptying of hwm: the record shows only when the log is opened.
+func TestWhatAnOpenRecoversIsCopied(t *testing.T) {
+	const hwm = dataDir + "/topics/p/p00000/hwm"
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig(t)
+		r.topic("p", 1)
+		r.topic("c", 1)
+		r.commit("p", 0, "old")
+		r.reopen()
+		stale, err := r.fs.Dump(hwm)
+		must(t, err)
+		r.commit("p", 0, "unanswered")
+		r.close()
+		must(t, r.fs.Corrupt(hwm, func([]byte) []byte { return stale }))
+		r.link("p", "c", 0, []int64{1})
+		r.open()
+		r.pass(2 * time.Second)
+		r.stored("p", 0)
+		r.pass(2 * time.Second)
+		if got := r.keys("c"); len(got) != 1 {
+			t.Errorf("the child has %v, want what the parent's consumers get", got)
+		}
+	})
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	promtest "github.com/prometheus/client_golang/prometheus/testutil"
@@ -74,4 +75,20 @@ func TestBadSectorsCostTheChildNoMore(t *testing.T) {
 	if got := len(r.keys("c")); got < n-510 {
 		t.Errorf("%d of %d arrived, %d counted as lost; about 500 are in bad sectors", got, n, r.dropped())
 	}
+}
+
+func TestAFailingCursorKeepsItsLagSeries(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, keys := coldParent(t, 3)
+		r.open()
+		r.fs.Fail(disktest.Rule{Op: disktest.OpWrite, Path: "*fanout-*"})
+		r.link("p", "c", 0, []int64{0})
+		r.pass(3 * time.Second)
+		synctest.Wait()
+		if n := promtest.CollectAndCount(r.e.metrics); n != 1 || promtest.ToFloat64(r.e.metrics) != 3 {
+			t.Errorf("%d series, want one with a lag of 3", n)
+		}
+		r.fs.ClearRules()
+		r.has("c", keys...)
+	})
 }

@@ -163,7 +163,7 @@ func (n *Node) openFanout(context.Context) (err error) {
 	n.fanout, err = fanout.Open(fanout.Options{
 		FS: disk.OS{}, DataDir: n.dataDir(), Node: n.cfg.Cluster.NodeID,
 		Replica: n.store, Leader: n.store, Parents: n.broker, Placement: n.router, Peers: n.router,
-		Remote: fanout.Remote{Sender: send, Describe: n.broker.Describe},
+		Remote: fanout.Remote{Sender: send, FirstUnsettled: n.broker.FirstUnsettled},
 		Clock:  n.clk, Logger: n.log, Registry: n.reg,
 		MaxBatchRecords: f.MaxBatchRecords, MaxBatchBytes: f.MaxBatchBytes, Linger: time.Duration(f.LingerMS) * time.Millisecond,
 	})

@@ -30,6 +30,7 @@ type Stream struct {
 	blocked  *model.BlockedRecord
 	accepted time.Time // when the target last took a batch
 	failing  time.Time // since when the cursor fails on this node; zero = it does not
+	busy     time.Time // since when it works on this node; zero = it waits, for records or for the target
 }
 
 // Open begins the stream of a parent's partition to the target of a stub. It is to be closed.
@@ -58,8 +59,12 @@ func (st *Stream) Report() model.StreamReport {
 	r := model.StreamReport{
 		State: string(Worse(link.state, st.state)), BlockedAt: st.blocked, VerifiedAt: link.verified, LastSuccessAt: st.accepted,
 	}
-	if !st.failing.IsZero() {
-		lasted := st.link.s.opts.Clock.Now().Sub(st.failing)
+	now, since := st.link.s.opts.Clock.Now(), st.failing
+	if since.IsZero() && now.Sub(st.busy) >= sourceGrace {
+		since = st.busy
+	}
+	if !since.IsZero() {
+		lasted := now.Sub(since)
 		r.LagSeconds = lasted.Truncate(time.Millisecond).Seconds() // for the age of a record that nobody has read
 		if lasted >= sourceGrace {
 			r.State = string(SourceFailing)
@@ -79,6 +84,17 @@ func (st *Stream) SetSourceFailing(failing bool) {
 	}
 }
 
+// SetSourceBusy is to be told when the cursor begins to work and to wait: a disk that hangs returns no error.
+// Await and Send count as waiting.
+func (st *Stream) SetSourceBusy(busy bool) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.busy = time.Time{}
+	if busy {
+		st.busy = st.link.s.opts.Clock.Now()
+	}
+}
+
 // Turn is the right to have one slab in memory and to send it. It is to be ended.
 type Turn struct {
 	stream *Stream
@@ -88,6 +104,8 @@ type Turn struct {
 
 // Await waits for the stream's next turn; false = it has not come yet, or ctx ended.
 func (st *Stream) Await(ctx context.Context) (Turn, bool) {
+	st.SetSourceBusy(false)
+	defer st.SetSourceBusy(true)
 	clk, now := st.link.s.opts.Clock, st.link.standing()
 	wait := st.retryAt.Sub(clk.Now())
 	switch {
@@ -146,6 +164,8 @@ func (st *Stream) Passed(next int64) {
 // the next turn, which leaves out those that the target has. accepted counts what it took in this one.
 func (t Turn) Send(ctx context.Context, recs []commitlog.Stored) (done, accepted int) {
 	st := t.stream
+	st.SetSourceBusy(false)
+	defer st.SetSourceBusy(true)
 	if st.topicID != t.route.topicID { // a target that was made again has nothing of what the old one took
 		st.topicID = t.route.topicID
 		for i := range st.lanes {

@@ -74,3 +74,23 @@ func TestRS3bABlankVolumeKnowsNoEndOfItsPredecessorsLog(t *testing.T) {
 		}
 	})
 }
+
+// The leader takes its empty log for one that begins anew, gives way, and leads again with the records of a copy.
+func TestFO17ALogThatCopiesBringBackIsNotBackfilled(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.rested(2)
+		w.create("c", "n2")
+		w.attach("t", "c", 0)
+		for _, n := range w.nodes {
+			n.hear()
+		}
+		w.nodes[0].restart(w.nodes[0].loseDirectory)
+		w.consumeFor(20, map[int64]bool{})
+		if w.leader() != w.nodes[0] {
+			t.Fatal("the lead did not come back")
+		}
+		w.commit("t", 0, "new")
+		pass(5 * time.Second)
+		w.copied("c", []string{"new"})
+	})
+}

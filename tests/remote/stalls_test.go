@@ -127,3 +127,19 @@ func TestCLI5WaitUntilTheSourceIsDrained(t *testing.T) {
 	p.narad(wait+patience.String(), 0, "")
 	p.arrived("after")
 }
+
+// Both survivors are asked, so at least one that does not lead.
+func TestREM2EveryNodeNamesAMemberThatDoesNotAnswer(t *testing.T) {
+	testutil.Long(t)
+	t.Parallel()
+	r := launch(t, 3)
+	r.open(t)
+	r.nodes[2].Kill()
+	for _, n := range r.nodes[:2] {
+		c := n.Client(client.WithBasicAuth("admin", password))
+		testutil.Eventually(t, patience, func() bool {
+			list, err := c.Remotes(t.Context())
+			return err == nil && slices.Equal(list.NotAnswering, []string{"n3"})
+		}, n.ID+" to name n3 alone")
+	}
+}

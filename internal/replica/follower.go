@@ -92,6 +92,8 @@ func (f *follower) step() (s peer.CopyStep, ok bool, err error) {
 	}
 	if !f.placed && l.lostEnd && f.mayLead() {
 		s.Cut, s.To.End = true, l.log.Held()
+	} else if !f.placed && f.mayHaveAll() {
+		s.Cut = true // asks for any record at all
 	}
 	placed, cut, most := f.placed, f.cut, chunkMax
 	f.telling = f.told // unless the step carries the files

@@ -182,7 +182,7 @@ func (l *Leader) confirmed(v model.Volume) int64 {
 
 func (l *Leader) silent(v model.Volume) bool {
 	f := l.follower(v)
-	return f != nil && !f.owes.IsZero() && l.n.opts.Clock.Now().Sub(f.owes) >= silentAfter
+	return f != nil && !f.owes.IsZero() && l.n.opts.Clock.Now().Sub(f.owes) >= silentAfter && !l.spares(f)
 }
 
 // decide moves the high watermark as far as it may go, and proposes the change of the record

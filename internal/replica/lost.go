@@ -27,13 +27,28 @@ func (l *Leader) unheard(copies []model.Volume) bool {
 	})
 }
 
+// mayHaveAll reports whether the leader began with nothing, and a copy that may lead has yet to say that it
+// had nothing either. What it has may be committed without its knowing (RS-4c). Caller holds the leader's lock.
+func (f *follower) mayHaveAll() bool { return f.l.lead.Began == 0 && f.confirmed < 0 && f.mayLead() }
+
+// spares reports whether a silent copy stays in sync: it would not be eligible, it may have what this log
+// has lost, and no commit, flush or hand-over waits for it. Caller holds mu.
+func (l *Leader) spares(f *follower) bool {
+	waits := l.lead.End > 0 || l.flushed > 0 || l.leaving
+	return !waits && l.lead.MinInSync == 1 && f.mayHaveAll() && !l.witnessed()
+}
+
+// witnessed reports whether a copy in sync knows of no commit that this log lacks. Caller holds mu.
+func (l *Leader) witnessed() bool {
+	return slices.ContainsFunc(l.copies, func(f *follower) bool { return f.inSync() && f.confirmed >= 0 })
+}
+
 // AwaitWitness waits until a copy has said that it knows of no commit that this log lacks, or no other
 // is in sync any more.
 func (l *Leader) AwaitWitness(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	agrees := func(f *follower) bool { return f.inSync() && f.confirmed >= 0 }
-	return l.waitWhile(ctx, func() bool { return len(l.lead.Set.InSync) > 1 && !slices.ContainsFunc(l.copies, agrees) })
+	return l.waitWhile(ctx, func() bool { return len(l.lead.Set.InSync) > 1 && !l.witnessed() })
 }
 
 // withholds reports whether a copy is not to be given the gap that this log has at an offset. Who has

@@ -226,3 +226,57 @@ func TestRS4cBackupOutlastsCopiesThatAreDown(t *testing.T) {
 		}
 	})
 }
+
+// After a power cut no copy knows how far its records are committed.
+func TestRS4cEmptyLeaderCutsNoCopyThatMayLead(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.copies()
+		must(t, w.nodes[0].store(8))
+		for _, n := range w.nodes {
+			n.kill(1)
+		}
+		w.nodes[0].loseDirectory()
+		for _, n := range w.nodes {
+			n.start()
+			n.hear()
+		}
+		got := map[int64]bool{}
+		if w.consumeFor(15, got); len(got) != 8 || w.inSync("t") != 3 {
+			t.Errorf("%d of 8 messages, %d in sync", len(got), w.inSync("t"))
+		}
+	})
+}
+
+func TestRS4cReadOfEmptyLeaderTakesNoCopyOut(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.rested(1)
+		w.nodes[1].stop()
+		w.nodes[2].stop()
+		w.nodes[0].restart(w.nodes[0].loseDirectory)
+		got := map[int64]bool{}
+		w.consumeFor(10, got)
+		w.nodes[1].restart(func() {})
+		w.nodes[2].restart(func() {})
+		if w.consumeFor(15, got); len(got) != 8 || w.inSync("t") != 3 {
+			t.Errorf("%d of 8 messages, %d in sync", len(got), w.inSync("t"))
+		}
+	})
+}
+
+func TestRS4cEmptyLeaderGoesOnAloneWhereOneIsEnough(t *testing.T) {
+	for _, purge := range []bool{false, true} {
+		bubble(t, 3, func(t *testing.T, w *world) {
+			w.copies()
+			w.alter(func(v *model.Topic) { v.MinInSync = 1 })
+			w.nodes[1].stop()
+			w.nodes[2].stop()
+			w.nodes[0].restart(func() {})
+			w.consumeFor(5, map[int64]bool{})
+			if purge {
+				_, err := w.nodes[0].running().Purge(t.Context(), w.queue(), model.PurgeRequest{Storage: true})
+				must(t, err)
+			}
+			must(t, w.nodes[0].store(1))
+		})
+	}
+}

@@ -2,7 +2,8 @@
 
 // Package hold is what command jitter compiles into everything: it holds goroutines up.
 // NARAD_JITTER is at how many of a thousand passes of a seldom passed statement; 100 if unset;
-// tests with processes and real timeouts bear about 10.
+// tests with processes and real timeouts bear about 10. A node that does not inherit it, like those
+// of "narad cluster dev", has the 100.
 //
 // It goes to the runtime and the kernel, because package time is fake in a synctest bubble, and
 // it takes no lock, because that would order the goroutines for the race detector.

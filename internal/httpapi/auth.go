@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -45,11 +46,17 @@ func (a *API) stillMayConsume(c *call, be *Backends) error {
 	if err := c.mayAct(be); err != nil {
 		return err
 	}
-	caller, err := be.Auth.Authenticate(c.req.Context(), c.req.Header.Get("Authorization"))
-	if err != nil {
-		return err
+	caller, err := a.callerNow(c, be)
+	return cmp.Or(err, caller.MayConsume(c.topic))
+}
+
+// callerNow is who the credentials of a request stand for by now, with the grants of now (AUTH-5).
+// With an error it is nil, who may do nothing.
+func (a *API) callerNow(c *call, be *Backends) (*access.Caller, error) {
+	if !a.secured {
+		return c.caller, nil
 	}
-	return caller.MayConsume(c.topic)
+	return be.Auth.Authenticate(c.req.Context(), c.req.Header.Get("Authorization"))
 }
 
 // stillOpen comes between a body, which a client may hold back, and what no leader checks again: a

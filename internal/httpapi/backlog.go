@@ -199,7 +199,8 @@ func managing[T any](a *API, c *call, be *Backends, do func(context.Context, *mo
 	if !ok {
 		return none, model.ErrTopicNotFound
 	}
-	if err := cmp.Or(a.stillOpen(c, be), c.caller.MayManage(&view.Topic), view.CheckLocal()); err != nil {
+	caller, err := a.callerNow(c, be) // the body may have been held back
+	if err := cmp.Or(a.stillOpen(c, be), err, caller.MayManage(&view.Topic), view.CheckLocal()); err != nil {
 		return none, err
 	}
 	ctx, cancel := a.changeContext(c.req)

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -36,7 +37,7 @@ func (a *API) backup(c *call, be *Backends) error {
 	ctx, cancel := context.WithCancelCause(c.req.Context())
 	defer cancel(nil)
 	defer context.AfterFunc(a.stopping, func() { cancel(errBackupStopped) })()
-	out := archiveStream{a, c, http.NewResponseController(c.resp)}
+	out := archiveStream{a, c, be, http.NewResponseController(c.resp)}
 	digest, err := be.Nodes.Backup(ctx, out, strings.FieldsFunc(without[0].value, func(r rune) bool { return r == ',' }))
 	err = a.audited(c, event, "", 200, err, slog.Int("bytes", c.sent), slog.String("digest", digest))
 	if err != nil && c.status != 0 { // too late for a refusal: the answer gets no end, so that no client takes it for whole
@@ -46,15 +47,21 @@ func (a *API) backup(c *call, be *Backends) error {
 	return err
 }
 
-// archiveStream is an answer that begins with its first byte.
+// archiveStream is an answer that begins with its first byte. Its client decides how long it
+// takes, so each part needs the right anew.
 type archiveStream struct {
 	a       *API
 	c       *call
+	be      *Backends
 	control *http.ResponseController
 }
 
 // Write implements io.Writer.
 func (s archiveStream) Write(b []byte) (int, error) {
+	caller, err := s.a.callerNow(s.c, s.be)
+	if err := cmp.Or(err, caller.MayAdminister()); err != nil {
+		return 0, err
+	}
 	if s.c.status == 0 {
 		s.c.status = 200
 		s.c.resp.Header().Set("Content-Type", "application/octet-stream")

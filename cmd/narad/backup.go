@@ -201,6 +201,9 @@ func printArchive(w io.Writer, s backup.Summary) {
 	for _, topic := range slices.Sorted(maps.Keys(s.Removed)) {
 		fmt.Fprintf(w, "LEFT OUT\t%d unacked messages of %q, which a purge or retention took meanwhile; after a purge, take another backup\n", s.Removed[topic], topic)
 	}
+	if len(s.Deleted) > 0 {
+		fmt.Fprintf(w, "LEFT OUT\tall that the topics %q held, which were deleted meanwhile\n", s.Deleted)
+	}
 	if len(s.Without) > 0 {
 		fmt.Fprintf(w, "LEFT OUT\twhat the members %q had accepted and not handed on\n", s.Without)
 	}

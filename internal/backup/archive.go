@@ -52,6 +52,7 @@ type Head struct {
 type manifest struct {
 	Offsets        int64    `json:"offsets"` // of all partitions
 	RemoteChildren []string `json:"remote_children,omitempty"`
+	Deleted        []string `json:"deleted,omitempty"` // topics that went since the backup began
 }
 
 // writer writes entries.

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/fanout"
@@ -31,6 +32,7 @@ type Summary struct {
 	Unreadable     int64    `json:"unreadable"`                // that the original could not read from its disks
 	Replicas       int      `json:"replicas"`                  // of the topic that has most
 	RemoteChildren []string `json:"remote_children,omitempty"` // left out
+	Deleted        []string `json:"deleted,omitempty"`         // topics that went while the backup ran: left out
 
 	// Uncopied is how many messages a child may lack, at most: its parent had lost them before the
 	// backup began, and the child's cursor was not past them. The original cannot read them either.
@@ -121,6 +123,7 @@ func (r *reader) read(ctx context.Context, archive io.Reader) (err error) {
 	r.contents.Drop(r.deleted)
 	s := &r.summary
 	s.Digest, s.Bytes, s.RemoteChildren = hex.EncodeToString(r.sum.Sum(nil)), r.at, r.manifest.RemoteChildren
+	s.Deleted = slices.Concat(r.manifest.Deleted, r.deleted)
 	s.Topics, s.Users, s.Uncopied = len(r.contents.Topics), len(r.contents.Users), r.uncopied()
 	return cmp.Or(r.refuse(r.contents.Check()), r.end())
 }

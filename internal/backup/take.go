@@ -31,7 +31,11 @@ func (t *taker) take(ctx context.Context, head Head) error {
 	if err := cmp.Or(t.out.putJSON(kindHead, head), t.out.to.Flush()); err != nil {
 		return err
 	}
-	if err := t.readPositions(ctx); err != nil {
+	first, _, err := t.Metadata.Contents()
+	if err != nil {
+		return err
+	}
+	if err := t.eachExtent(ctx, first.Topics, func(r peer.LogRange, x peer.Extent) { t.extents[r] = x }); err != nil {
 		return err
 	}
 	if err := t.copyBacklogs(ctx, head.Without); err != nil {
@@ -51,7 +55,7 @@ func (t *taker) take(ctx context.Context, head Head) error {
 			return err
 		}
 	}
-	if err := t.out.putJSON(kindManifest, manifest{Offsets: offsets, RemoteChildren: remote}); err != nil {
+	if err := t.out.putJSON(kindManifest, manifest{Offsets: offsets, RemoteChildren: remote, Deleted: gone(first, all)}); err != nil {
 		return err
 	}
 	children := map[string][]*model.Topic{}
@@ -66,23 +70,34 @@ func (t *taker) take(ctx context.Context, head Head) error {
 	return t.out.put(kindEnd, nil)
 }
 
-func (t *taker) readPositions(ctx context.Context) error {
-	all, _, err := t.Metadata.Contents()
-	if err != nil {
-		return err
+// gone names the topics that were deleted between two looks, made again or not.
+func gone(before, after catalog.Contents) (names []string) {
+	lives := make(map[string]model.Incarnation, len(after.Topics))
+	for _, topic := range after.Topics {
+		lives[topic.Name] = topic.ID
 	}
-	return t.eachExtent(ctx, all.Topics, func(r peer.LogRange, x peer.Extent) { t.extents[r] = x })
+	for _, topic := range before.Topics {
+		if lives[topic.Name] != topic.ID {
+			names = append(names, topic.Name)
+		}
+	}
+	return names
 }
 
 func (t *taker) readEnds(ctx context.Context, topics []catalog.TopicContents) (offsets int64, err error) {
 	topics = slices.Clone(topics)
 	slices.Reverse(topics) // parents last
+	var lost error
 	err = t.eachExtent(ctx, topics, func(r peer.LogRange, x peer.Extent) {
+		if end := t.extents[r].End; x.End < end && lost == nil {
+			lost = fmt.Errorf("%s/%d ended at offset %d when the backup began, and now at %d: it has lost messages, so keep the backup before this one",
+				r.Topic, r.Partition, end, x.End)
+		}
 		x.Files, x.Oldest = t.extents[r].Files, min(x.Oldest, t.extents[r].Oldest) // what went since then shows as expired
 		t.extents[r] = x
 		offsets += x.End - x.Oldest
 	})
-	return offsets, err
+	return offsets, cmp.Or(err, lost)
 }
 
 // eachExtent passes over topics that are deleted by now; copyTopic finds the same.

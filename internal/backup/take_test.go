@@ -28,11 +28,12 @@ type stage struct {
 	at      map[string]func(*stage) error
 	anew    uint64 // pages at which a WAL overtakes its reader
 	oldest  int64  // of the logs
+	end     int64  // of the logs
 	cursor  int64  // of b
 }
 
 func newStage() *stage {
-	s := &stage{members: []model.Member{{ID: "n1"}, {ID: "n2", Draining: true}}, anew: 1}
+	s := &stage{members: []model.Member{{ID: "n1"}, {ID: "n2", Draining: true}}, anew: 1, end: 1}
 	s.all.Topics = []catalog.TopicContents{
 		{Topic: model.Topic{Name: "a", ID: model.NewIncarnation(), Partitions: 1, Children: []string{"b"}}},
 		{Topic: model.Topic{Name: "b", ID: model.NewIncarnation(), Partitions: 1, Parent: "a", AttachEpoch: "e"}},
@@ -74,7 +75,7 @@ func (m member) Backlog(_ context.Context, from uint64) (peer.Backlog, error) {
 func (m member) Extent(_ context.Context, r peer.LogRange) (peer.Extent, error) {
 	position := peer.CopyFile{Name: "consumer.position", Data: fmt.Appendf(nil, "%s at read %d.", r.Topic, len(m.reads))}
 	cursor := peer.CopyFile{Name: "fanout-b.offset", Data: fmt.Appendf(nil, `{"epoch":"e","next_offset":%d}`, m.cursor)}
-	x := peer.Extent{Oldest: m.oldest, End: 1, Files: []peer.CopyFile{position, cursor}}
+	x := peer.Extent{Oldest: m.oldest, End: m.end, Files: []peer.CopyFile{position, cursor}}
 	return x, m.read("extent " + r.Topic)
 }
 
@@ -114,6 +115,7 @@ func TestBAK3WhatHappensDuringABackup(t *testing.T) {
 		{"extent b", recreate(1), "1 topics"},
 		{"frames a", recreate(0), "its children may lack messages"},
 		{"wal n1", purge, "1 messages from a/0 meanwhile that its child b may lack"},
+		{"wal n1", func(s *stage) error { s.end = 0; return nil }, "b/0 ended at offset 1 when the backup began, and now at 0"},
 		{"frames a", purge, "its child b may lack"},
 		{"metadata", func(s *stage) error { s.cursor, s.at["frames a"] = 1, purge; return nil }, "2 topics"}, // b had it before
 		{"metadata", func(s *stage) error { s.oldest = 1; return nil }, "2 topics"},                          // the original has lost it
@@ -185,5 +187,17 @@ func TestBK2AMemberThatAnswersIsNotLeftOut(t *testing.T) {
 	s.at = map[string]func(*stage) error{"wal n2": func(*stage) error { return peer.ErrUnreached }}
 	if _, err := s.Take(t.Context(), io.Discard, []string{"n2"}); err != nil {
 		t.Errorf("it is down, and not yet dead: %v", err)
+	}
+}
+
+func TestBAK3ArchiveNamesTopicsThatWereDeletedMeanwhile(t *testing.T) {
+	for at, want := range map[string]string{"never": "", "extent a": "b", "wal n1": "b", "frames a": "b"} {
+		s, next := newStage(), model.NewIncarnation()
+		s.at = map[string]func(*stage) error{at: func(s *stage) error { s.all.Topics[1].ID = next; return nil }}
+		var archive bytes.Buffer
+		_, failed := s.Take(t.Context(), &archive, nil)
+		if sum, err := verify(t, archive.Bytes()); err != nil || strings.Join(sum.Deleted, " ") != want {
+			t.Errorf("deleted and made again at %s: %q, want %q; %v, %v", at, sum.Deleted, want, failed, err)
+		}
 	}
 }

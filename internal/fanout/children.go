@@ -1,6 +1,7 @@
 package fanout
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -112,21 +113,38 @@ func (e *Engine) Cursors(_ context.Context, parent, child string) ([]peer.Cursor
 func (e *Engine) lag(parent, child *model.TopicView, p int) *peer.CursorLag {
 	k := cursorKey{parent.Name, p, child.Name}
 	l := &peer.CursorLag{Child: child.Name, Epoch: child.AttachEpoch, Partition: p, Next: notStarted}
-	if c := e.set.get(k); c != nil && c.link.same(parent, child) {
+	var hangs bool
+	c := e.set.get(k)
+	if c != nil && c.link.same(parent, child) {
 		l.Next, l.OldestPendingMS = c.next.Load(), c.head.Load() // before the high watermark: it only grows
 		if c.stream != nil {
+			hangs = c.stream.SourceHangs()
 			l.Remote = new(c.report())
 		}
 	}
+	if !hangs && e.measure(l, parent, child) {
+		return l
+	}
+	if l.Remote == nil || l.Remote.State != string(sender.SourceFailing) {
+		return nil
+	}
+	l.Next, l.HighWatermark, l.Inexact = max(l.Next, 0), c.high.Load(), true // a person has to hear of it (RC-28)
+	return l
+}
+
+// measure adds to a lag what only the disk may know; false = it does not tell.
+func (e *Engine) measure(l *peer.CursorLag, parent, child *model.TopicView) bool {
+	p := l.Partition
 	if l.Next == notStarted && child.Remote != nil && parent.OwnerOf(p) == e.opts.Node {
-		l.Next, l.Remote = e.startOf(k, child), &model.StreamReport{State: string(sender.Running)}
+		l.Next = e.startOf(cursorKey{parent.Name, p, child.Name}, child)
+		l.Remote = cmp.Or(l.Remote, &model.StreamReport{State: string(sender.Running)})
 	}
 	if l.Next == notStarted {
-		return nil
+		return false
 	}
 	high, exact, err := e.opts.Parents.Tail(parent.Name, parent.ID, p)
 	if !exact || err != nil {
-		return nil
+		return false
 	}
 	l.HighWatermark = high
 	if l.Remote != nil {
@@ -134,7 +152,7 @@ func (e *Engine) lag(parent, child *model.TopicView, p int) *peer.CursorLag {
 			l.Remote.AckFrontier = &frontier
 		}
 	}
-	return l
+	return true
 }
 
 // askOwners collects what the other owners of a parent's partitions report, each asked

@@ -129,6 +129,9 @@ func over(err error) bool {
 // run copies until ctx ends (nil) or the cursor cannot go on.
 func (c *cursor) run(ctx context.Context) error {
 	c.setBusy(true)
+	if c.logReplaced() {
+		return errForeign
+	}
 	if err := c.begin(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
@@ -198,6 +201,9 @@ func (c *cursor) step(ctx context.Context) (pauseKind, error) {
 	high, exact, err := c.look()
 	if err != nil {
 		return pauseKind{}, err
+	}
+	if c.logReplaced() {
+		return pauseKind{}, errForeign
 	}
 	caughtUp := exact && next >= high
 	if !c.mine && next > 0 {

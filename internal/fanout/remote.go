@@ -24,6 +24,17 @@ func (c *cursor) setBusy(busy bool) {
 	}
 }
 
+// logReplaced reports whether the file of a remote child has gone, or gone back, while its cursor waited: the
+// log may have begun anew. The next advance would tell too late, for the target takes the records that one
+// batch has overtaken for repeats (RC-27).
+func (c *cursor) logReplaced() bool {
+	if c.stream == nil || !c.mine || c.unsaved || c.file.held != nil {
+		return false
+	}
+	have, err := c.file.read()
+	return errors.Is(err, fs.ErrNotExist) || err == nil && have.next < c.next.Load()
+}
+
 // sendSlab is copySlab for a remote child. While it is not the stream's turn the cursor has nothing in
 // memory: what the target did not take is read again (RC-23).
 func (c *cursor) sendSlab(ctx context.Context, next int64) (pauseKind, error) {

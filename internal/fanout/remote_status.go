@@ -80,7 +80,9 @@ func remoteStatus(parent, stub *model.TopicView, reports []*peer.CursorLag) *Rem
 // listing agrees with the change that was answered before it.
 func (s *PartitionStatus) fill(l *peer.CursorLag, settings *model.RemoteChild) {
 	r := l.Remote
-	s.NextOffset, s.HighWatermark, s.AckFrontier = &l.Next, &l.HighWatermark, r.AckFrontier
+	if !l.Inexact {
+		s.NextOffset, s.HighWatermark, s.AckFrontier = &l.Next, &l.HighWatermark, r.AckFrontier
+	}
 	s.State, s.BlockedAt, s.LastSuccessAt = sender.State(r.State), r.BlockedAt, shownTime(r.LastSuccessAt)
 	if b := r.BlockedAt; b != nil && b.State == r.State && slices.Contains(settings.Skip[s.Partition], b.Offset) {
 		s.State, s.BlockedAt = sender.Running, nil

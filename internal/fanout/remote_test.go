@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -243,5 +244,79 @@ func TestRC25ALinkThatAProxyRefusesBacksOff(t *testing.T) {
 	r.pump(func() bool { r.clk.Advance(time.Second); return checks.Load() >= 5 }, "the target is checked again")
 	if took := r.clk.Now().Sub(epoch0); took < 20*time.Second { // the new remote and the new stub may each cause one
 		t.Errorf("5 checks in %v, want them 10 s apart", took)
+	}
+}
+
+func TestRC28APartitionThatCannotBeLookedAtIsFailing(t *testing.T) {
+	for name, c := range map[string]struct {
+		fault disktest.Rule
+		hangs bool
+	}{
+		"its position fails": {fault: disktest.Rule{Op: disktest.OpOpen, Path: "*fanout-*", Err: syscall.EACCES}},
+		"its log fails":      {fault: disktest.Rule{Path: "p00000", Err: syscall.EACCES}},
+		"its position hangs": {disktest.Rule{Op: disktest.OpOpen, Path: "*fanout-*"}, true},
+		"its log hangs":      {disktest.Rule{Op: disktest.OpOpen, Path: "*.log"}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, withRemote(target(func([]string) bool { return true })))
+			r.topic("p", 1)
+			r.commit("p", 0, "cold")
+			r.reopen()
+			hang, letGo := context.WithCancel(t.Context())
+			defer letGo()
+			if c.hangs {
+				c.fault.Hang = hang.Done()
+			}
+			r.fs.Fail(c.fault)
+			r.attachRemote()
+			p, _ := r.rep.Topic("p")
+			var told atomic.Pointer[Child]
+			var listings sync.WaitGroup // the early ones wait for the disk
+			r.pump(func() bool {
+				r.clk.Advance(time.Minute)
+				listings.Go(func() {
+					if got := r.e.Children(t.Context(), p)[0]; got.NeedsAttention {
+						told.Store(&got)
+					}
+				})
+				return told.Load() != nil
+			}, "the child needs attention")
+			if got := told.Load(); got.State != sender.SourceFailing || got.LagSeconds < 60 || got.LagComplete && got.LagMessages == 0 {
+				t.Errorf("listed as %+v, %+v", got, got.RemoteStatus)
+			}
+			r.fs.ClearRules()
+			letGo()
+			listings.Wait()
+			r.caughtUp("p", "c")
+		})
+	}
+}
+
+func TestRC27ALogThatIsLostUnderItsCursorIsSent(t *testing.T) {
+	const dir = dataDir + "/topics/p/p00000"
+	for name, anew := range map[string][]string{"shorter": {"a"}, "longer": {"a", "b", "c"}} {
+		t.Run(name, func(t *testing.T) {
+			var taken sync.Map
+			r := newRig(t, withRemote(target(func(keys []string) bool {
+				if _, old := taken.Load("old"); old && keys[0] != "a" {
+					t.Errorf("%v came first: a target would take what it overtook for repeats", keys)
+				}
+				taken.Store(keys[0], true)
+				return true
+			})))
+			r.topic("p", 1)
+			r.commit("p", 0, "old", "older")
+			r.attachRemote()
+			r.caughtUp("p", "c")
+			r.reopen()
+			r.pump(func() bool {
+				c := r.e.set.get(cursorKey{"p", 0, "c"})
+				return c != nil && c.high.Load() == 2
+			}, "the cursor has looked at the closed log")
+			must(t, r.fs.Rename(dir, dataDir+"/lost"))
+			r.commit("p", 0, anew...)
+			r.pump(func() bool { _, ok := taken.Load("a"); return ok }, "the new log is sent")
+			r.caughtUp("p", "c")
+		})
 	}
 }

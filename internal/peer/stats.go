@@ -122,17 +122,19 @@ type CursorLag struct {
 	OldestPendingMS int64 `json:"oldest_pending_ms,omitempty"`
 
 	Remote *model.StreamReport `json:"remote,omitempty"` // of a remote child
+	// Inexact says that the offsets are the last that a failing cursor saw, if any.
+	Inexact bool `json:"inexact,omitempty"`
 }
 
 // TotalLag is how many records the cursors are behind; a lower bound unless complete, which takes that
-// none is nil.
+// none is nil or inexact.
 func TotalLag(cursors []*CursorLag) (lag int64, complete bool) {
 	for _, c := range cursors {
 		if c != nil {
 			lag += max(c.HighWatermark-c.Next, 0)
 		}
 	}
-	return lag, !slices.Contains(cursors, nil)
+	return lag, !slices.ContainsFunc(cursors, func(c *CursorLag) bool { return c == nil || c.Inexact })
 }
 
 // Cursors reports the cursors that run on this node, of one child or of all ("").

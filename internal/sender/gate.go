@@ -38,14 +38,15 @@ func newGate(o *Options, c *remote.Client) *gate {
 // try runs a check, or returns what closed the gate if no probe is due. One that a person asked for is
 // always due.
 func (g *gate) try(ctx context.Context, asked bool, check func() error) error {
-	if !g.isOpen() {
+	probes := !g.isOpen()
+	if probes {
 		if err := g.probe.Acquire(ctx, 1); err != nil {
 			return err
 		}
-		if g.isOpen() { // by the probe before
-			g.probe.Release(1)
-		} else {
+		if probes = !g.isOpen(); probes {
 			defer g.probe.Release(1)
+		} else { // the probe before has opened it
+			g.probe.Release(1)
 		}
 		if left, cause := g.closedFor(); left > 0 && !asked {
 			return cause
@@ -53,10 +54,10 @@ func (g *gate) try(ctx context.Context, asked bool, check func() error) error {
 	}
 	err := check()
 	switch {
-	case ctx.Err() != nil: // says nothing of the remote
+	case ctx.Err() != nil, remote.ClassOf(err) == remote.Edge: // says nothing of the remote
 	case stateOf(err).ofRemote(), remote.ClassOf(err) == remote.Unavailable:
 		g.close(err)
-	default:
+	case probes: // another check is older than what may have closed the gate meanwhile
 		g.mu.Lock()
 		defer g.mu.Unlock()
 		g.open, g.cause, g.until, g.failures = true, nil, time.Time{}, 0

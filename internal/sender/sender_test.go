@@ -103,3 +103,21 @@ func TestRC8TheWorstStateIsShown(t *testing.T) {
 		}
 	}
 }
+
+func TestRC25OnlyAProbeThatTheRemoteAnswersOpensTheGate(t *testing.T) {
+	clk := clock.NewFake(time.Unix(1e9, 0))
+	g := &gate{opts: &Options{Clock: clk}, probe: semaphore.NewWeighted(1), open: true}
+	throttled := &remote.Failure{Class: remote.Throttled, RetryAfter: time.Minute}
+	_ = g.try(t.Context(), false, func() error { g.close(throttled); return nil })
+	if g.isOpen() {
+		t.Error("a check that was under way undid the Retry-After of a batch")
+	}
+	g.close(throttled)
+	clk.Advance(time.Minute)
+	if _ = g.try(t.Context(), false, func() error { return &remote.Failure{Class: remote.Edge} }); g.isOpen() {
+		t.Error("the page of a proxy let all links at the remote at once")
+	}
+	if err := g.try(t.Context(), false, func() error { return nil }); err != nil || !g.isOpen() {
+		t.Errorf("the next link's probe: %v, open %t; want it made at once", err, g.isOpen())
+	}
+}

@@ -13,7 +13,7 @@ import (
 )
 
 // Stream sends one partition of a parent to the target of one remote child. It keeps no record between
-// two turns. Report is for anybody; the rest belongs to one goroutine.
+// two turns. Report and SourceHangs are for anybody; the rest belongs to one goroutine.
 type Stream struct {
 	link      *link
 	partition int
@@ -60,7 +60,7 @@ func (st *Stream) Report() model.StreamReport {
 		State: string(Worse(link.state, st.state)), BlockedAt: st.blocked, VerifiedAt: link.verified, LastSuccessAt: st.accepted,
 	}
 	now, since := st.link.s.opts.Clock.Now(), st.failing
-	if since.IsZero() && now.Sub(st.busy) >= sourceGrace {
+	if since.IsZero() && st.hangs(now) {
 		since = st.busy
 	}
 	if !since.IsZero() {
@@ -71,6 +71,17 @@ func (st *Stream) Report() model.StreamReport {
 		}
 	}
 	return r
+}
+
+// SourceHangs reports whether the cursor's disk does not answer: who asks it more waits as well.
+func (st *Stream) SourceHangs() bool {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return st.hangs(st.link.s.opts.Clock.Now())
+}
+
+func (st *Stream) hangs(now time.Time) bool {
+	return !st.busy.IsZero() && now.Sub(st.busy) >= sourceGrace
 }
 
 // SetSourceFailing is to be told whether the cursor fails to read its log or to keep its position (RC-28).

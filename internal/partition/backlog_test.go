@@ -81,7 +81,7 @@ func TestQ35DamageHidesNoOtherRecord(t *testing.T) {
 	}
 	r.open()
 	for second, want := range []int64{0, 1, 2, 3, 4, 4, 6, 7, 8, 9} { // the damaged one may be as late as the next
-		if got, err := r.OffsetAt(t.Context(), began.Add(time.Duration(second) * time.Second).UnixMilli()); err != nil || got != want {
+		if got, err := r.OffsetAt(t.Context(), began.Add(time.Duration(second)*time.Second).UnixMilli()); err != nil || got != want {
 			t.Errorf("second %d: offset %d, %v; want %d", second, got, err, want)
 		}
 	}

@@ -261,7 +261,8 @@ func (p *planner) mended(c *part) (on []int, reason model.MoveReason) {
 		on = p.without(c, on, holders)
 		reason = model.MoveReplicas
 	}
-	urgent := c.short() || c.led && !slices.Contains(on, c.leader) || slices.ContainsFunc(holders, func(h int) bool { return !slices.Contains(on, h) })
+	leaderGoes := c.led && (!slices.Contains(on, c.leader) || p.hosts[c.leader].draining)
+	urgent := c.short() || leaderGoes || slices.ContainsFunc(holders, func(h int) bool { return !slices.Contains(on, h) })
 	replace, sick := p.sick[model.PartitionKey{Topic: c.view.Name, Partition: c.index}]
 	for i, h := range on {
 		if p.stays(h, urgent) && !p.holdsUp(c, on, h) && !(replace && c.lacks(p.hosts[h].id)) {

@@ -44,6 +44,17 @@ func TestPlanMovesWhatANewcomerNeeds(t *testing.T) {
 	}
 }
 
+// A leader that leaves cannot wait for a dead copy: one plan replaces both.
+func TestPlanReplacesADeadCopyWithADrainingLeader(t *testing.T) {
+	w := &world{hosts: hostsOf("a", "b", "c", "d")}
+	w.put(w.topic(2, "a"), 0, model.ReplicaSet{Leader: "a", Replicas: []string{"a", "b"},
+		InSync: []model.Volume{{Node: "a", Instance: model.ID{1}}, {Node: "b", Instance: model.ID{1}}}})
+	w.host("a").draining, w.host("b").condition = true, dead
+	if wishes := plan(w.hosts, w.topics, nil, movesMax); len(wishes) != 1 || !slices.Equal(wishes[0].replicas, []string{"c", "d"}) {
+		t.Errorf("%+v, want it on c and d", wishes)
+	}
+}
+
 // At most eight partitions are on their way; while they are, a plan adds nothing, and the next
 // one sets out when one arrives.
 func TestPlanBoundsWhatIsOnItsWay(t *testing.T) {

@@ -112,6 +112,11 @@ func TestLeaderOutsideThePeerList(t *testing.T) {
 	w.start(3)
 	w.start(4)
 	w.settled(5)
+	first := w.leader()
+	away := []int{(first + 1) % 3, (first + 2) % 3} // or Raft would pass the lead among the first three
+	for _, i := range away {
+		w.stop(i)
+	}
 	w.eventually(func() bool {
 		if w.leader() >= 3 {
 			return true
@@ -119,6 +124,10 @@ func TestLeaderOutsideThePeerList(t *testing.T) {
 		_ = w.store(w.leader()).TransferLeadership(context.Background())
 		return false
 	}, "a leader that no peer list names")
+	for _, i := range away {
+		w.open(i, false)
+	}
+	w.settled(5)
 	lead := w.leader()
 	for i := range 5 {
 		w.cut(i, 5, dropped) // stages, and never gets through

@@ -24,8 +24,7 @@ type relay struct {
 	cut   atomic.Bool
 	wg    sync.WaitGroup
 
-	mu   sync.Mutex
-	outs map[string]*net.UDPConn // by client address
+	outs map[string]*net.UDPConn // by client address; forward's
 }
 
 func newRelay(t testing.TB, back string) *relay {
@@ -38,11 +37,6 @@ func newRelay(t testing.TB, back string) *relay {
 	r.wg.Go(r.forward)
 	t.Cleanup(func() {
 		_ = front.Close()
-		r.mu.Lock()
-		for _, out := range r.outs {
-			_ = out.Close()
-		}
-		r.mu.Unlock()
 		r.wg.Wait()
 	})
 	return r
@@ -51,13 +45,17 @@ func newRelay(t testing.TB, back string) *relay {
 func (r *relay) addr() string { return r.front.LocalAddr().String() }
 
 func (r *relay) forward() {
+	defer func() { // here, where no more are opened
+		for _, out := range r.outs {
+			_ = out.Close()
+		}
+	}()
 	buf := make([]byte, 64<<10)
 	for {
 		n, from, err := r.front.ReadFromUDP(buf)
 		if err != nil {
 			return
 		}
-		r.mu.Lock()
 		out := r.outs[from.String()]
 		if out == nil {
 			to, err := net.ResolveUDPAddr("udp", r.back)
@@ -65,13 +63,11 @@ func (r *relay) forward() {
 				out, err = net.DialUDP("udp", nil, to)
 			}
 			if err != nil {
-				r.mu.Unlock()
 				return
 			}
 			r.outs[from.String()] = out
 			r.wg.Go(func() { r.backward(out, from) })
 		}
-		r.mu.Unlock()
 		if !r.cut.Load() {
 			_, _ = out.Write(buf[:n])
 		}

@@ -143,6 +143,9 @@ func (c *Consumer) scan(t *topic, v *model.TopicView) error {
 			continue
 		}
 		err := c.from(t, v, p)
+		if errors.Is(err, model.ErrNotOwner) {
+			continue // it has gone to another node since v
+		}
 		if err != nil && ofDisk(err) {
 			c.avoid(t, p, err)
 			continue

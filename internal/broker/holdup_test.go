@@ -186,3 +186,19 @@ func TestNoPositionHidesNewRecords(t *testing.T) {
 		t.Errorf("after a restart %v, want %v", got, want)
 	}
 }
+
+// A partition goes to another node between a consume's look at the topic and its scan.
+func TestRS9AConsumePassesOverAPartitionThatHasJustGone(t *testing.T) {
+	r := newRig(t)
+	now := view("orders", 2)
+	before := *now
+	now.Owners = []string{"another", before.Owners[1]}
+	r.create(now)
+	for range 2 { // each partition is the first once
+		r.commit("orders", 1, "a")
+		c := r.b.Consumer(ConsumeRequest{Topic: "orders", Partition: -1, Max: 1})
+		if err := c.scan(r.b.entry("orders"), &before); err != nil || len(c.got) != 1 {
+			t.Errorf("%v, %v", payloads(c.got), err)
+		}
+	}
+}

@@ -3,6 +3,8 @@ package node
 import (
 	"context"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/narad-mq/narad/internal/access"
 	"github.com/narad-mq/narad/internal/controller"
 	"github.com/narad-mq/narad/internal/disk"
@@ -13,7 +15,6 @@ import (
 	"github.com/narad-mq/narad/internal/telemetry"
 	"github.com/narad-mq/narad/internal/topics"
 	"github.com/narad-mq/narad/internal/users"
-	"github.com/prometheus/client_golang/prometheus"
 )
 
 func (n *Node) listen(context.Context) error {

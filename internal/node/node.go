@@ -152,6 +152,9 @@ func (n *Node) Close() error {
 	if n.api != nil {
 		n.api.Stop() // balancers look elsewhere from here on
 	}
+	if n.recovered.Load() {
+		n.awaitRejoined()
+	}
 	closePart(&c, "stop the leader's duties", n.controller)
 	n.handOver()         // before the drain: the others go on without an election
 	if n.router != nil { // it has served consumers

@@ -30,7 +30,6 @@ func (b *Broker) Extent(ctx context.Context, r peer.LogRange) (x peer.Extent, er
 	if x.Files, err = replica.ReadBeside(b.opts.FS, pt.Dir()); err != nil {
 		return x, err
 	}
-	x.End = pt.Log().End()
 	ctx, cancel := context.WithTimeout(ctx, extentWait)
 	defer cancel()
 	if l := pt.Leader(); l != nil {
@@ -38,6 +37,7 @@ func (b *Broker) Extent(ctx context.Context, r peer.LogRange) (x peer.Extent, er
 			return x, err
 		}
 	}
+	x.End = pt.Log().End()
 	for {
 		changed, err := b.Changed(r.Topic, r.Incarnation, r.Partition)
 		if err != nil || pt.Log().HighWatermark() >= x.End {

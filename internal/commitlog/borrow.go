@@ -34,6 +34,12 @@ func (c Chunk) First() int64 {
 	return c.Next
 }
 
+// Salt is that of the chunk's segment.
+func (c Chunk) Salt() uint64 {
+	segment, _ := parseSegmentHeader(c.Header[:])
+	return segment.salt
+}
+
 // loadOrBorrow is load for a reader below the high watermark end. The stretch that an error names ends
 // where a copy has records again.
 func (l *Log) loadOrBorrow(offset, end int64) ([]Stored, error) {

@@ -69,8 +69,9 @@ type Log struct {
 	write sync.Mutex // serialises whatever changes files or the high watermark; held across I/O; guards tail
 	tail  tail
 
-	sweep   sync.Mutex // one Sweep or DropBefore at a time; guards retired
+	sweep   sync.Mutex // one Sweep or DropBefore at a time; guards what follows
 	retired []int64    // bases of the segments that are out of view and whose files are to go, ascending
+	starts  []int64    // marks that are in the directory, see startSuffix
 
 	mu   sync.Mutex // guards view and every handle's refs; never held across I/O
 	view view

@@ -28,10 +28,12 @@ func Open(opt Options) (*Log, error) {
 }
 
 func (l *Log) recover() error {
-	segs, err := listSegments(l.opt.FS, l.opt.Dir)
+	infos, err := l.opt.FS.List(l.opt.Dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	segs := segmentsIn(infos)
+	l.starts = startsIn(infos)
 	b, err := readHWM(l.opt.FS, l.opt.Dir)
 	if err != nil {
 		return err
@@ -60,6 +62,9 @@ func (l *Log) recover() error {
 	}
 	if len(segs) == 0 {
 		segs = []segment{{idx: newIndex(0)}}
+	}
+	if l.opt.Copied {
+		segs = l.withLostStart(segs)
 	}
 	l.view.segs = segs
 	l.oldest.Store(segs[0].base)

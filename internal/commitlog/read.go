@@ -217,6 +217,10 @@ func (l *Log) plan(offset int64) (plan, error) {
 		return plan{}, &model.AgedOutError{Offset: offset, Oldest: l.oldest.Load()}
 	}
 	p := plan{base: s.base, end: l.behind(s), limit: s.size, cuts: l.view.cuts}
+	if s.size == 0 && s != l.view.active() { // it may have no file
+		l.mu.Unlock()
+		return plan{}, &DamageError{Offset: offset, Next: p.end}
+	}
 	if s.idx == nil {
 		s.idx = newIndex(s.base)
 	}

@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/narad-mq/narad/internal/disk"
@@ -203,10 +204,18 @@ func (l *Log) detach(n int) []segment {
 // unlink removes the files of expired segments, oldest first, and makes that durable. It stops
 // at the first that cannot be removed: the next open must find no hole. Caller holds sweep.
 func (l *Log) unlink(dir disk.Dir) (err error) {
+	err = l.markStart(dir)
+	full := errors.Is(err, syscall.ENOSPC) // then the segments go first, which makes room
+	if full {
+		err = nil
+	}
 	for len(l.retired) > 0 && err == nil {
 		if err = l.removeOwn(dir, l.retired[0]); err == nil {
 			l.retired = l.retired[1:]
 		}
+	}
+	if full && err == nil {
+		err = l.markStart(dir)
 	}
 	if err = errors.Join(err, dir.Sync(), dir.Close()); err != nil {
 		l.warn("storage: retention could not delete segments", "segments", len(l.retired), "err", err)

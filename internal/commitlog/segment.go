@@ -50,10 +50,10 @@ type handle struct {
 // listSegments returns the segments of a directory, ascending.
 func listSegments(fsys disk.FS, dir string) ([]segment, error) {
 	infos, err := fsys.List(dir)
-	if err != nil {
-		return nil, err
-	}
-	var segs []segment
+	return segmentsIn(infos), err
+}
+
+func segmentsIn(infos []disk.Info) (segs []segment) {
 	for _, i := range infos {
 		base, ok := parseSegmentName(i.Name)
 		if !ok || i.IsDir {
@@ -63,7 +63,7 @@ func listSegments(fsys disk.FS, dir string) ([]segment, error) {
 		segs = append(segs, segment{base: base, size: i.Size, first: at, last: at})
 	}
 	slices.SortFunc(segs, func(a, b segment) int { return int(min(max(a.base-b.base, -1), 1)) })
-	return segs, nil
+	return segs
 }
 
 // setAside renames a segment that is not this log's out of its way. It stays on the disk.

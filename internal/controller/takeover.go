@@ -55,7 +55,7 @@ func (p present) noneLeft(s *model.ReplicaSet) bool {
 
 // empty is a set that begins anew on the volume that its leader has now, with whatever is there.
 func (p present) empty(s model.ReplicaSet) model.ReplicaSet {
-	s.InSync, s.Eligible, s.Recovered = []model.Volume{{Node: s.Leader, Instance: p[s.Leader]}}, nil, s.Epoch+1
+	s.InSync, s.Eligible, s.Recovered, s.Used = []model.Volume{{Node: s.Leader, Instance: p[s.Leader]}}, nil, s.Epoch+1, false
 	return s
 }
 

@@ -32,6 +32,7 @@ type ReplicaSet struct {
 	MinInSync int `json:"min_in_sync,omitempty"`
 
 	Recovered uint64 `json:"recovered,omitempty"` // epoch at which it last went on from a copy out of sync (RS-15)
+	Used      bool   `json:"used,omitempty"`      // it has had a message; not set = that is not known (RS-4c)
 	Pinned    bool   `json:"pinned,omitempty"`    // its move was aborted: it does not move for balance (MV-4)
 }
 

@@ -153,7 +153,7 @@ func (p *Partition) Purge(ctx context.Context, q model.PurgeRequest, needed func
 	swept, err := p.log.Purge(min(unsettled, needed()))
 	done.FreedBytes, done.Kept = swept.Bytes, max(0, end-p.log.OldestOffset())
 	if l := p.leader.Load(); l != nil && (err == nil || swept.Segments > 0) {
-		err = errors.Join(err, l.Purged(), l.Flush(ctx))
+		err = errors.Join(err, l.Flush(ctx))
 	}
 	return done, err
 }

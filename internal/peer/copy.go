@@ -23,8 +23,8 @@ const (
 )
 
 // CopyStep is what the leader of a partition asks of one copy. All of it depends on where the copy
-// is: at At, or nothing changes. Files do not move it, so Seq keeps them in order. Thus a step does no
-// harm when it comes late, or twice.
+// is: at At, or nothing changes. Files do not move it, and it may come to a place twice, so Seq keeps steps in order.
+// Thus a step does no harm when it comes late, or twice.
 type CopyStep struct {
 	Topic       string
 	Incarnation model.Incarnation
@@ -36,7 +36,7 @@ type CopyStep struct {
 
 	At    commitlog.Place
 	Cut   bool            // give up what is behind To; with an At that is nowhere, only tell whether there is any
-	To    commitlog.Place // only with Cut
+	To    commitlog.Place // with Cut; else, with an At that is nowhere: tell whether anything behind it is committed
 	Chunk commitlog.Chunk // append this; empty = nothing
 
 	Packed bool // on the way: the frames are compressed

@@ -79,14 +79,8 @@ func (f *follower) lend(from, until int64) (c commitlog.Chunk, silent time.Durat
 		return c, began.Sub(out.since), errUnheard
 	}
 	err = errUnheard
-	if m, ok := l.n.member(f.volume.Node); ok && known {
-		c, err = l.n.opts.Sender.ReadCopy(l.n.ctx, m.Addr, peer.CopyRead{
-			Epoch: set.Epoch, Recovered: set.Recovered, Volume: f.volume.Instance,
-			LogRange: peer.LogRange{Topic: l.key.Topic, Incarnation: l.id, Partition: l.key.Partition, From: from, Until: until},
-		})
-	}
-	if err == nil {
-		_, err = c.Check(l.id, l.key.Partition, 0)
+	if known {
+		c, err = f.read(set, from, until)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -98,5 +92,22 @@ func (f *follower) lend(from, until int64) (c commitlog.Chunk, silent time.Durat
 	return c, began.Sub(f.outage.since), err
 }
 
-// Lend reads for a leader whose own log is damaged. It holds up no step.
+// read asks the copy for the first frames of a range of its log.
+func (f *follower) read(set *model.ReplicaSet, from, until int64) (commitlog.Chunk, error) {
+	l := f.l
+	m, ok := l.n.member(f.volume.Node)
+	if !ok {
+		return commitlog.Chunk{}, errNoMember
+	}
+	c, err := l.n.opts.Sender.ReadCopy(l.n.ctx, m.Addr, peer.CopyRead{
+		Epoch: set.Epoch, Recovered: set.Recovered, Volume: f.volume.Instance,
+		LogRange: peer.LogRange{Topic: l.key.Topic, Incarnation: l.id, Partition: l.key.Partition, From: from, Until: until},
+	})
+	if err == nil {
+		_, err = c.Check(l.id, l.key.Partition, 0)
+	}
+	return c, err
+}
+
+// Lend reads for a leader whose own log lacks records. It holds up no step.
 func (c *Copy) Lend(from, until int64) (commitlog.Chunk, error) { return c.log.Lend(from, until) }

@@ -57,7 +57,8 @@ func (l *Leader) settled() error {
 			return l.ended
 		case l.short() != nil:
 			return l.short()
-		case l.lead.Commits() && !l.lostEnd && l.lead.Committed >= l.log.End():
+		case l.lead.Commits() && l.endKnown() && l.lead.Committed >= l.log.End():
+			l.ending = endFixed
 			return nil
 		}
 		l.moved.Wait()

@@ -71,7 +71,7 @@ func (c *Copy) Take(s *peer.CopyStep) peer.CopyAnswer {
 		return peer.CopyAnswer{Status: peer.CopyUnable} // overtaken: its files may be older than those here
 	}
 	c.epoch, c.seq = s.Epoch, s.Seq
-	if s.Cut && s.At == nowhere() && c.holdsFrom(s.To.End) {
+	if s.At == nowhere() && c.ahead(s) {
 		return peer.CopyAnswer{Status: peer.CopyAhead, Place: c.log.Place()}
 	}
 	err := c.step(s)
@@ -90,9 +90,12 @@ func (c *Copy) Take(s *peer.CopyStep) peer.CopyAnswer {
 	return a
 }
 
-// holdsFrom reports whether the copy could send a record at an offset, or behind it.
-func (c *Copy) holdsFrom(offset int64) bool {
-	chunk, err := c.log.Frames(nil, max(offset, c.log.OldestOffset()), 1)
+// ahead answers the question of a step, see follower.question.
+func (c *Copy) ahead(s *peer.CopyStep) bool {
+	if !s.Cut {
+		return s.To.Salt != 0 && c.log.HighWatermark() > s.To.End
+	}
+	chunk, err := c.log.Frames(nil, max(s.To.End, c.log.OldestOffset()), 1)
 	return err == nil && len(chunk.Frames) > 0
 }
 

@@ -3,10 +3,8 @@ package replica
 import (
 	"context"
 	"fmt"
-	"path"
 	"slices"
 
-	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/model"
 )
 
@@ -53,30 +51,4 @@ func (l *Leader) Inherited() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.lead.Began
-}
-
-// purgedFile lies beside a log whose storage was purged: a disk.EncodeFact of the oldest offset that
-// was left. By it a later leader has a copy drop the same that was away at the time.
-const purgedFile = "purged.offset"
-
-func purgedMagic() [4]byte { return [4]byte{'N', 'P', 'G', '1'} }
-
-// Purged is Trimmed for what no retention would remove from a copy that misses it.
-func (l *Leader) Purged() error {
-	fact := disk.EncodeFact(purgedMagic(), l.log.OldestOffset())
-	defer l.Trimmed()
-	return disk.WriteFileAtomic(l.n.opts.FS, path.Join(l.dir, purgedFile), fact[:])
-}
-
-// purged is how far the last purge went. Where that cannot be read, copies keep what they have.
-func (l *Leader) purged() int64 {
-	oldest := l.log.OldestOffset()
-	if oldest == 0 {
-		return 0
-	}
-	b, err := disk.ReadFile(l.n.opts.FS, path.Join(l.dir, purgedFile), disk.FactSize)
-	if to, ok := disk.DecodeFact(purgedMagic(), b); err == nil && ok {
-		return min(to, oldest)
-	}
-	return 0
 }

@@ -85,15 +85,10 @@ func (f *follower) step() (s peer.CopyStep, ok bool, err error) {
 	}
 	s = peer.CopyStep{
 		Topic: l.key.Topic, Partition: l.key.Partition, Incarnation: l.id, Epoch: l.lead.Set.Epoch, Volume: f.volume.Instance,
-		At: f.place, Committed: l.lead.Committed, Oldest: l.trimmed, Recovered: l.lead.Set.Recovered,
+		At: f.place, Committed: l.lead.Committed, Oldest: oldest, Recovered: l.lead.Set.Recovered,
 	}
-	if f.placed && f.place.End < oldest {
-		s.Oldest = oldest // nothing is left here that it could go on from
-	}
-	if !f.placed && l.lostEnd && f.mayLead() {
-		s.Cut, s.To.End = true, l.log.Held()
-	} else if !f.placed && f.mayHaveAll() {
-		s.Cut = true // asks for any record at all
+	if !f.placed {
+		s.Cut, s.To = f.question()
 	}
 	placed, cut, most := f.placed, f.cut, chunkMax
 	f.telling = f.told // unless the step carries the files
@@ -133,19 +128,8 @@ func (f *follower) step() (s peer.CopyStep, ok bool, err error) {
 }
 
 // answered takes what became of a step and reports whether the copy is to be left alone for
-// a moment.
-func (f *follower) answered(s *peer.CopyStep, a *peer.CopyAnswer) (rest bool) {
-	var cut *commitlog.Place
-	if a.Status == peer.CopyElsewhere {
-		mine, err := f.l.segmentsTo(a.Segments)
-		if err != nil {
-			f.l.n.warn.Warn(f.l.n.opts.Logger, "segments "+f.l.key.String(), "cannot read what this partition's log consists of", "err", err)
-			return true
-		}
-		if to := meet(mine, a, f.l.log.OldestOffset()); to != a.Place {
-			cut = &to
-		}
-	}
+// a moment. cut is what locate said of a copy that is elsewhere.
+func (f *follower) answered(a *peer.CopyAnswer, cut *commitlog.Place) (rest bool) {
 	l := f.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -182,31 +166,6 @@ func (f *follower) answered(s *peer.CopyStep, a *peer.CopyAnswer) (rest bool) {
 	}
 	f.confirmed = f.place.End // less than before, if its disk lost records
 	return false
-}
-
-// segmentsTo lists this log's segments, newest first, as far back as a copy tells of its own.
-func (l *Leader) segmentsTo(copy []commitlog.SegmentID) ([]commitlog.SegmentID, error) {
-	for limit := segmentsMax; ; limit *= 4 {
-		mine, err := l.log.Segments(limit)
-		if n := len(copy); err != nil || n == 0 || len(mine) < limit || mine[len(mine)-1].Base <= copy[n-1].Base {
-			return mine, err
-		}
-	}
-}
-
-// meet is the place to which a copy goes back so that it can be brought on from there: the newest
-// one in common. Without one, because the old segments of either are gone, it is the last one of its own
-// before the younger log begins; a copy that ends before the leader's log does is left there, and
-// drops all.
-func meet(mine []commitlog.SegmentID, copy *peer.CopyAnswer, oldest int64) commitlog.Place {
-	if common, ok := commitlog.Common(mine, copy.Segments); ok {
-		return common
-	}
-	n := len(copy.Segments)
-	if n == 0 || copy.Place.End <= oldest {
-		return copy.Place
-	}
-	return commitlog.Place{End: max(oldest, copy.Segments[n-1].Base)}
 }
 
 // files are the small files beside the log that the copy does not have as they are.

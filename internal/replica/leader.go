@@ -29,22 +29,25 @@ type Leader struct {
 	soon    atomic.Bool  // there will be news in a moment
 	appends atomic.Int64 // since when a commit is on its way to this node's disk, Unix ms; 0 = none is
 
+	locating sync.Mutex // held while a copy's log is held against this one; taken before mu
+
 	marking sync.Mutex    // held while the directory is marked as recovered
 	marked  atomic.Uint64 // with which epoch it was
 
-	mu      sync.Mutex // guards what follows; never held while a disk or a node is waited for
-	moved   sync.Cond  // the high watermark, the record, or ended
-	lead    Lead
-	copies  []*follower
-	asked   *model.ReplicaSet // proposed, and not decided yet
-	leaving bool              // the lead is about to be handed over
-	gaveWay bool              // it was to be, for this node's log is damaged
-	lostEnd bool              // the log has lost its last records, and another copy may have them
-	ended   error
-	news    int   // counts what else copies are to know: files beside the log, and what is gone
-	flushed int   // the news without which no copy comes into sync
-	trimmed int64 // how far retention went here: copies keep no more. What is gone otherwise, they keep
-	fresh   bool  // the next commit begins a segment: this stint has none yet
+	mu        sync.Mutex // guards what follows; never held while a disk or a node is waited for
+	moved     sync.Cond  // the high watermark, the record, or ended
+	lead      Lead
+	minInSync int // of the topic; see needed
+	ending    ending
+	copies    []*follower
+	asked     *model.ReplicaSet // proposed, and not decided yet
+	leaving   bool              // the lead is about to be handed over
+	gaveWay   bool              // it was to be, for this node's log is damaged
+	lostEnd   bool              // the log has lost its last records, and another copy may have them
+	ended     error
+	news      int  // counts what else copies are to know: files beside the log, and what is gone
+	flushed   int  // the news without which no copy comes into sync
+	fresh     bool // the next commit begins a segment: this stint has none yet
 }
 
 // Lead begins to lead a partition whose record has a replica set. The log was opened for it
@@ -54,7 +57,6 @@ type Leader struct {
 func (n *Node) Lead(key model.PartitionKey, id model.Incarnation, since *atomic.Uint64, dir string, log *commitlog.Log, handOver func(l *Leader, to string)) (*Leader, error) {
 	l := &Leader{n: n, key: key, id: id, since: since, dir: dir, log: log, handOver: handOver}
 	l.moved.L = &l.mu
-	l.trimmed = l.purged()
 	l.lead = Lead{Self: n.opts.Self, Confirmed: l.confirmed, Silent: l.silent}
 	l.Update()
 	log.BorrowFrom(l.Borrow)
@@ -99,7 +101,7 @@ func (l *Leader) Update() {
 		l.end(fmt.Errorf("%w: %s is led by %q", model.ErrNotOwner, l.key, v.OwnerOf(l.key.Partition)))
 		return
 	}
-	l.lead.MinInSync = v.MinCopiesOf(set)
+	l.minInSync = v.MinCopiesOf(set)
 	if l.lead.Set == nil || set.Epoch > l.lead.Set.Epoch+1 {
 		l.begin(set)
 	} else if set.Epoch == l.lead.Set.Epoch+1 {
@@ -121,7 +123,7 @@ func (l *Leader) Deposed() bool {
 func (l *Leader) begin(set *model.ReplicaSet) {
 	l.lead.Set, l.lead.Pending, l.lead.Undecided, l.asked, l.fresh = set, nil, set.Epoch <= l.since.Load(), nil, true
 	l.lead.Began, l.lead.End, l.lead.Committed = l.log.End(), l.log.End(), l.log.HighWatermark()
-	l.lostEnd = l.log.Held() < l.lead.Committed
+	l.lostEnd = l.log.Held() < l.lead.Committed || set.Used && l.lead.End == 0
 	for _, f := range l.copies {
 		f.gone = true
 	}
@@ -182,7 +184,7 @@ func (l *Leader) confirmed(v model.Volume) int64 {
 
 func (l *Leader) silent(v model.Volume) bool {
 	f := l.follower(v)
-	return f != nil && !f.owes.IsZero() && l.n.opts.Clock.Now().Sub(f.owes) >= silentAfter && !l.spares(f)
+	return f != nil && !f.owes.IsZero() && l.n.opts.Clock.Now().Sub(f.owes) >= silentAfter
 }
 
 // decide moves the high watermark as far as it may go, and proposes the change of the record
@@ -195,6 +197,7 @@ func (l *Leader) decide() {
 		// Nobody has them. A change of nothing wakes those who wait for this leader.
 		l.lostEnd, l.lead.Undecided = false, true
 	}
+	l.lead.MinInSync = l.needed()
 	l.certain.Store(!l.lead.Undecided && !l.lostEnd)
 	to := l.lead.CommitTo()
 	for _, f := range l.copies {
@@ -225,7 +228,7 @@ func (l *Leader) decide() {
 	}
 	next, ok := l.lead.Next(known)
 	switch {
-	case !ok:
+	case !ok && !l.hidesUse():
 	case next.Leader != l.lead.Set.Leader:
 		if !l.leaving {
 			l.leaving = l.n.spawn(func() { l.handOver(l, next.Leader) })
@@ -242,6 +245,7 @@ func (l *Leader) decide() {
 
 // propose asks for a change of the record until it has another epoch. Caller holds mu.
 func (l *Leader) propose(next *model.ReplicaSet) {
+	next.Used = next.Used || l.lead.Committed > 0
 	l.asked = next
 	l.n.changes.add(l.n, l)
 }
@@ -314,11 +318,10 @@ func (l *Leader) Touched() {
 	})
 }
 
-// Trimmed says that retention removed something: copies keep no more than their leader.
+// Trimmed says that retention or a purge removed something: copies keep no more than their leader.
 func (l *Leader) Trimmed() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.trimmed = l.log.OldestOffset()
 	l.tell()
 }
 

@@ -244,15 +244,23 @@ func TestDamagedLeaderGivesWay(t *testing.T) {
 	})
 }
 
-// One partition whose old segments hang keeps no other from being copied to the same node.
+// One partition whose old segments hang keeps no other from being copied to the same node. Of one segment
+// the frames are read first, of two a header.
 func TestHungReadHoldsUpNoOtherCopy(t *testing.T) {
+	hungRead(t, 1)
+	hungRead(t, 2)
+}
+
+func hungRead(t *testing.T, segments int) {
 	inBubble(t, []string{"a", "b"}, []string{"a"}, func(p *pair) {
-		p.lead()
-		p.commit(1)
-		p.leader.End(model.ErrLogClosed)
-		synctest.Wait() // for its last request
-		p.must(p.log.Close())
-		p.open(0)
+		for range segments { // each stint begins a segment
+			p.lead()
+			p.commit(1)
+			p.leader.End(model.ErrLogClosed)
+			synctest.Wait() // for its last request
+			p.must(p.log.Close())
+			p.open(0)
+		}
 		hang := make(chan struct{})
 		p.sim.Fail(disktest.Rule{Op: disktest.OpRead, Path: "*.log", Hang: hang})
 		p.join("b", disktest.NewSim(2), 0)
@@ -268,7 +276,7 @@ func TestHungReadHoldsUpNoOtherCopy(t *testing.T) {
 		p.lead()
 		pass(5 * time.Second)
 		if b.log.End() != 1 {
-			t.Error("the other partition has no copy")
+			t.Errorf("%d segments: the other partition has no copy", segments)
 		}
 		first.End(model.ErrLogClosed)
 		close(hang)

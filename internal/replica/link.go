@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/clock"
+	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/peer"
 )
 
@@ -180,11 +181,10 @@ func (k *link) send(batch []*follower, q *queue) int {
 	}
 	well := true
 	for i, f := range whose {
-		if f.answered(&steps[i], &answers[i]) {
+		if a := &answers[i]; a.Status == peer.CopyElsewhere && a.Place != f.l.log.Place() {
+			k.n.spawn(func() { k.locate(f, a) })
+		} else if !k.goOn(f, a, nil) {
 			well = false
-			k.rest(f)
-		} else {
-			k.again(whose[i : i+1])
 		}
 	}
 	if well {
@@ -193,6 +193,27 @@ func (k *link) send(batch []*follower, q *queue) int {
 		k.mu.Unlock()
 	}
 	return bytes
+}
+
+// locate finds out where a copy that is elsewhere goes on. That reads old segments, so no other waits for it.
+func (k *link) locate(f *follower, a *peer.CopyAnswer) {
+	cut, err := f.locate(a)
+	if err != nil {
+		k.n.warn.Warn(k.n.opts.Logger, "locate "+f.l.key.String(), "a copy is not brought up to date: its log cannot be held against the leader's",
+			"topic", f.l.key.Topic, "partition", f.l.key.Partition, "copy", k.node, "err", err)
+		a.Status = peer.CopyUnable
+	}
+	k.goOn(f, a, cut)
+}
+
+// goOn gives a follower its answer, and queues it again: at once, or else after a rest.
+func (k *link) goOn(f *follower, a *peer.CopyAnswer, cut *commitlog.Place) (atOnce bool) {
+	if f.answered(a, cut) {
+		k.rest(f)
+		return false
+	}
+	k.again([]*follower{f})
+	return true
 }
 
 var errNoMember = errors.New("no such member is on record")

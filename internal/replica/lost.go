@@ -9,7 +9,7 @@ import (
 )
 
 // Nobody looks at the copies of an idle partition, so one whose disk has lost committed records may
-// come to lead. It finds that out by its own files, or from a copy that refuses to be cut (RS-4a).
+// come to lead. It finds that out by its own files, by the record, or from a copy (RS-4a).
 
 // nowhere is a place that no log is at.
 func nowhere() commitlog.Place { return commitlog.Place{End: -1} }
@@ -27,15 +27,32 @@ func (l *Leader) unheard(copies []model.Volume) bool {
 	})
 }
 
-// mayHaveAll reports whether the leader began with nothing, and a copy that may lead has yet to say that it
-// had nothing either. What it has may be committed without its knowing (RS-4c). Caller holds the leader's lock.
-func (f *follower) mayHaveAll() bool { return f.l.lead.Began == 0 && f.confirmed < 0 && f.mayLead() }
+// question is what a copy is asked beside where it is: whether it has any record behind a place, or one that
+// it knows as committed. Then it has the newer positions too, and is to lead. Caller holds the leader's lock.
+func (f *follower) question() (anyRecord bool, behind commitlog.Place) {
+	switch l := f.l; {
+	case !f.mayLead() || !l.lostEnd && f.confirmed >= 0:
+		return false, behind
+	case l.lostEnd || l.lead.Began == 0:
+		return true, commitlog.Place{End: l.log.Held()}
+	default:
+		return false, l.log.Place()
+	}
+}
 
-// spares reports whether a silent copy stays in sync: it would not be eligible, it may have what this log
-// has lost, and no commit, flush or hand-over waits for it. Caller holds mu.
-func (l *Leader) spares(f *follower) bool {
-	waits := l.lead.End > 0 || l.flushed > 0 || l.leaving
-	return !waits && l.lead.MinInSync == 1 && f.mayHaveAll() && !l.witnessed()
+// needed is how many have to be in sync. Who has lost records gives up no copy that may have them, as
+// long as any is wanted: those that are silent stay eligible (RS-4c). Caller holds mu.
+func (l *Leader) needed() int {
+	if l.lostEnd && len(l.lead.Set.Replicas) > 1 {
+		return max(l.minInSync, 2)
+	}
+	return l.minInSync
+}
+
+// hidesUse reports whether the record has to say that the partition has had messages: without that a
+// leader that lost its directory would go on alone. Caller holds mu.
+func (l *Leader) hidesUse() bool {
+	return l.minInSync == 1 && l.lead.Committed > 0 && !l.lead.Set.Used && len(l.lead.Set.InSync) > 1
 }
 
 // witnessed reports whether a copy in sync knows of no commit that this log lacks. Caller holds mu.
@@ -44,11 +61,11 @@ func (l *Leader) witnessed() bool {
 }
 
 // AwaitWitness waits until a copy has said that it knows of no commit that this log lacks, or no other
-// is in sync any more.
+// is in sync any more and nothing is known to be lost.
 func (l *Leader) AwaitWitness(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.waitWhile(ctx, func() bool { return len(l.lead.Set.InSync) > 1 && !l.witnessed() })
+	return l.waitWhile(ctx, func() bool { return l.lostEnd || len(l.lead.Set.InSync) > 1 && !l.witnessed() })
 }
 
 // withholds reports whether a copy is not to be given the gap that this log has at an offset. Who has

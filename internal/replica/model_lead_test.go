@@ -114,6 +114,11 @@ func (m *machine) copy(w *world, i, f int) {
 		copy(r.add[:], w.members[i].log[from:from+count])
 		t := *w
 		ok, bad := m.take(&t.members[f], &r)
+		for k, old := range t.late { // a copy refuses all that was overtaken; only of cuts does that matter here
+			if old.cut && old.node == r.node && old.epoch == r.epoch && !m.unordered {
+				t.late[k] = request{}
+			}
+		}
 		if u := t; u != *w || bad != "" {
 			m.emit(&u, bad, takesUnheard, f, i)
 		}
@@ -132,6 +137,17 @@ func (m *machine) copy(w *world, i, f int) {
 				break
 			}
 		}
+	}
+}
+
+// adopt has a leader i that has appended nothing take the next record of a copy f whose log goes on behind its own.
+func (m *machine) adopt(w *world, i, f int) {
+	n, o := &w.members[i], &w.members[f]
+	r, _, _ := n.wants(f, o)
+	if end := n.log.end(); n.stint.salt == 0 && r.cut && r.to == end && o.log[end] != gone {
+		t := *w
+		t.members[i].log[end], t.members[i].stint.began = o.log[end], end+1
+		m.emit(&t, "", adopts, i, f)
 	}
 }
 

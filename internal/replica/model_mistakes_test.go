@@ -41,6 +41,7 @@ type mistakes struct {
 	hosts       bool // a blank volume passes for the one before it
 	oldSegment  bool // a stint goes on in the segment before it
 	neverCut    bool // a copy keeps what its leader does not have
+	unordered   bool // a copy makes a cut that a later request has overtaken
 	anyPlace    bool // a copy does what a request says wherever it stands
 	marksAnyhow bool // a copy that stands elsewhere takes the high watermark
 	eager       bool // a commit begins before the one before it is committed
@@ -96,6 +97,7 @@ func TestRS1ToRS9AreEachNeeded(t *testing.T) {
 		{"RS4 leaders go on in old segments", one, func(m *machine) { m.oldSegment = true }},
 		{"RS4 copies are not cut", three, func(m *machine) { m.neverCut = true }},
 		{"RS4 requests fit everywhere", late, func(m *machine) { m.anyPlace = true }},
+		{"RS4d a cut comes after what it cuts was fetched", late, func(m *machine) { m.unordered = true }},
 		{"RS4 high watermarks fit everywhere", late, func(m *machine) { m.marksAnyhow = true }},
 		{"RS4 a commit does not wait for the one before", crash, func(m *machine) { m.eager = true }},
 		{"RS5 the silent stay", three, func(m *machine) {

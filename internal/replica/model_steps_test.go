@@ -53,6 +53,7 @@ const (
 	commits
 	takes
 	takesUnheard
+	adopts
 	delays
 	takesLate
 	proposes
@@ -140,6 +141,7 @@ func (m *machine) next(w *world) []step {
 			for f := range w.members {
 				if set := &m.sets[w.sets[w.members[i].epoch]]; f != i && set.copies>>f&1 != 0 {
 					m.copy(w, i, f)
+					m.adopt(w, i, f)
 				}
 			}
 			m.propose(w, i)

@@ -113,7 +113,7 @@ var tales = [...]string{
 	appends: "%s appends %d", commits: "%s commits up to %d", takes: "%s takes what %s sends", takesUnheard: "%s takes what %s sends, its answer is lost",
 	delays: "what %s sends to %s is late", takesLate: "%s takes late request %d", proposes: "%s proposes", handsOver: "%s stops and proposes the leader wished",
 	stops: "%s stops and proposes %s", applies: "what %s proposed is applied", takesOver: "%s takes over", rewishes: "copies are wished elsewhere", givesUp: "%s gives record %d up",
-	sees: "%s sees a record %d newer", restarts: "%s starts again", goesBlank: "%s starts again, blank",
+	adopts: "%s fetches a record of %s", sees: "%s sees a record %d newer", restarts: "%s starts again", goesBlank: "%s starts again, blank",
 }
 
 // tell is a path in words, with the record and the logs after each step.

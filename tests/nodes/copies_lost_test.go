@@ -2,6 +2,7 @@ package nodes
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -277,6 +278,122 @@ func TestRS4cEmptyLeaderGoesOnAloneWhereOneIsEnough(t *testing.T) {
 				must(t, err)
 			}
 			must(t, w.nodes[0].store(1))
+		})
+	}
+}
+
+// powerCut kills all nodes right after two commits of four messages, so that nothing but the records
+// tells of the second, and starts those named after harm was done.
+func (w *world) powerCut(harm func(), back ...int) {
+	w.copies()
+	must(w.t, w.nodes[0].store(4))
+	must(w.t, w.nodes[0].store(4))
+	for _, n := range w.nodes {
+		n.kill(1)
+	}
+	harm()
+	for _, i := range back {
+		w.nodes[i].start()
+		w.nodes[i].hear()
+	}
+}
+
+// The copies have the last commit, and none knows that it was committed.
+func TestRS4dLeaderTakesTheEndOfItsLogFromACopy(t *testing.T) {
+	for _, losers := range [][]int{{0}, {0, 1}, {0, 2}} {
+		bubble(t, 3, func(t *testing.T, w *world) {
+			w.powerCut(func() {
+				for _, i := range losers {
+					w.nodes[i].loseLastCommit()
+				}
+			}, 0, 1, 2)
+			must(t, w.nodes[0].store(1)) // the first thing it is asked
+			got := map[int64]bool{}
+			if w.consumeFor(15, got); len(got) != 9 || w.inSync("t") != 3 {
+				t.Errorf("%v lost the last commit: %d of 9 messages, %d in sync", losers, len(got), w.inSync("t"))
+			}
+		})
+	}
+}
+
+func TestRS4dEndComesFromACopyThatIsBackLate(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.powerCut(w.nodes[0].loseLastCommit, 0)
+		if err := w.nodes[0].store(1); !errors.Is(err, model.ErrNotEnoughReplicas) {
+			t.Errorf("a commit of the leader alone: %v", err)
+		}
+		got := map[int64]bool{}
+		w.consumeFor(10, got)
+		w.nodes[2].restart(func() {})
+		if w.consumeFor(15, got); len(got) != 8 {
+			t.Errorf("%d of 8 messages", len(got))
+		}
+	})
+}
+
+// One copy is enough for a commit, and the leader cannot tell by its files that it had any.
+func TestRS4cWriteToEmptyLeaderGivesUpNoCopy(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.rested(1)
+		w.nodes[1].stop()
+		w.nodes[2].stop()
+		w.nodes[0].restart(w.nodes[0].loseDirectory)
+		if err := w.nodes[0].store(1); !errors.Is(err, model.ErrNotEnoughReplicas) {
+			t.Errorf("a commit while the copies are away: %v", err)
+		}
+		if x, err := w.extent(); err == nil {
+			t.Errorf("a backup is told %+v", x)
+		}
+		w.nodes[1].restart(func() {})
+		w.nodes[2].restart(func() {})
+		got := map[int64]bool{}
+		if w.consumeFor(15, got); len(got) != 8 || w.inSync("t") != 3 {
+			t.Errorf("%d of 8 messages, %d in sync", len(got), w.inSync("t"))
+		}
+	})
+}
+
+// The way out, where the copies never come back.
+func TestRS4cEmptyLeaderGoesOnOnceNoOtherCopyIsWanted(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.rested(1)
+		w.nodes[1].stop()
+		w.nodes[2].stop()
+		w.nodes[0].restart(w.nodes[0].loseDirectory)
+		w.consumeFor(5, map[int64]bool{})
+		w.wish(0, "n0")
+		pass(time.Second)
+		must(t, w.nodes[0].store(1))
+	})
+}
+
+func TestRS4bOldestSegmentsThatVanishAreNotTakenForExpired(t *testing.T) {
+	for _, purged := range []int{0, 4} {
+		bubble(t, 3, func(t *testing.T, w *world) {
+			w.copies()
+			n := w.nodes[0]
+			if purged > 0 {
+				must(t, n.store(purged))
+				_, err := n.running().Purge(t.Context(), w.queue(), model.PurgeRequest{Settle: true, Storage: true})
+				must(t, err)
+			}
+			for range 3 { // each start begins a segment
+				must(t, n.store(4))
+				n.restart(func() {})
+			}
+			n.restart(func() {
+				left := 2
+				n.harm(".log", func(name string) error {
+					if left--; left < 0 {
+						return nil
+					}
+					return n.fs.Remove(name)
+				})
+			})
+			got := map[int64]bool{}
+			if w.consumeFor(15, got); len(got) != 12 || !got[int64(purged)] {
+				t.Errorf("after %d were purged: %d of 12 messages", purged, len(got))
+			}
 		})
 	}
 }

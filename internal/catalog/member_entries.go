@@ -3,8 +3,8 @@ package catalog
 import "github.com/narad-mq/narad/internal/model"
 
 // RegisterMember (type 12) writes a member's record: its first registration and
-// every heartbeat. It turns the member alive and keeps the draining mark; the rest
-// of the record is replaced. A tombstoned id is refused with ErrMemberRemoved.
+// every heartbeat. It turns the member alive and keeps the marks Draining and Secured;
+// the rest of the record is replaced. A tombstoned id is refused with ErrMemberRemoved.
 type RegisterMember struct {
 	ID         string `json:"id"`
 	Addr       string `json:"addr"`                // API address
@@ -18,6 +18,7 @@ type RegisterMember struct {
 	Cluster  model.ID `json:"cluster,omitzero"`
 	Instance model.ID `json:"instance,omitzero"` // its data directory
 	Zone     string   `json:"zone,omitempty"`
+	Secured  bool     `json:"secured,omitempty"` // it runs with security on
 }
 
 func (c RegisterMember) apply(t *txn) error {
@@ -44,6 +45,7 @@ func (c RegisterMember) apply(t *txn) error {
 	return t.putMember(model.Member{
 		ID: c.ID, Addr: c.Addr, RaftAddr: c.RaftAddr, Status: model.MemberAlive, Draining: old.Draining,
 		HeartbeatAt: c.At, Build: c.Build, EntryTypes: c.EntryTypes, Instance: c.Instance, Zone: c.Zone,
+		Secured: old.Secured || c.Secured,
 	})
 }
 

@@ -40,19 +40,17 @@ func (a *API) readmit(c *call, be *Backends, err error) bool {
 // hands out messages: either may have been taken away meanwhile. While no user changes that is
 // a look into the cache.
 func (a *API) stillMayConsume(c *call, be *Backends) error {
-	if !a.secured {
-		return nil
-	}
-	if err := c.mayAct(be); err != nil {
-		return err
-	}
 	caller, err := a.callerNow(c, be)
 	return cmp.Or(err, caller.MayConsume(c.topic))
 }
 
 // callerNow is who the credentials of a request stand for by now, with the grants of now (AUTH-5).
-// With an error it is nil, who may do nothing.
+// With an error it is nil, who may do nothing. With security off the node may have learnt since that
+// its cluster is secured (AUTH-15).
 func (a *API) callerNow(c *call, be *Backends) (*access.Caller, error) {
+	if err := c.mayAct(be); err != nil {
+		return nil, err
+	}
 	if !a.secured {
 		return c.caller, nil
 	}

@@ -200,7 +200,7 @@ func managing[T any](a *API, c *call, be *Backends, do func(context.Context, *mo
 		return none, model.ErrTopicNotFound
 	}
 	caller, err := a.callerNow(c, be) // the body may have been held back
-	if err := cmp.Or(a.stillOpen(c, be), err, caller.MayManage(&view.Topic), view.CheckLocal()); err != nil {
+	if err := cmp.Or(err, caller.MayManage(&view.Topic), view.CheckLocal()); err != nil {
 		return none, err
 	}
 	ctx, cancel := a.changeContext(c.req)

@@ -161,11 +161,11 @@ func TestRegister(t *testing.T) {
 	lead := w.leader()
 	_, m := w.running(lead)
 	ctx := context.Background()
-	report := peer.MemberReport{ID: "n8", APIAddr: "n8.test:7942", RaftAddr: "n8.test:7943", Build: "v3.2.0", EntryTypes: 37}
+	report := peer.MemberReport{ID: "n8", APIAddr: "n8.test:7942", RaftAddr: "n8.test:7943", Build: "v3.2.0", EntryTypes: 37, Secured: true}
 	before := m.clock.Now().UnixMilli()
 	must(t, m.Register(ctx, report))
 	r := m.record("n8")
-	if r == nil || r.Addr != report.APIAddr || r.RaftAddr != report.RaftAddr || r.Build != report.Build || r.EntryTypes != 37 || r.Status != model.MemberAlive {
+	if r == nil || r.Addr != report.APIAddr || r.RaftAddr != report.RaftAddr || r.Build != report.Build || r.EntryTypes != 37 || !r.Secured || r.Status != model.MemberAlive {
 		t.Fatalf("%+v", r)
 	}
 	if r.HeartbeatAt < before || r.HeartbeatAt > m.clock.Now().UnixMilli() {

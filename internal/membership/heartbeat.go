@@ -103,6 +103,7 @@ func (m *Membership) beat() {
 // heartbeat has the leader write this node's member record.
 func (m *Membership) heartbeat(ctx context.Context) error {
 	r := m.store.Report()
+	r.Secured = m.users != nil
 	if m.store.IsLeader() {
 		return m.store.Propose(ctx, r)
 	}
@@ -113,6 +114,6 @@ func (m *Membership) heartbeat(ctx context.Context) error {
 	return m.nodes.Register(ctx, addr, peer.MemberReport{
 		ID: r.ID, APIAddr: r.Addr, RaftAddr: r.RaftAddr, Build: r.Build, EntryTypes: r.EntryTypes,
 		Identity: peer.Identity{Cluster: r.Cluster, Instance: r.Instance, Process: m.self.Identity.Process},
-		Zone:     r.Zone,
+		Zone:     r.Zone, Secured: r.Secured,
 	})
 }

@@ -219,7 +219,7 @@ func (m *Membership) Register(ctx context.Context, r peer.MemberReport) error {
 	}
 	err := m.store.Propose(ctx, catalog.RegisterMember{
 		ID: r.ID, Addr: r.APIAddr, RaftAddr: r.RaftAddr, At: m.clock.Now().UnixMilli(), Build: r.Build, EntryTypes: r.EntryTypes,
-		Cluster: r.Cluster, Instance: r.Instance, Zone: r.Zone,
+		Cluster: r.Cluster, Instance: r.Instance, Zone: r.Zone, Secured: r.Secured,
 	})
 	return err
 }

@@ -47,6 +47,7 @@ type Member struct {
 	EntryTypes  int          `json:"entry_types,omitempty"` // newest Raft entry type it applies; 0 reads as the base set
 	Instance    ID           `json:"instance,omitzero"`     // data directory it reported last
 	Zone        string       `json:"zone,omitempty"`        // what fails with it, as configured; "" = not said
+	Secured     bool         `json:"secured,omitempty"`     // it has run with security on, at any time
 }
 
 // Receives reports whether new partitions may be placed on the member.

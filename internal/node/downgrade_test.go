@@ -7,12 +7,16 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"net/http/httptest"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/config"
+	"github.com/narad-mq/narad/internal/ingress"
 	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/testutil"
 )
 
 func TestAUTH15SecurityIsTurnedOffOnlyOnPurpose(t *testing.T) {
@@ -99,4 +103,75 @@ func TestAUTH15NoBodyIsHeldBackPastTheRefusal(t *testing.T) {
 	for _, f := range finish {
 		f()
 	}
+}
+
+// Its users were made with security off, so it never got a root admin.
+func TestAUTH15AClusterWithoutARootIsSecuredAllTheSame(t *testing.T) {
+	cfg := settings(t)
+	n, err := start(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	request(t, n, 201, "POST", "/v1/users", `{"username":"ann","password":"prepared beforehand"}`)
+	_ = n.Close()
+	member := cfg
+	member.Cluster.Peers = []config.Peer{{ID: "n1", RaftAddr: cfg.Cluster.Addr, APIAddr: cfg.HTTP.Addr}}
+	secured := cfg
+	secured.Security.Enabled = true
+	for i, step := range []struct {
+		cfg  config.Config
+		want error
+	}{{member, nil}, {secured, nil}, {member, errDowngrade}, {cfg, nil}, {member, errDowngrade}} {
+		n, err := start(t.Context(), step.cfg)
+		if !errors.Is(err, step.want) {
+			t.Errorf("start %d: %v, want %v", i, err, step.want)
+		}
+		if err == nil {
+			if len(step.cfg.Cluster.Peers) == 0 {
+				testutil.Eventually(t, time.Minute, n.members.Registered, "a heartbeat")
+			}
+			_ = n.Close()
+		}
+	}
+}
+
+// A consume parks while the replica knows no root admin, and is handed a message once it does.
+func TestAUTH15NoConsumeWaitsPastTheRefusal(t *testing.T) {
+	cfg := settings(t)
+	n, err := start(t.Context(), cfg)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	request(t, n, 201, "POST", "/v1/topics", `{"name":"t"}`)
+	n.stopRecovery()
+	n.cfg.Cluster.Peers = []config.Peer{{ID: "n1", RaftAddr: cfg.Cluster.Addr, APIAddr: cfg.HTTP.Addr}}
+	n.recovered.Store(false)
+	admitted, done := make(chan struct{}), make(chan struct{})
+	answer := watchedAnswer{httptest.NewRecorder(), sync.OnceFunc(func() { close(admitted) })}
+	go func() {
+		defer close(done)
+		n.api.ServeHTTP(answer, httptest.NewRequestWithContext(t.Context(), "GET", "http://localhost/v1/topics/t/consume?wait=1h", nil))
+	}()
+	<-admitted // it is being told that its wait was clamped
+	if err := n.store.Propose(t.Context(), catalog.CreateUser{Username: model.RootUsername, PasswordHash: "x", Root: true}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := n.ingress.Commit(t.Context(), "t", ingress.Message{Payload: []byte("1"), Partition: ingress.AnyPartition}); err != nil {
+		t.Fatal(err)
+	}
+	if <-done; answer.Code != 503 {
+		t.Errorf("%d %s, want 503", answer.Code, answer.Body)
+	}
+}
+
+// watchedAnswer tells when its header is touched.
+type watchedAnswer struct {
+	*httptest.ResponseRecorder
+	touched func()
+}
+
+func (w watchedAnswer) Header() http.Header {
+	w.touched()
+	return w.ResponseRecorder.Header()
 }

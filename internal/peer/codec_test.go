@@ -207,22 +207,32 @@ func controlMessages() []message {
 		{
 			name: "heartbeat",
 			encode: func(e *noderpc.Encoder) error {
-				(&MemberReport{"n", "a:1", "a:2", "3.2.0", 37, whose, ""}).encode(e)
+				(&MemberReport{"n", "a:1", "a:2", "3.2.0", 37, whose, "", false}).encode(e)
 				return nil
 			},
 			decode: func(d *noderpc.Decoder) (any, error) { return decodeReport(d, model.LevelNewest) },
-			want:   MemberReport{"n", "a:1", "a:2", "3.2.0", 37, whose, ""},
+			want:   MemberReport{"n", "a:1", "a:2", "3.2.0", 37, whose, "", false},
 			golden: str("n") + str("a:1") + str("a:2") + str("3.2.0") + "00000025" + whoseHex,
 		},
 		{
 			name: "heartbeat with a zone",
 			encode: func(e *noderpc.Encoder) error {
-				(&MemberReport{"n", "a:1", "a:2", "3.2.0", 37, whose, "z1"}).encode(e)
+				(&MemberReport{"n", "a:1", "a:2", "3.2.0", 37, whose, "z1", false}).encode(e)
 				return nil
 			},
 			decode: func(d *noderpc.Decoder) (any, error) { return decodeReport(d, model.LevelNewest) },
-			want:   MemberReport{"n", "a:1", "a:2", "3.2.0", 37, whose, "z1"},
+			want:   MemberReport{"n", "a:1", "a:2", "3.2.0", 37, whose, "z1", false},
 			golden: str("n") + str("a:1") + str("a:2") + str("3.2.0") + "00000025" + whoseHex + str("z1"),
+		},
+		{
+			name: "heartbeat with security on",
+			encode: func(e *noderpc.Encoder) error {
+				(&MemberReport{"n", "a:1", "a:2", "3.2.0", 37, whose, "", true}).encode(e)
+				return nil
+			},
+			decode: func(d *noderpc.Decoder) (any, error) { return decodeReport(d, model.LevelNewest) },
+			want:   MemberReport{"n", "a:1", "a:2", "3.2.0", 37, whose, "", true},
+			golden: str("n") + str("a:1") + str("a:2") + str("3.2.0") + "00000025" + whoseHex + str("") + "01",
 		},
 		{
 			name: "join",
@@ -328,7 +338,7 @@ func TestCutAndTrailingMessages(t *testing.T) {
 					t.Errorf("%d of %d bytes: %v", n, len(raw), err)
 				}
 			}
-			if cuts > 4 { // a heartbeat has grown so often
+			if cuts > 5 { // a heartbeat has grown so often
 				t.Errorf("%d beginnings are read as older shapes", cuts)
 			}
 			if isAnswer(m.name) {

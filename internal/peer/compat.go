@@ -37,6 +37,7 @@ const (
 	featureZone                         // the zone of a heartbeat
 	featureSources                      // where the records of a commit come from, and Find
 	featureStepOrder                    // the order of steps towards a copy
+	featureSecured                      // whether the member of a heartbeat has security on
 )
 
 // since is the release that added each feature.
@@ -46,7 +47,7 @@ var since = [...]model.ReleaseLevel{
 	featureStatus: model.Level31, featureForget: model.Level31, featureTail: model.Level32,
 	featurePurgeLife: model.Level30,
 	featureIdentity:  math.MaxUint8, featureRelease: math.MaxUint8, featureZone: math.MaxUint8, featureSources: math.MaxUint8, // none of these
-	featureStepOrder: math.MaxUint8,
+	featureStepOrder: math.MaxUint8, featureSecured: math.MaxUint8,
 }
 
 // featureOf is what a release needs to have an operation, 0 where every release has it.

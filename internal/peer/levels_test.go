@@ -251,7 +251,7 @@ func TestLevelsHeartbeatAndJoin(t *testing.T) {
 		n, c := newNode(t), newCaller(t, client)
 		m := &members{}
 		Server{RPC: n, Level: server}.ServeMembers(m)
-		report := MemberReport{ID: "n", APIAddr: "a:1", RaftAddr: "a:2", Build: "3.2.0", EntryTypes: 37, Identity: whose, Zone: "z1"}
+		report := MemberReport{ID: "n", APIAddr: "a:1", RaftAddr: "a:2", Build: "3.2.0", EntryTypes: 37, Identity: whose, Zone: "z1", Secured: true}
 		join := JoinRequest{ID: "n", RaftAddr: "a:2", Empty: true, EntryTypes: 37, APIAddr: "a:1", Identity: whose}
 		wantReport, wantJoin := report, join
 		if !both(client, server, featureReport) {
@@ -263,12 +263,13 @@ func TestLevelsHeartbeatAndJoin(t *testing.T) {
 		if !both(client, server, featureZone) {
 			wantReport.Zone = ""
 		}
+		wantReport.Secured = both(client, server, featureSecured)
 		times := tries(client, server, featureReport, featureIdentity)
 		for range 2 { // nothing is remembered
 			if err := c.Register(t.Context(), n.Addr(), report); err != nil {
 				t.Fatal(err)
 			}
-			sent(t, c, noderpc.OpRegisterMember, tries(client, server, featureReport, featureIdentity, featureZone))
+			sent(t, c, noderpc.OpRegisterMember, tries(client, server, featureReport, featureIdentity, featureZone, featureSecured))
 			a, err := c.Join(t.Context(), n.Addr(), join)
 			if err != nil || a.Status != 200 || a.Admission != "deferred" || a.Reason != "not yet" {
 				t.Fatalf("%+v, %v", a, err)

@@ -35,7 +35,8 @@ type MemberReport struct {
 	Build                 string // release; "" = not reported
 	EntryTypes            int    // newest Raft entry type it applies; 0 = not reported
 	Identity
-	Zone string // "" = not said
+	Zone    string // "" = not said
+	Secured bool   // it runs with security on
 }
 
 // JoinRequest asks to be admitted, or to be made a voter.
@@ -70,7 +71,7 @@ func (m *MemberReport) encode(e *noderpc.Encoder) []shape {
 	e.AppendStr(m.APIAddr)
 	e.AppendStr(m.RaftAddr)
 	shapes := []shape{{0, len(*e)}}
-	told := m.Identity != (Identity{}) || m.Zone != ""
+	told := m.Identity != (Identity{}) || m.Zone != "" || m.Secured
 	if m.Build != "" || m.EntryTypes != 0 || told {
 		e.AppendStr(m.Build)
 		e.AppendU32(uint32(m.EntryTypes))
@@ -80,9 +81,13 @@ func (m *MemberReport) encode(e *noderpc.Encoder) []shape {
 		m.Identity.encode(e)
 		shapes = append([]shape{{featureIdentity, len(*e)}}, shapes...)
 	}
-	if m.Zone != "" {
+	if m.Zone != "" || m.Secured {
 		e.AppendStr(m.Zone)
 		shapes = append([]shape{{featureZone, len(*e)}}, shapes...)
+	}
+	if m.Secured {
+		e.AppendBool(true)
+		shapes = append([]shape{{featureSecured, len(*e)}}, shapes...)
 	}
 	return shapes
 }
@@ -101,6 +106,9 @@ func decodeReport(d *noderpc.Decoder, level model.ReleaseLevel) (m MemberReport,
 	}
 	if knows(level, featureZone) && d.More() {
 		m.Zone = d.Str()
+	}
+	if knows(level, featureSecured) && d.More() {
+		m.Secured = d.Bool()
 	}
 	if err := d.Done(); err != nil {
 		return m, err

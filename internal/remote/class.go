@@ -75,7 +75,7 @@ var classes = [...]classRow{
 	{TargetHasRemoteChildren, 409, "the target has a remote child of its own, which could make a loop; detach that first"},
 	{TargetReplaced, 409, "the target was deleted and created again; resume with accept_target to send to the new one"},
 	{SchemaMismatch, 409, "source and target have different schemas; make them the same"},
-	{RejectedRecord, 409, "the remote refuses a record; change the target so that it fits, or skip it"},
+	{RejectedRecord, 409, "the remote or a proxy before it refuses a record; change them so that it passes, or skip it"},
 	{RecordTooLarge, 409, "a record is too large for the remote or a proxy before it; raise the limit there, or skip it"},
 	{Encoding, 409, "the remote does not read compressed requests; set its compression to none"},
 }
@@ -97,6 +97,7 @@ type Failure struct {
 	Status     int           // of the answer; 0 = there was none
 	Index      int           // of the message of a batch that was refused; -1 = none is named
 	RetryAfter time.Duration // that the remote asks for; 0 = none
+	ByProxy    bool          // of a RejectedRecord: it did not get to the remote
 }
 
 func failure(c Class) *Failure { return &Failure{Class: c, Index: -1} }

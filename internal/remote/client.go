@@ -102,12 +102,20 @@ func (c *Client) sendBatch(ctx context.Context, topic string, body []byte) (*ans
 	return send(bytes.Clone(body), false) // net/http may read on after an early answer
 }
 
-// batchFailure is answer.failure that tells a Narad without the route from another server.
+// batchFailure is answer.failure that tells a Narad without the route from another server, and a proxy
+// that minds what a batch holds from one that lets none pass.
 func (c *Client) batchFailure(ctx context.Context, topic string, a *answer, messages int) error {
 	f := a.failure(messages)
-	if a.noRoute() {
+	switch {
+	case a.noRoute():
 		if _, err := c.children(ctx, topic); err == nil {
 			f.Class = NoBatchProduce
+		}
+	case messages > 0 && (f.Class == Edge || f.Class == Forbidden) && a.status != http.StatusAccepted:
+		// Without a payload: Narad misses it if the request gets there and the user may produce.
+		empty, err := c.do(ctx, request{path: batchPath(topic), body: []byte(`{"messages":[{}]}`)})
+		if err == nil && empty.says("message 0:") {
+			f.Class, f.ByProxy = RejectedRecord, true
 		}
 	}
 	return f

@@ -103,8 +103,8 @@ func (ln *lane) sendBatch(ctx context.Context, r *route, recs []*commitlog.Store
 			n = max(f.Index, 1)
 		case n > 1:
 			n /= 2
-		case f.Class == remote.RejectedRecord && !b.opaque && isJSON(recs[0].Payload):
-			b.opaque = true // it may be the form that the target minds, such as its depth
+		case f.Class == remote.RejectedRecord && !f.ByProxy && !b.opaque && isJSON(recs[0].Payload):
+			b.opaque = true // it may be the form that the target minds, such as its depth; a firewall is not to be tricked
 		default:
 			return 0, err
 		}
@@ -118,7 +118,7 @@ func mayBeItsSize(f *remote.Failure) bool {
 	if f.Class == remote.RecordTooLarge {
 		return f.Index < 0
 	}
-	return stateOf(f) == State(remote.Unavailable) && f.Status != http.StatusServiceUnavailable
+	return f.ByProxy || stateOf(f) == State(remote.Unavailable) && f.Status != http.StatusServiceUnavailable
 }
 
 // skips reports whether an admin has given up a record that the target refuses, and counts it then.

@@ -3,6 +3,7 @@ package remote
 import (
 	"bytes"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"slices"
@@ -82,6 +83,40 @@ func TestRC22RefusalsAreNarrowedDown(t *testing.T) {
 	p.arrived(text(3000), text(3001), text(3), text(5), text(6001), text(7))
 	if skipped, sent := p.series("remote_skipped_records_total", ""), p.series("committed_total", ""); skipped != 2 || sent != 6 {
 		t.Errorf("%v skipped and %v committed, want 2 and 6", skipped, sent)
+	}
+}
+
+func TestRC22ARecordThatAProxyRefusesCanBeSkipped(t *testing.T) {
+	t.Parallel()
+	p := newPair(t, 1)
+	p.link(func(x *exchange) {
+		switch body := string(x.body); {
+		case strings.Contains(body, "<script>"):
+			http.Error(x, "a page of a firewall", http.StatusForbidden)
+		case strings.Contains(body, "DROP TABLE"):
+			x.refuse(403, "blocked")
+		default:
+			x.pass()
+		}
+	})
+	p.produce("0", "1", `"<script>"`, "3", `"DROP TABLE"`, "5")
+	p.attach(1)
+	p.await("rejected_record", 4)
+	p.narad("topic children orders", 0, "rejected_record at partition 0, offset 2, ")
+	p.narad("topic skip orders orders-west --partition 0 --offset 2", 0, "offsets [2]")
+	must(p.source.SkipRecord(t.Context(), topic, child, p.await("rejected_record", 2).BlockedAt.Place))(t)
+	p.arrived("0", "1", "3", "5")
+
+	p.link(func(x *exchange) { // one that refuses every batch does not mind the record
+		if x.req.Method == http.MethodPost {
+			http.Error(x, "a page of a firewall", http.StatusForbidden)
+		} else {
+			x.pass()
+		}
+	})
+	p.produce("6")
+	if c := p.await("unavailable", 1); c.BlockedAt != nil {
+		t.Errorf("blocked at %+v", c.BlockedAt)
 	}
 }
 

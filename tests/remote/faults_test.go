@@ -75,6 +75,10 @@ func TestRC20TwoClustersUnderFaults(t *testing.T) {
 		p.link((*exchange).cut)
 		p.grows(p.source)
 
+		t.Log("the link is slow")
+		p.link(slowed(300 * time.Millisecond))
+		p.grows(p.target)
+
 		t.Log("requests that were given up arrive after their repeats")
 		late := make(chan *exchange, 16)
 		p.link(func(x *exchange) {

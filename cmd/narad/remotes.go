@@ -95,6 +95,9 @@ func remoteSet(r *remote) *cobra.Command {
 	var f remoteFlags
 	c := &cobra.Command{
 		Use: "set <name>", Aliases: []string{"rotate"}, Short: "Change a remote, or rotate its password", Args: cobra.ExactArgs(1),
+		Long: "Change a remote, or rotate its password.\n\n" +
+			"If another user set the last password, a new one needs --url, and --remote-ca-file or\n" +
+			"--no-remote-ca if the remote has a CA: a password goes only where its giver has said.",
 		Example: "  narad remote set west --compression zstd\n  narad remote rotate west --remote-password-stdin < password.txt",
 		RunE: r.ask("change remote", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			if err := f.read(r, cl.Nodes()); err != nil {

@@ -1175,6 +1175,7 @@ paths:
     patch:
       operationId: updateRemote
       summary: Change a remote; url, username and ca_pem only with password
+      description: If another user set the last password, a new one needs url, and ca_pem if the remote has one; else 409.
       requestBody:
         required: true
         content:

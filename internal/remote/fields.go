@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/json"
 	"encoding/pem"
+	"fmt"
 	"strings"
 	"unicode"
 
@@ -62,6 +63,20 @@ func (f *Fields) applyTo(r *model.Remote) (location, error) {
 		}
 	}
 	return at, checkLimits(r.Limits)
+}
+
+// vouchFor refuses a password that would go where somebody other than its giver has said (REM-14). URL and CA
+// change only with the password, so whoever set that last has set them, or has passed here.
+func (f *Fields) vouchFor(r *model.Remote, by string) error {
+	if f.Password == nil || r.PasswordSetBy == by || f.URL != nil && (f.CAPEM != nil || r.CAPEM == "") {
+		return nil
+	}
+	want := "url"
+	if r.CAPEM != "" {
+		want = "url and ca_pem"
+	}
+	return fmt.Errorf("%w: user %q last said where the password of remote %q goes; give %s with it, from a source that you trust",
+		model.ErrConflict, r.PasswordSetBy, r.Name, want)
 }
 
 func checkLimits(l model.RemoteLimits) error {

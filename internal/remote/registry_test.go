@@ -144,3 +144,29 @@ func TestREM13WriteBudget(t *testing.T) {
 	must(t, g.update(g.west))
 	wantErr(t, g.update(g.west), model.ErrRemoteWrites)
 }
+
+func TestREM14APasswordGoesOnlyWhereItsGiverSaid(t *testing.T) {
+	g := newRig(t)
+	hash := "$2a$10$" + strings.Repeat("b", 53)
+	must(t, g.opts.Store.Propose(t.Context(), catalog.CreateUser{Username: "other", PasswordHash: hash, Grants: []model.Grant{{Action: model.ActionAdmin}}}))
+	other, err := access.LeaderCaller(g.opts.Store, access.Identity{Username: "other", Stamp: access.StampOf(hash)})
+	must(t, err)
+	update := func(by *access.Caller, f Fields) error {
+		f.Password, f.Private = new(password), true
+		_, err := g.Update(t.Context(), by, "west", f)
+		return err
+	}
+	must(t, update(g.admin, Fields{}))
+	_, err = g.Update(t.Context(), other, "west", Fields{Limits: []byte(`{"max_in_flight":9}`)})
+	must(t, err)
+	must(t, update(g.admin, Fields{})) // limits lead nowhere
+
+	must(t, update(other, Fields{URL: new(*g.west.URL + "/hers"), CAPEM: g.west.CAPEM}))
+	for _, f := range []Fields{{}, {Username: new("east-2")}, {URL: g.west.URL}, {CAPEM: g.west.CAPEM}} {
+		wantErr(t, update(g.admin, f), model.ErrConflict)
+	}
+	must(t, update(g.admin, Fields{URL: g.west.URL, CAPEM: new("")}))
+	must(t, update(g.admin, Fields{}))
+	wantErr(t, update(other, Fields{}), model.ErrConflict)
+	must(t, update(other, Fields{URL: g.west.URL})) // there is no CA to name
+}

@@ -61,6 +61,9 @@ func (r *Registry) Update(ctx context.Context, by *access.Caller, name string, f
 	}
 	rec, err := r.record(name)
 	if err == nil {
+		err = f.vouchFor(&rec, by.Username())
+	}
+	if err == nil {
 		_, err = r.fill(ctx, &rec, f)
 	}
 	if err != nil {

@@ -130,7 +130,7 @@ func (m *Manager) AttachRemote(ctx context.Context, r AttachRequest, t RemoteTar
 	if err := firstError(m.checkNameFree(r.Child), m.checkFits(parent, entry), checkHeadroom(parent.RetentionMS, r.DelayMS)); err != nil {
 		return Attached{}, err
 	}
-	verdict, err := m.checkTarget(ctx, parent.Name, &entry.Remote, !t.DryRun)
+	verdict, err := m.checkTarget(ctx, parent.Name, r.Child, &entry.Remote, !t.DryRun)
 	if err != nil {
 		return Attached{}, err
 	}
@@ -175,13 +175,7 @@ func (m *Manager) checkFits(parent *model.TopicView, entry catalog.AttachRemote)
 	if err != nil || !ok {
 		return cmp.Or(err, invalid("there is no remote %q: add it first", entry.Remote.Name))
 	}
-	var stubs []*model.Topic
-	m.Remote.Store.Range(func(v *model.TopicView) bool {
-		if v.Remote != nil {
-			stubs = append(stubs, &v.Topic)
-		}
-		return true
-	})
+	stubs := m.allStubs()
 	if err := entry.Fits(&parent.Topic, stubs); err != nil {
 		return err
 	}
@@ -194,14 +188,29 @@ func (m *Manager) checkFits(parent *model.TopicView, entry catalog.AttachRemote)
 			return err
 		}
 		if ok && remote.Endpoint(other) == remote.Endpoint(to) {
-			return fmt.Errorf("%w: remote child %q sends to topic %q of that cluster already, through remote %q", model.ErrConflict, stub.Name, stub.Remote.Topic, other.Name)
+			return targetTaken(stub)
 		}
 	}
 	return nil
 }
 
-// checkTarget runs the checks of a target, and refuses one that does not pass them (RC-6).
-func (m *Manager) checkTarget(ctx context.Context, parent string, to *model.RemoteChild, everywhere bool) (remote.Verdict, error) {
+func (m *Manager) allStubs() (stubs []*model.Topic) {
+	m.Remote.Store.Range(func(v *model.TopicView) bool {
+		if v.Remote != nil {
+			stubs = append(stubs, &v.Topic)
+		}
+		return true
+	})
+	return stubs
+}
+
+func targetTaken(by *model.Topic) error {
+	return fmt.Errorf("%w: remote child %q sends to topic %q of that cluster already, through remote %q", model.ErrConflict, by.Name, by.Remote.Topic, by.Remote.Name)
+}
+
+// checkTarget runs the checks of a target, and refuses one that does not pass them (RC-6), or that turns
+// out to be that of another child, under whichever address (RC-5).
+func (m *Manager) checkTarget(ctx context.Context, parent, child string, to *model.RemoteChild, everywhere bool) (remote.Verdict, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkBudget)
 	defer cancel()
 	v, err := m.Remote.Registry.Check(ctx, remote.CheckRequest{Remote: to.Name, Topic: to.Topic, Source: parent, Everywhere: everywhere})
@@ -210,6 +219,12 @@ func (m *Manager) checkTarget(ctx context.Context, parent string, to *model.Remo
 		err = fmt.Errorf("%w: remote %q was deleted: add it again", model.ErrConflict, to.Name)
 	case err == nil && v.Class != "":
 		err = checkFailed(to, v.Class, v.Checks)
+	case err == nil && v.TargetID != "":
+		for _, stub := range m.allStubs() {
+			if stub.Name != child && stub.Remote.Topic == to.Topic && stub.Remote.TargetID == v.TargetID {
+				return v, targetTaken(stub)
+			}
+		}
 	}
 	return v, err
 }

@@ -82,7 +82,7 @@ type Resume struct {
 func (r Resume) Audit() []slog.Attr { return []slog.Attr{slog.Bool("accept_target", r.AcceptTarget)} }
 
 func (r Resume) entry(ctx context.Context, m *Manager, parent *model.TopicView, stub model.Topic, _ string) (c catalog.ChangeRemoteChild, err error) {
-	v, err := m.checkTarget(ctx, parent.Name, stub.Remote, true)
+	v, err := m.checkTarget(ctx, parent.Name, stub.Name, stub.Remote, true)
 	if err != nil {
 		return c, err
 	}

@@ -164,7 +164,7 @@ paths:
       parameters:
         - name: force
           in: query
-          description: abandon what remote children have not shipped
+          description: abandon what remote children have not shipped, or have shipped to a target that is gone
           schema:
             type: boolean
             default: false
@@ -512,7 +512,7 @@ paths:
       parameters:
         - name: force
           in: query
-          description: abandon what a remote child has not shipped
+          description: abandon what a remote child has not shipped, or has shipped to a target that is gone
           schema:
             type: boolean
             default: false

@@ -137,6 +137,19 @@ func (c *Client) verify(ctx context.Context, topic, targetID string) error {
 			return failure(TargetHasRemoteChildren)
 		}
 	}
+	return c.identify(ctx, l, topic, targetID)
+}
+
+// Identify asks only whether the topic is still the one with this id.
+func (c *Client) Identify(ctx context.Context, topic, targetID string) error {
+	l, err := c.children(ctx, topic)
+	if err == nil {
+		err = c.identify(ctx, l, topic, targetID)
+	}
+	return c.note(err)
+}
+
+func (c *Client) identify(ctx context.Context, l listing, topic, targetID string) error {
 	if l.ParentID == nil {
 		d, err := c.describe(ctx, topic)
 		if err != nil {

@@ -6,12 +6,20 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/narad-mq/narad/internal/access"
 	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
+	"github.com/narad-mq/narad/internal/remote"
 )
+
+// identifyBudget is for asking targets before a delete: what the counts leave of the 10 s that the node waits
+// which forwarded the request.
+const identifyBudget = 2 * time.Second
 
 // Delete removes a topic from the metadata and hands its incarnation to OnDeleted
 // (TD-1). Children become standalone (TD-2); remote ones go with it, if they have all (RC-12).
@@ -43,6 +51,11 @@ func (m *Manager) remove(ctx context.Context, v *model.TopicView, caller access.
 	if len(stubs) > 0 {
 		if left = m.unshipped(ctx, parent, stubs); !force && !left.none() {
 			return left.refusal(stubs)
+		}
+	}
+	if !force {
+		if err := m.checkTargetsRemain(ctx, stubs, left.cursors); err != nil {
+			return err
 		}
 	}
 	if err := m.Store.Propose(ctx, catalog.RemoveTopic{Name: v.Name, ID: v.ID}); err != nil {
@@ -88,6 +101,8 @@ type unshipped struct {
 	LagComplete  bool             `json:"lag_complete"`
 	Backlog      map[string]int64 `json:"dispatch_backlog"` // by member that has one
 	NotAnswering []string         `json:"not_answering,omitempty"`
+
+	cursors map[string][]*peer.CursorLag // that the lag is of, by child
 }
 
 // unshipped asks every member for its backlog, and then the owners for the lag. In this order no record is
@@ -113,9 +128,9 @@ func (m *Manager) unshipped(ctx context.Context, parent *model.TopicView, stubs 
 	}
 	group.Wait()
 	slices.Sort(u.NotAnswering)
-	cursors := m.Remote.Nodes.Cursors(ctx, parent)
+	u.cursors = m.Remote.Nodes.Cursors(ctx, parent)
 	for _, name := range stubs {
-		lag, complete := peer.TotalLag(cursors[name])
+		lag, complete := peer.TotalLag(u.cursors[name])
 		u.Lag, u.LagComplete = u.Lag+lag, u.LagComplete && complete
 	}
 	return u
@@ -140,4 +155,51 @@ func (u unshipped) refusal(stubs []string) error {
 	return &model.DetailedError{Status: 409, Code: "unshipped_records", Details: u, Text: fmt.Sprintf(
 		"remote child %q has unshipped records (%s): stop the producers and wait for a lag of 0, or detach it with force to abandon them",
 		strings.Join(stubs, ", "), count)}
+}
+
+// checkTargetsRemain refuses if a target was deleted or made again: a lag of 0 then says nothing of what it has.
+func (m *Manager) checkTargetsRemain(ctx context.Context, stubs []string, cursors map[string][]*peer.CursorLag) error {
+	ctx, cancel := context.WithTimeout(ctx, identifyBudget)
+	defer cancel()
+	var group errgroup.Group
+	for _, name := range stubs {
+		stub, ok := m.Store.Topic(name)
+		if !ok || stub.Remote == nil {
+			continue
+		}
+		group.Go(func() error {
+			class := m.targetLost(ctx, stub.Remote, cursors[name])
+			if class == "" {
+				return nil
+			}
+			return &model.DetailedError{Status: class.Status(), Code: "remote_check_failed", Details: map[string]any{"class": class}, Text: fmt.Sprintf(
+				"topic %q on remote %s: %s: what remote child %q has sent is gone; detach it with force, and attach it from earliest to send again what is still here",
+				stub.Remote.Topic, stub.Remote.Name, class, name)}
+		})
+	}
+	return group.Wait()
+}
+
+// targetLost is TargetMissing, TargetReplaced, or "" if neither is known. Where the target does not say, the
+// cursors' word counts: a remote that is down for good must not keep a link that has sent everything.
+func (m *Manager) targetLost(ctx context.Context, to *model.RemoteChild, cursors []*peer.CursorLag) remote.Class {
+	client, err := m.Remote.Registry.Client(to.Name)
+	if err == nil {
+		err = client.Identify(ctx, to.Topic, to.TargetID)
+	}
+	if err == nil {
+		return ""
+	}
+	found := []remote.Class{remote.ClassOf(err)}
+	for _, c := range cursors {
+		if c != nil && c.Remote != nil {
+			found = append(found, remote.Class(c.Remote.State))
+		}
+	}
+	for _, class := range found {
+		if class == remote.TargetMissing || class == remote.TargetReplaced {
+			return class
+		}
+	}
+	return ""
 }

@@ -219,6 +219,11 @@ var remoteChildChecks = map[string]check{
 		p.eventually(func() bool { return p.detach(m.source, m.topic, m.child).status == 204 }, "the detach")
 		p.take(m.target, m.topic, "")
 		p.ask(m.source, "GET /v1/topics/"+m.child, "").is(404, "")
+		m.link().is(201, "")
+		p.caughtUp(m.source, m.topic, m.child)
+		p.ask(m.target, "DELETE /v1/topics/"+m.topic, "").is(204, "")
+		p.detach(m.source, m.topic, m.child).says(409, `"code":"remote_check_failed"`, `"class":"target_missing"`)
+		p.ask(m.source, "DELETE /v1/topics/"+m.child+"?force=true", "").is(204, "")
 	},
 	"RC-13": func(p *probe) {
 		m := p.mirror()

@@ -38,3 +38,35 @@ func TestRC5OneTargetUnderTwoAddresses(t *testing.T) {
 	_, err := p.source.ResumeChild(t.Context(), topic, child, true)
 	conflicts(t, err, `"again" sends to topic "orders" of that cluster already`)
 }
+
+func TestRC12ATargetThatIsGoneHasNothing(t *testing.T) {
+	t.Parallel()
+	p := newPair(t, 1)
+	refused := func(class string) {
+		t.Helper()
+		conflicts(t, p.source.DeleteTopic(t.Context(), topic), class)
+		conflicts(t, p.source.Detach(t.Context(), topic, child), class)
+	}
+	down := func(x *exchange) { x.refuse(503, "down") }
+	p.attach(1)
+	p.produce("a")
+	p.await("running", 0)
+	must(0, p.target.DeleteTopic(t.Context(), topic))(t)
+	refused("target_missing") // before the link has noticed
+	p.target.create(t)
+	refused("target_replaced")
+
+	// What the link has found stands while the target does not answer.
+	must(p.source.UpdateRemote(t.Context(), west, client.RemoteSettings{Limits: client.RemoteLimits{MaxInFlight: 9}}))(t) // brings its check forward
+	p.await("target_replaced", 0)
+	p.narad("topic wait orders orders-west --lag-zero", 2, "target_replaced")
+	p.link(down)
+	refused("target_replaced")
+
+	// Silence alone refuses nothing.
+	p.link((*exchange).pass)
+	must(p.source.ResumeChild(t.Context(), topic, child, true))(t)
+	p.await("running", 0)
+	p.link(down)
+	must(0, p.source.Detach(t.Context(), topic, child))(t)
+}

@@ -30,7 +30,6 @@ import (
 )
 
 func (*replica) Members() []model.Member { return nil }
-func (*replica) Cluster() model.ID       { return model.ID{} }
 
 // target is a server that passes every check, and has takes decide on batches by their keys.
 func target(takes func(keys []string) bool) http.HandlerFunc {

@@ -2719,7 +2719,7 @@ components:
       required: [messages]
       properties:
         origin:
-          description: names an ordered stream, of which nothing is stored twice; one batch of it at a time
+          description: names an ordered stream, of which nothing is stored twice; one batch of it at a time. Choose one that nobody can guess and keep it secret, for whoever knows it can have later messages taken for repeats
           type: string
           minLength: 1
           maxLength: 256

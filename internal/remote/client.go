@@ -28,6 +28,7 @@ type Client struct {
 	registry      *Registry
 	record        model.Remote
 	authorization string
+	salt          []byte // the cluster's
 	pool          *pool
 	slots         *semaphore.Weighted // of requests with records
 	checking      *semaphore.Weighted // one check at a time

@@ -220,7 +220,7 @@ func (r *Registry) newEntry(rec model.Remote, salt []byte) *entry {
 	login := append([]byte(rec.Username+":"), password...)
 	defer clear(login)
 	c := &Client{
-		registry: r, record: rec, authorization: "Basic " + base64.StdEncoding.EncodeToString(login),
+		registry: r, record: rec, salt: salt, authorization: "Basic " + base64.StdEncoding.EncodeToString(login),
 		pool:  &pool{guard: r.guard, clock: r.opts.Clock, at: at, roots: roots, limits: rec.Limits},
 		slots: semaphore.NewWeighted(int64(rec.Limits.MaxInFlight)), checking: semaphore.NewWeighted(1), probing: semaphore.NewWeighted(1),
 	}

@@ -170,3 +170,10 @@ func TestREM14APasswordGoesOnlyWhereItsGiverSaid(t *testing.T) {
 	wantErr(t, update(other, Fields{}), model.ErrConflict)
 	must(t, update(other, Fields{URL: g.west.URL})) // there is no CA to name
 }
+
+// A release that sent under another origin would have a repeat stored twice.
+func TestRC29OriginGolden(t *testing.T) {
+	if got, want := (&Client{salt: []byte("salt")}).Origin("stream"), "55c4131658ba6aa9f5ffb5ada9e17e20"; got != want {
+		t.Errorf("origin %s, want %s", got, want)
+	}
+}

@@ -112,3 +112,12 @@ func caDigest(r *model.Remote) string {
 	sum := sha512.Sum512([]byte(r.CAPEM))
 	return hex.EncodeToString(sum[:])
 }
+
+// Origin is what a target is told in place of the name of a stream: whoever knows an origin can have the
+// stream taken for repeats (RC-29). The key is the salt, which no answer shows and which, unlike the
+// cluster's id and secret, never changes.
+func (c *Client) Origin(stream string) string {
+	mac := hmac.New(sha512.New, c.salt)
+	mac.Write([]byte("narad origin v1\x00" + stream))
+	return hex.EncodeToString(mac.Sum(nil)[:16])
+}

@@ -15,8 +15,8 @@ import (
 // and sends no record before all earlier ones are done with.
 type lane struct {
 	stream *Stream
-	origin string
-	next   int64 // its records below this offset are done with
+	name   string // of which its origin is made
+	next   int64  // its records below this offset are done with
 	size   batchSize
 }
 
@@ -77,7 +77,7 @@ func (ln *lane) sendBatch(ctx context.Context, r *route, recs []*commitlog.Store
 	defer l.s.batches.Put(b)
 	*b = batch{body: b.body}
 	if r.takes.Origins {
-		b.origin, b.topicID = ln.origin, r.topicID
+		b.origin, b.topicID = r.client.Origin(ln.name), r.topicID
 	}
 	for n := min(len(recs), r.takes.MaxMessages); ; {
 		n = b.encode(recs[:n], ln.size.bytes)

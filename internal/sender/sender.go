@@ -20,7 +20,6 @@ import (
 type Replica interface {
 	Topic(name string) (*model.TopicView, bool)
 	Members() []model.Member
-	Cluster() model.ID
 }
 
 // Options configure a Sender. All but the registry are required.

@@ -37,8 +37,8 @@ type Stream struct {
 func (s *Sender) Open(stub *model.Topic, parent model.Incarnation, partition int) *Stream {
 	st := &Stream{link: s.join(stub), partition: partition, lanes: make([]lane, stub.Remote.Lanes), state: Running}
 	for i := range st.lanes {
-		origin := fmt.Sprintf("%s/%s/%d/%s/%d", s.opts.Replica.Cluster(), parent, partition, stub.AttachEpoch, i)
-		st.lanes[i] = lane{stream: st, origin: origin, size: batchSize{bytes: batchBytesMax}}
+		name := fmt.Sprintf("%s/%d/%s/%d", parent, partition, stub.AttachEpoch, i)
+		st.lanes[i] = lane{stream: st, name: name, size: batchSize{bytes: batchBytesMax}}
 	}
 	return st
 }

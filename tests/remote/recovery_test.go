@@ -2,11 +2,14 @@ package remote
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -89,4 +92,43 @@ func TestRC27LogThatBeginsAnewIsSent(t *testing.T) {
 		p.produce(payload)
 	}
 	p.arrived(append(want, anew...)...)
+}
+
+// The target has a batch whose answer was lost. Then the source gets another user there, and another cluster id.
+func TestRC29AnOriginLastsAsLongAsItsAttach(t *testing.T) {
+	t.Parallel()
+	p := newPair(t, 1)
+	var unanswered atomic.Pointer[[]byte]
+	p.link(func(x *exchange) {
+		if x.records() == 0 {
+			x.pass()
+			return
+		}
+		x.unheard(t.Context()).pass()
+		unanswered.Store(&x.body)
+		x.cut()
+	})
+	p.produce(`"one"`, `"two"`)
+	p.attach(1)
+	testutil.Eventually(t, patience, func() bool { return unanswered.Load() != nil && p.target.end(t) == 2 }, "the target to have the batch")
+	must(p.target.CreateUser(t.Context(), "second", password, client.Grant{Action: client.ActionProduce, Patterns: []string{topic}}))(t)
+	must(p.source.UpdateRemote(t.Context(), west, client.RemoteSettings{Username: "second", Password: password}))(t)
+	n := p.source.nodes[0]
+	n.Addr = strings.TrimPrefix(n.URL, "http://")
+	n.Kill()
+	cmd := exec.CommandContext(t.Context(), testutil.Binary(t), "cluster", "recover", "--node-id", "n1", "--data-dir", n.Dir, "--by", "tester")
+	cmd.Env, cmd.Stdin = slices.Concat(os.Environ(), n.Env, []string{"NARAD_CLUSTER_ADDR=127.0.0.1:0"}), strings.NewReader("n1\n")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	p.link((*exchange).pass)
+	n.Start()
+	p.await("running", 0)
+	if n := p.target.end(t); n != 2 {
+		t.Errorf("the target has stored %d messages, want 2", n)
+	}
+	var batch struct{ Origin string }
+	if err := json.Unmarshal(*unanswered.Load(), &batch); err != nil || n.Logged(batch.Origin) || p.target.nodes[0].Logged(batch.Origin) {
+		t.Errorf("a log shows the origin %q (%v)", batch.Origin, err)
+	}
 }

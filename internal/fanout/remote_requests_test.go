@@ -1,0 +1,62 @@
+package fanout
+
+import (
+	"bytes"
+	"encoding/json"
+	"io"
+	"net/http"
+	"sync/atomic"
+	"testing"
+
+	"github.com/narad-mq/narad/internal/model"
+)
+
+// batchOf is the body of a request if it has records, and leaves it to be read again.
+func batchOf(q *http.Request) []byte {
+	body, _ := io.ReadAll(q.Body)
+	q.Body = io.NopCloser(bytes.NewReader(body))
+	if !bytes.Contains(body, []byte(`"payload":`)) {
+		return nil
+	}
+	return body
+}
+
+// edit changes a copy of a topic's view, and puts it in its place.
+func (r *rig) edit(name string, f func(*model.TopicView)) {
+	was, _ := r.rep.Topic(name)
+	v := *was
+	if v.Remote != nil {
+		v.Remote = new(*v.Remote)
+	}
+	f(&v)
+	r.rep.change(map[string]*model.TopicView{name: &v})
+	r.opt.Remote.Sender.TopicChanged(name, &v)
+}
+
+func TestRC29NoOriginFollowsFromWhatIsListed(t *testing.T) {
+	originOf := func() string { // of a cluster that shows the same names and ids as any other
+		var sent atomic.Pointer[[]byte]
+		fine := target(func([]string) bool { return true })
+		r := newRig(t, withRemote(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+			if body := batchOf(q); body != nil {
+				sent.Store(&body)
+			}
+			fine(w, q)
+		})))
+		r.topic("p", 1)
+		r.topic("c", 0)
+		r.edit("p", func(v *model.TopicView) { v.ID, v.Children = "0123456789abcdef", []string{"c"} })
+		r.edit("c", func(v *model.TopicView) {
+			v.ID, v.Parent, v.AttachEpoch, v.AttachOffsets = "123456789abcdef0", "p", "23456789abcdef01", []int64{}
+			v.Remote = &model.RemoteChild{Name: "west", Topic: "p", Lanes: 1}
+		})
+		r.commit("p", 0, "a")
+		r.caughtUp("p", "c")
+		var batch struct{ Origin string }
+		must(t, json.Unmarshal(*sent.Load(), &batch))
+		return batch.Origin
+	}
+	if a, b := originOf(), originOf(); a == b {
+		t.Errorf("both clusters send as %q", a)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/narad-mq/narad/internal/model"
 )
@@ -31,6 +32,56 @@ func (r *rig) edit(name string, f func(*model.TopicView)) {
 	f(&v)
 	r.rep.change(map[string]*model.TopicView{name: &v})
 	r.opt.Remote.Sender.TopicChanged(name, &v)
+}
+
+// firstIsLast has the only slot held by one of some partitions with a turn, until it gets this status.
+// No batch may follow; 0 = the target refuses a record, after a pause.
+func firstIsLast(t *testing.T, partitions, status int) {
+	var batches atomic.Int64
+	answer, refuses := make(chan struct{}), target(func([]string) bool { return false })
+	r := newRig(t, withRemote(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		if batchOf(q) != nil {
+			batches.Add(1)
+			select {
+			case <-answer:
+			case <-t.Context().Done():
+			}
+			if status != 0 {
+				w.Header().Set("Retry-After", "60")
+				w.WriteHeader(status)
+				return
+			}
+		}
+		refuses(w, q)
+	})))
+	r.topic("p", partitions)
+	for p := range partitions {
+		r.commit("p", p, "a", "b")
+	}
+	r.attachRemote()
+	r.pump(func() bool { return batches.Load() == 1 && r.inSlabs.Load() >= int64(2*partitions) }, "all have a turn")
+	r.pass(time.Second)
+	if status == 0 {
+		r.edit("c", func(v *model.TopicView) { v.Remote.Paused = true })
+	}
+	close(answer)
+	for range 200 { // the clock stands, so no backoff ends
+		<-time.After(pumpPace * 10)
+	}
+	if n := batches.Load() - 1; n > 0 {
+		t.Errorf("%d more batches were sent", n)
+	}
+}
+
+func TestRC9APauseStopsRequestsThatWait(t *testing.T) {
+	t.Run("for a slot", func(t *testing.T) { firstIsLast(t, 8, 0) })
+	t.Run("to narrow a batch down", func(t *testing.T) { firstIsLast(t, 1, 0) })
+}
+
+func TestRC25ARemoteThatFailsStopsRequestsThatWait(t *testing.T) {
+	for _, status := range []int{http.StatusUnauthorized, http.StatusTooManyRequests} {
+		t.Run(http.StatusText(status), func(t *testing.T) { firstIsLast(t, 8, status) })
+	}
 }
 
 func TestRC29NoOriginFollowsFromWhatIsListed(t *testing.T) {

@@ -51,16 +51,27 @@ func (c *Client) close() {
 	c.pool.close()
 }
 
-// Produce sends the body of a batch produce of n messages. nil means that the remote has them all.
-// The body is the caller's again afterwards.
-func (c *Client) Produce(ctx context.Context, topic string, body []byte, n int) error {
+// Slot is the right to have one batch in flight. It is to be released.
+type Slot struct{ c *Client }
+
+// Slot waits for one of max_in_flight.
+func (c *Client) Slot(ctx context.Context) (Slot, error) {
 	clk, m := c.registry.opts.Clock, c.registry.metrics
 	began := clk.Now()
 	if err := c.slots.Acquire(ctx, 1); err != nil {
-		return failure(Unavailable)
+		return Slot{}, failure(Unavailable)
 	}
-	defer c.slots.Release(1)
 	m.slotWait.WithLabelValues(c.record.Name).Observe(clk.Now().Sub(began).Seconds())
+	return Slot{c}, nil
+}
+
+// Release lets the next batch have the slot.
+func (s Slot) Release() { s.c.slots.Release(1) }
+
+// Produce sends the body of a batch produce of n messages. nil means that the remote has them all.
+// The body is the caller's again afterwards.
+func (s Slot) Produce(ctx context.Context, topic string, body []byte, n int) error {
+	c := s.c
 	a, err := c.sendBatch(ctx, topic, body)
 	if err != nil {
 		return c.note(err)

@@ -92,7 +92,8 @@ func TestMaxInFlight(t *testing.T) {
 	must(t, c.Verify(t.Context(), "orders", targetID))
 	brief, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	wantClass(t, c.Produce(brief, "orders", []byte(oneMessage), 1), Unavailable)
+	_, err = c.Slot(brief)
+	wantClass(t, err, Unavailable)
 	must(t, g.Delete(t.Context(), g.admin, "west", false))
 	for range 2 {
 		if f, _ := errors.AsType[*Failure](<-ended); f == nil || f.Class != Unavailable {

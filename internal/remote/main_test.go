@@ -156,7 +156,12 @@ func (g *rig) produce() error {
 	if err != nil {
 		return err
 	}
-	return c.Produce(g.t.Context(), "orders", []byte(oneMessage), 1)
+	slot, err := c.Slot(g.t.Context())
+	if err != nil {
+		return err
+	}
+	defer slot.Release()
+	return slot.Produce(g.t.Context(), "orders", []byte(oneMessage), 1)
 }
 
 func (g *rig) check() Verdict {

@@ -45,13 +45,12 @@ func (o *outcome) add(p outcome) {
 
 // send sends records in order, until one cannot be sent.
 func (ln *lane) send(ctx context.Context, r *route, recs []*commitlog.Stored) (o outcome) {
-	l := ln.stream.link
 	for len(recs) > 0 {
-		if !l.usable(r) {
+		n, err := ln.sendBatch(ctx, r, recs)
+		if errors.Is(err, errWithdrawn) {
 			o.stoppedAt = recs[0]
 			return o
 		}
-		n, err := ln.sendBatch(ctx, r, recs)
 		o.accepted += n
 		if state := stateOf(err); state.ofRecord() {
 			if ln.skips(recs[0].Offset) {
@@ -81,7 +80,7 @@ func (ln *lane) sendBatch(ctx context.Context, r *route, recs []*commitlog.Store
 	}
 	for n := min(len(recs), r.takes.MaxMessages); ; {
 		n = b.encode(recs[:n], ln.size.bytes)
-		err := r.client.Produce(ctx, l.stub.Remote.Topic, b.body, n)
+		err := l.produce(ctx, r, b.body, n)
 		if err == nil {
 			ln.size.accepted()
 			return n, nil

@@ -72,6 +72,27 @@ func (l *link) usable(r *route) bool {
 	return l.standing().route != nil
 }
 
+// errWithdrawn: a batch was not sent, for its route is not usable any more.
+var errWithdrawn = errors.New("the route is withdrawn")
+
+// produce sends a batch of n records. The wait for a slot may be long, so the route is looked at after it,
+// and a failure of the remote closes the gate before the slot goes to the next (RC-9, RC-25).
+func (l *link) produce(ctx context.Context, r *route, body []byte, n int) error {
+	slot, err := r.client.Slot(ctx)
+	if err != nil {
+		return err
+	}
+	defer slot.Release()
+	if !l.usable(r) {
+		return errWithdrawn
+	}
+	err = slot.Produce(ctx, l.stub.Remote.Topic, body, n)
+	if stateOf(err).ofRemote() {
+		r.close(err)
+	}
+	return err
+}
+
 // doubt withdraws a route until the target has passed another check.
 func (l *link) doubt(r *route) {
 	l.mu.Lock()

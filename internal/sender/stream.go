@@ -233,9 +233,6 @@ func (st *Stream) settle(r *route, o outcome) {
 	default:
 		st.retryAt = now.Add(backoff(st.failures, streamBackoffMax))
 	}
-	if state.ofRemote() {
-		r.close(o.err)
-	}
 	if o.err != nil {
 		st.failedAt = o.failedAt
 		st.link.doubt(r)

@@ -5,11 +5,13 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/sender"
 )
 
 // batchOf is the body of a request if it has records, and leaves it to be read again.
@@ -32,6 +34,11 @@ func (r *rig) edit(name string, f func(*model.TopicView)) {
 	f(&v)
 	r.rep.change(map[string]*model.TopicView{name: &v})
 	r.opt.Remote.Sender.TopicChanged(name, &v)
+}
+
+func (r *rig) listed(parent string) Child {
+	v, _ := r.rep.Topic(parent)
+	return r.e.Children(r.t.Context(), v)[0]
 }
 
 // firstIsLast has the only slot held by one of some partitions with a turn, until it gets this status.
@@ -82,6 +89,38 @@ func TestRC25ARemoteThatFailsStopsRequestsThatWait(t *testing.T) {
 	for _, status := range []int{http.StatusUnauthorized, http.StatusTooManyRequests} {
 		t.Run(http.StatusText(status), func(t *testing.T) { firstIsLast(t, 8, status) })
 	}
+}
+
+func TestRC25OneTopicThatDoesNotAnswerHoldsUpNoOther(t *testing.T) {
+	var checks, taken atomic.Int64
+	var down, hangs, hung atomic.Bool
+	fine := target(func(keys []string) bool { return taken.Add(int64(len(keys))) > 0 })
+	r := newRig(t, withRemote(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		switch {
+		case !down.Load() || !strings.Contains(q.URL.Path, "/other/"):
+			fine(w, q)
+		case hangs.Load():
+			hung.Store(true)
+			<-q.Context().Done()
+		case q.Method == http.MethodGet:
+			hangs.Store(checks.Add(1) == 2)
+			fallthrough
+		default:
+			panic(http.ErrAbortHandler)
+		}
+	})))
+	r.topic("p", 1)
+	r.attachRemote()
+	r.topic("q", 1)
+	r.topic("d", 0)
+	r.edit("d", func(v *model.TopicView) { v.Remote = &model.RemoteChild{Name: "west", Topic: "other", Lanes: 1} })
+	r.link("q", "d", 0, []int64{})
+	r.pump(func() bool { return r.listed("p").TargetVerifiedAt != nil && r.listed("q").TargetVerifiedAt != nil }, "both are checked")
+	down.Store(true)
+	r.commit("q", 0, "waits")
+	r.pump(func() bool { return hung.Load() && r.listed("q").State != sender.Running }, "a check hangs after one that failed")
+	r.commit("p", 0, "is sent")
+	r.pump(func() bool { return taken.Load() == 1 }, "the other link sends")
 }
 
 func TestRC29NoOriginFollowsFromWhatIsListed(t *testing.T) {

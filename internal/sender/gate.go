@@ -54,7 +54,7 @@ func (g *gate) try(ctx context.Context, asked bool, check func() error) error {
 	}
 	err := check()
 	switch {
-	case ctx.Err() != nil, remote.ClassOf(err) == remote.Edge: // says nothing of the remote
+	case ctx.Err() != nil, ofTopic(err): // says nothing of the remote
 	case stateOf(err).ofRemote(), remote.ClassOf(err) == remote.Unavailable:
 		g.close(err)
 	case probes: // another check is older than what may have closed the gate meanwhile
@@ -63,6 +63,14 @@ func (g *gate) try(ctx context.Context, asked bool, check func() error) error {
 		g.open, g.cause, g.until, g.failures = true, nil, time.Time{}, 0
 	}
 	return err
+}
+
+// errOneTopic goes with a check that got no answer while that of another topic got one.
+var errOneTopic = errors.New("the remote answers for other topics")
+
+// ofTopic reports whether the failure of a check may be that of its topic alone.
+func ofTopic(err error) bool {
+	return remote.ClassOf(err) == remote.Edge || errors.Is(err, errOneTopic)
 }
 
 func (g *gate) isOpen() bool {

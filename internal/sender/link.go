@@ -17,6 +17,7 @@ type link struct {
 	s       *Sender
 	stub    *model.Topic // for what never changes; settings has the rest
 	counts  linkCounts
+	queue   *queue
 	streams int
 	refused int // checks that failed for its topic alone since one passed; of its goroutine
 

@@ -72,7 +72,7 @@ func (s *Sender) join(stub *model.Topic) *link {
 	if l == nil {
 		ctx, stop := context.WithCancel(context.Background())
 		l = &link{
-			s: s, stub: stub, counts: s.metrics.countsOf(stub),
+			s: s, stub: stub, counts: s.metrics.countsOf(stub), queue: newQueue(),
 			edited: make(chan struct{}, 1), doubted: make(chan struct{}, 1), stop: stop,
 			now: standing{state: Running, replaced: make(chan struct{})},
 		}

@@ -20,10 +20,11 @@ type Stream struct {
 	lanes     []lane
 	topicID   string // the life of the target that the lanes have sent to
 
-	failures int       // turns in a row that failed
-	failedAt int64     // see outcome
-	retryAt  time.Time // no turn before, unless something was mended
-	mended   int       // the link's count at the last turn
+	failures   int       // turns in a row that failed
+	failedAt   int64     // see outcome
+	retryAt    time.Time // no turn before, unless something was mended
+	mended     int       // the link's count at the last turn
+	recoveries int64     // the queue's count at the last failure
 
 	mu       sync.Mutex // guards the rest
 	state    State      // of the last turn
@@ -125,7 +126,8 @@ func (st *Stream) Await(ctx context.Context) (Turn, bool) {
 	case wait <= 0 || now.mended != st.mended:
 		st.mended, st.retryAt = now.mended, time.Time{}
 		t := Turn{st, now.route, st.state == State(remote.Unavailable)}
-		return t, t.begin(ctx)
+		ok := t.begin(ctx)
+		return t, ok
 	}
 	timer := clk.NewTimer(min(wait, awaitMax))
 	defer timer.Stop()
@@ -135,29 +137,6 @@ func (st *Stream) Await(ctx context.Context) (Turn, bool) {
 	case <-ctx.Done():
 	}
 	return Turn{}, false
-}
-
-// begin waits for room. Retries get only a share of it: a target whose partition is down takes seconds to
-// say so, and would keep all requests from the other links.
-func (t Turn) begin(ctx context.Context) bool {
-	n := int64(len(t.stream.lanes))
-	if t.retry && t.route.retries.Acquire(ctx, n) != nil {
-		return false
-	}
-	err := t.route.lanes.Acquire(ctx, n)
-	if err != nil && t.retry {
-		t.route.retries.Release(n)
-	}
-	return err == nil
-}
-
-// End gives the turn back.
-func (t Turn) End() {
-	n := int64(len(t.stream.lanes))
-	t.route.lanes.Release(n)
-	if t.retry {
-		t.route.retries.Release(n)
-	}
 }
 
 // Passed is to be told where the position has moved: a stall ends when its record has aged out.
@@ -234,8 +213,10 @@ func (st *Stream) settle(r *route, o outcome) {
 		st.retryAt = now.Add(backoff(st.failures, streamBackoffMax))
 	}
 	if o.err != nil {
-		st.failedAt = o.failedAt
+		st.failedAt, st.recoveries = o.failedAt, st.link.queue.recoveries.Load()
 		st.link.doubt(r)
+	} else if o.stoppedAt == nil && o.accepted > 0 && st.state == State(remote.Unavailable) {
+		st.link.queue.recoveries.Add(1)
 	}
 
 	st.mu.Lock()

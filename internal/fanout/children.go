@@ -114,9 +114,13 @@ func (e *Engine) lag(parent, child *model.TopicView, p int) *peer.CursorLag {
 	k := cursorKey{parent.Name, p, child.Name}
 	l := &peer.CursorLag{Child: child.Name, Epoch: child.AttachEpoch, Partition: p, Next: notStarted}
 	var hangs bool
+	var high int64
 	c := e.set.get(k)
-	if c != nil && c.link.same(parent, child) {
+	if u, ok := e.set.notStarted()[k]; ok && u.epoch == child.AttachEpoch && parent.OwnerOf(p) == e.opts.Node {
+		l.Remote = new(u.report(e.opts.Clock.Now()))
+	} else if c != nil && c.link.same(parent, child) {
 		l.Next, l.OldestPendingMS = c.next.Load(), c.head.Load() // before the high watermark: it only grows
+		high = c.high.Load()
 		if c.stream != nil {
 			hangs = c.stream.SourceHangs()
 			l.Remote = new(c.report())
@@ -128,7 +132,7 @@ func (e *Engine) lag(parent, child *model.TopicView, p int) *peer.CursorLag {
 	if l.Remote == nil || l.Remote.State != string(sender.SourceFailing) {
 		return nil
 	}
-	l.Next, l.HighWatermark, l.Inexact = max(l.Next, 0), c.high.Load(), true // a person has to hear of it (RC-28)
+	l.Next, l.HighWatermark, l.Inexact = max(l.Next, 0), high, true // a person has to hear of it (RC-28)
 	return l
 }
 

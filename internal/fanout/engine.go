@@ -87,9 +87,10 @@ type Engine struct {
 
 // runningSet is the cursors that were started and not yet seen to have ended.
 type runningSet struct {
-	mu     sync.RWMutex // guards both; the reconciler alone writes by
-	by     map[cursorKey]*cursor
-	halted map[partitionKey]int // how often, see Halt
+	mu        sync.RWMutex // guards the rest; the reconciler alone writes by and unstarted
+	by        map[cursorKey]*cursor
+	halted    map[partitionKey]int    // how often, see Halt
+	unstarted map[cursorKey]unstarted // replaced, never changed
 }
 
 func (r *runningSet) get(k cursorKey) *cursor {

@@ -48,6 +48,9 @@ func (r *reconciler) tick() {
 	current := r.e.opts.Replica.AppliedCaughtUp() == nil
 	pass, sweep := r.schedule.tick(r.e.opts.Clock.Now(), v, current, r.e.exited.Swap(false))
 	if !pass {
+		if r.schedule.again || r.schedule.seen != v { // a pass is due, but the replica is not current
+			r.note(r.wanted())
+		}
 		return
 	}
 	wanted := r.wanted()
@@ -57,6 +60,7 @@ func (r *reconciler) tick() {
 	if !r.pass(wanted) {
 		r.schedule.unfinished()
 	}
+	r.note(wanted)
 }
 
 // wanted is every cursor this node should run: links times owned parent partitions.

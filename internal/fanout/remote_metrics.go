@@ -28,11 +28,8 @@ func (m *metrics) collectRemote(ch chan<- prometheus.Metric, running []*cursor) 
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
 	accepted := map[linkName]time.Time{}
-	for _, c := range running {
-		if c.stream == nil || c.ended() {
-			continue
-		}
-		r, name, p := c.report(), linkName{c.at.parent, c.at.child}, strconv.Itoa(c.at.partition)
+	for at, r := range m.e.remoteReports(running) {
+		name, p := linkName{at.parent, at.child}, strconv.Itoa(at.partition)
 		gauge(m.remote.state, 1, name.parent, name.child, p, r.State)
 		gauge(m.remote.lag, r.LagSeconds, name.parent, name.child, p)
 		if parent, ok := m.e.opts.Replica.Topic(name.parent); ok {

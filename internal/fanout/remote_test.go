@@ -319,3 +319,24 @@ func TestRC27ALogThatIsLostUnderItsCursorIsSent(t *testing.T) {
 		})
 	}
 }
+
+func TestRC28ACursorThatIsNotStartedSaysSo(t *testing.T) {
+	r := newRig(t, withRemote(target(func([]string) bool { return true })))
+	r.rep.set(func() { r.rep.behind = metastore.ErrNotCurrent })
+	r.pass(2 * reconcileEvery)
+	r.topic("p", 1)
+	r.commit("p", 0, "a", "b")
+	r.attachRemote()
+	series := func() int {
+		return promtest.CollectAndCount(r.e.metrics, "narad_fanout_remote_state", "narad_fanout_remote_lag_seconds")
+	}
+	r.pump(func() bool { r.clk.Advance(5 * time.Second); return r.listed("p").NeedsAttention }, "the child needs attention")
+	if c := r.listed("p"); c.State != sender.SourceFailing || c.LagSeconds < 60 || c.LagMessages != 2 || series() != 2 {
+		t.Errorf("listed as %+v, %+v, with %d series", c, c.RemoteStatus, series())
+	}
+	r.rep.set(func() { r.rep.behind = nil })
+	r.pump(func() bool {
+		c := r.listed("p")
+		return c.State == sender.Running && c.LagMessages == 0 && c.LagSeconds == 0 && series() == 2
+	}, "it begins by itself")
+}

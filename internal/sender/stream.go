@@ -65,11 +65,20 @@ func (st *Stream) Report() model.StreamReport {
 		since = st.busy
 	}
 	if !since.IsZero() {
-		lasted := now.Sub(since)
-		r.LagSeconds = lasted.Truncate(time.Millisecond).Seconds() // for the age of a record that nobody has read
-		if lasted >= sourceGrace {
-			r.State = string(SourceFailing)
-		}
+		r = failingFor(r, now.Sub(since))
+	}
+	return r
+}
+
+// Unopened is the report of a stream that should have been open for so long (RC-28).
+func Unopened(lasted time.Duration) model.StreamReport {
+	return failingFor(model.StreamReport{State: string(Running)}, lasted)
+}
+
+func failingFor(r model.StreamReport, lasted time.Duration) model.StreamReport {
+	r.LagSeconds = lasted.Truncate(time.Millisecond).Seconds() // for the age of a record that nobody has read
+	if lasted >= sourceGrace {
+		r.State = string(SourceFailing)
 	}
 	return r
 }

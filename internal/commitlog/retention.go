@@ -6,7 +6,6 @@ import (
 	"io/fs"
 	"os"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/narad-mq/narad/internal/disk"
@@ -204,17 +203,13 @@ func (l *Log) detach(n int) []segment {
 // unlink removes the files of expired segments, oldest first, and makes that durable. It stops
 // at the first that cannot be removed: the next open must find no hole. Caller holds sweep.
 func (l *Log) unlink(dir disk.Dir) (err error) {
-	err = l.markStart(dir)
-	full := errors.Is(err, syscall.ENOSPC) // then the segments go first, which makes room
-	if full {
-		err = nil
-	}
+	marked := l.markStart(dir) == nil // else the segments go first, which may make room for it
 	for len(l.retired) > 0 && err == nil {
 		if err = l.removeOwn(dir, l.retired[0]); err == nil {
 			l.retired = l.retired[1:]
 		}
 	}
-	if full && err == nil {
+	if !marked && err == nil {
 		err = l.markStart(dir)
 	}
 	if err = errors.Join(err, dir.Sync(), dir.Close()); err != nil {

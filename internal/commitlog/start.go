@@ -52,3 +52,13 @@ func (l *Log) withLostStart(segs []segment) []segment {
 		"topic", l.opt.Topic, "partition", l.opt.Partition, "dir", l.opt.Dir, "from", start, "to", segs[0].base)
 	return slices.Insert(segs, 0, segment{base: start, first: segs[0].last, last: segs[0].last})
 }
+
+// HeldFrom is OldestOffset, or where the segments begin if the oldest have vanished. It waits for no disk.
+func (l *Log) HeldFrom() int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if segs := l.view.segs; len(segs) > 1 && segs[0].size == 0 {
+		return segs[1].base
+	}
+	return l.view.segs[0].base
+}

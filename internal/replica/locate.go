@@ -19,7 +19,7 @@ const (
 )
 
 // locate holds the log of a copy against this one, and answers where the copy has to go back to; nil when
-// it can go on where it is. It may wait for the disk and for the copy.
+// it can go on where it is, or is found to be ahead. It may wait for the disk and for the copy.
 func (f *follower) locate(a *peer.CopyAnswer) (cut *commitlog.Place, err error) {
 	l := f.l
 	l.locating.Lock()
@@ -28,7 +28,11 @@ func (f *follower) locate(a *peer.CopyAnswer) (cut *commitlog.Place, err error) 
 	if err != nil {
 		return nil, err
 	}
-	to := meet(mine, a, l.log.OldestOffset())
+	to := meet(mine, a, l.log.HeldFrom())
+	if to.End > l.log.End() { // its log begins behind the end of this one, so all before was committed
+		a.Status = peer.CopyAhead
+		return nil, nil
+	}
 	if to != a.Place && to == l.log.Place() {
 		to, err = f.adopt(to, a)
 	}
@@ -40,11 +44,11 @@ func (f *follower) locate(a *peer.CopyAnswer) (cut *commitlog.Place, err error) 
 
 // adopt appends to this log, which is at a place, what a copy has behind it, and answers where that leaves
 // the log. Nothing tells a commit that this disk has lost from one that never was confirmed, and to finish
-// one of those does no harm.
+// one of those does no harm. What a copy has that may not lead was given up already.
 func (f *follower) adopt(at commitlog.Place, a *peer.CopyAnswer) (commitlog.Place, error) {
 	l := f.l
 	l.mu.Lock()
-	set, wanted := l.lead.Set, l.ending == endOpen && (f.mayLead() || !l.witnessed())
+	set, wanted := l.lead.Set, l.ending == endOpen && f.mayLead()
 	if wanted {
 		l.ending = endGrowing
 	}

@@ -102,7 +102,8 @@ func (l *Lead) Next(known []model.Volume) (set model.ReplicaSet, ok bool) {
 }
 
 // TakeOver is the set after its leader fell silent: the first copy that may lead and answers
-// takes over (RS-7). false: there is none, and the partition waits for its leader.
+// takes over (RS-7). false: there is none, and the partition waits for its leader. One that would be left
+// alone gives the others up itself, once it has looked at its log (RS-4c).
 func TakeOver(s model.ReplicaSet, minInSync int, answers func(model.Volume) bool) (model.ReplicaSet, bool) {
 	var able []model.Volume
 	for _, v := range slices.Concat(s.InSync, s.Eligible) {
@@ -122,5 +123,5 @@ func TakeOver(s model.ReplicaSet, minInSync int, answers func(model.Volume) bool
 	}
 	inSync := slices.DeleteFunc(slices.Clone(s.InSync), func(v model.Volume) bool { return v.Node == s.Leader || v.Node == next.Node })
 	s.Leader = next.Node
-	return s.WithInSync(append(inSync, next), minInSync), true
+	return s.WithInSync(append(inSync, next), max(minInSync, 2)), true
 }

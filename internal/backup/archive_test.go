@@ -288,3 +288,17 @@ func TestBAK2WhatWasAckedIsNotMissed(t *testing.T) {
 		}
 	}
 }
+
+// A purge overtook the reader of a partition: a log has no gaps, so it is restored from behind that.
+func TestBAK2WhatIsNotRestoredIsNotCountedAsHeld(t *testing.T) {
+	g, sim := golden(), emptyVolume()
+	g[9] = extent(0, 4)
+	g = slices.Insert(g, 12, "F"+string(peer.Frames{Chunk: commitlog.Chunk{Next: 4}, Expired: true}.Encode()))
+	s, _, err := Restore(t.Context(), bytes.NewReader(seal(g)), target(sim))
+	if _, gone := sim.Dump("/data/topics/t/p00003/00000000000000000000.log"); err != nil || gone == nil {
+		t.Fatalf("%v; the first segment: %v", err, gone)
+	}
+	if s.Messages != 0 || s.Unreadable != 0 || s.Removed["t"] != 5+4 {
+		t.Errorf("%d messages, %d unreadable, removed %v", s.Messages, s.Unreadable, s.Removed)
+	}
+}

@@ -208,6 +208,7 @@ func (r *reader) partition(ctx context.Context, t *model.Topic, p int) error {
 			size += len(f.Name) + len(f.Data)
 		}
 	}
+	messages, unreadable := r.summary.Messages, r.summary.Unreadable
 	for at := x.Oldest; at < x.End; {
 		f, err := part(ctx, r, kindFrames, peer.DecodeFrames)
 		if err != nil {
@@ -224,8 +225,8 @@ func (r *reader) partition(ctx context.Context, t *model.Topic, p int) error {
 		if err := r.to.frames(f); err != nil {
 			return err
 		}
-		if r.summary.Messages += records; f.Expired {
-			start.oldest = next
+		if r.summary.Messages += records; f.Expired { // a log has no gaps: what came before is not restored either
+			start.oldest, r.summary.Messages, r.summary.Unreadable = next, messages, unreadable
 		} else {
 			r.summary.Unreadable += next - at - records
 		}

@@ -18,8 +18,8 @@ func (b *Broker) Describe(v *model.TopicView, p int) (model.PartitionStats, erro
 	if p < 0 || p >= v.Partitions {
 		return out, errPartitionRange
 	}
-	if out.OwnerNode != b.opts.Node {
-		return out, fmt.Errorf("%w: %s/%d", model.ErrNotOwner, v.Name, p)
+	if err := b.owns(v, p); err != nil {
+		return out, err
 	}
 	st, err := b.gauges(v, p)
 	if err != nil {

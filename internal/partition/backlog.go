@@ -46,6 +46,11 @@ func (p *Partition) checkEnd(hwm int64) error {
 
 // Peek looks at unsettled messages and changes nothing. Damaged records are left out.
 func (p *Partition) Peek(ctx context.Context, q model.PeekRequest) (page model.PeekPage, err error) {
+	if l := p.leader.Load(); l != nil && p.log.End() == 0 { // its files may be gone (RS-4c)
+		if err := l.AwaitWitness(ctx); err != nil {
+			return page, err
+		}
+	}
 	var list []lease.Unsettled // one more than is asked for, where the next page begins
 	limit, end := max(0, min(q.Limit, model.PeekMessagesMax)), p.log.HighWatermark()
 	if err := p.withTable(func(t *lease.Table) {

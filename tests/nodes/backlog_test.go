@@ -116,3 +116,30 @@ func TestQ39ACopyThatIsCutBackGetsTheSeekItMissed(t *testing.T) {
 		}
 	})
 }
+
+func TestQ30ABlankVolumeDescribesNoPartitionWithCopies(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.rested(2)
+		n := w.nodes[0]
+		n.restart(n.wipe)
+		v, _ := w.Topic("t")
+		if s, err := n.b.Describe(v, 0); !errors.Is(err, model.ErrNotOwner) {
+			t.Errorf("described as %+v, %v", s.Messages, err)
+		}
+	})
+}
+
+func TestRS4cPeekTakesNoLostDirectoryForEmpty(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.rested(2)
+		w.nodes[0].restart(w.nodes[0].loseDirectory)
+		q := model.PeekRequest{Limit: 9, Bytes: 99}
+		if page, err := w.nodes[0].b.Peek(t.Context(), w.queue(), q); !errors.Is(err, model.ErrNotOwner) {
+			t.Errorf("at once: %d of 8, %v", len(page.Messages), err)
+		}
+		pass(10 * time.Second)
+		if page, err := w.leader().b.Peek(t.Context(), w.queue(), q); err != nil || len(page.Messages) != 8 {
+			t.Errorf("later: %d of 8, %v", len(page.Messages), err)
+		}
+	})
+}

@@ -9,7 +9,8 @@ import (
 )
 
 // Flush waits until every copy in sync has what lies beside the log now, and has
-// dropped what was trimmed. No other copy comes into sync without it.
+// dropped what was trimmed. No other copy comes into sync without it, but see unreadTries.
+// It fails where a file cannot be read.
 func (l *Leader) Flush(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -17,7 +18,11 @@ func (l *Leader) Flush(ctx context.Context) error {
 	news := l.news
 	l.flushed = news
 	lacks := func(f *follower) bool { return f.told < news && f.counts() }
-	return l.waitWhile(ctx, func() bool { return l.lead.Undecided || slices.ContainsFunc(l.copies, lacks) })
+	err := l.waitWhile(ctx, func() bool { return l.lead.Undecided || slices.ContainsFunc(l.copies, lacks) })
+	if err == nil && slices.ContainsFunc(l.copies, func(f *follower) bool { return f.unread > 0 && f.counts() }) {
+		return fmt.Errorf("%w: the copies of %s are behind: %w", model.ErrUnavailable, l.key, errUnread)
+	}
+	return err
 }
 
 // waitWhile waits for the copies, at most until ctx or the leader ends. Caller holds mu.

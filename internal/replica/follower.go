@@ -2,6 +2,7 @@ package replica
 
 import (
 	"errors"
+	"fmt"
 	"hash/crc32"
 	"io/fs"
 	"path"
@@ -24,6 +25,10 @@ const (
 	fileMax     = 2 << 20 // bytes of one
 )
 
+// unreadTries is how often the files beside a log are read before a copy comes into sync without one
+// that the disk does not give.
+const unreadTries = 3
+
 // follower is what a leader knows of one copy. Its fields are guarded by the leader's lock.
 type follower struct {
 	l      *Leader
@@ -41,6 +46,8 @@ type follower struct {
 	owes      time.Time         // since when it owes a confirmation; zero = it owes none
 	told      int               // which of the leader's news it has, see Leader.news
 	telling   int               // which it has when the step under way is made
+	skips     bool              // that step goes without a file that cannot be read
+	unread    int               // how often in a row it was told so
 	sums      map[string]uint32 // of the files it has; the link's while busy
 	outage    outage            // zero = it answered the last read
 }
@@ -108,7 +115,7 @@ func (f *follower) step() (s peer.CopyStep, ok bool, err error) {
 		return s, true, nil
 	}
 	if f.told != news {
-		if s.Files, err = f.files(); err != nil {
+		if s.Files, f.skips, err = f.files(); err != nil {
 			return s, false, err
 		}
 		f.telling = news
@@ -141,6 +148,9 @@ func (f *follower) answered(a *peer.CopyAnswer, cut *commitlog.Place) (rest bool
 	switch a.Status {
 	case peer.CopyDone:
 		stands := f.placed && a.Place == f.place && f.told == f.telling
+		if f.told != f.telling {
+			f.tookFiles()
+		}
 		f.place, f.placed, f.cut, f.told = a.Place, true, nil, f.telling
 		if stands {
 			return true // and so it would for ever
@@ -168,9 +178,27 @@ func (f *follower) answered(a *peer.CopyAnswer, cut *commitlog.Place) (rest bool
 	return false
 }
 
-// files are the small files beside the log that the copy does not have as they are.
-func (f *follower) files() (out []peer.CopyFile, err error) {
-	files, err := ReadBeside(f.l.n.opts.FS, f.l.dir)
+// tookFiles notes whether the copy has got all files; if not, they are read again in a moment. Caller holds
+// the leader's lock.
+func (f *follower) tookFiles() {
+	if !f.skips {
+		f.unread = 0
+		return
+	}
+	f.unread++
+	f.l.Touched()
+}
+
+// files are the small files beside the log that the copy does not have as they are. One that the disk does
+// not give is skipped, for commits and hand-overs must not wait for it.
+func (f *follower) files() (out []peer.CopyFile, skipped bool, err error) {
+	l := f.l
+	files, err := ReadBeside(l.n.opts.FS, l.dir)
+	if skipped = errors.Is(err, errUnread); skipped {
+		l.n.warn.Warn(l.n.opts.Logger, "beside "+l.key.String(), "copies lack a position or cursor: their leader cannot read it",
+			"topic", l.key.Topic, "partition", l.key.Partition, "err", err)
+		err = nil
+	}
 	for _, file := range files {
 		if sum := crc32.ChecksumIEEE(file.Data); f.sums[file.Name] != sum {
 			if f.sums == nil {
@@ -180,10 +208,13 @@ func (f *follower) files() (out []peer.CopyFile, err error) {
 			out = append(out, file)
 		}
 	}
-	return out, err
+	return out, skipped, err
 }
 
-// ReadBeside reads the small files beside the log in a directory.
+var errUnread = errors.New("a position or cursor cannot be read")
+
+// ReadBeside reads the small files beside the log in a directory. Where the disk does not give one, the
+// others come with the error.
 func ReadBeside(fsys disk.FS, dir string) (out []peer.CopyFile, err error) {
 	infos, err := fsys.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -192,20 +223,22 @@ func ReadBeside(fsys disk.FS, dir string) (out []peer.CopyFile, err error) {
 	if err != nil {
 		return nil, err
 	}
+	var unread error
 	for _, i := range infos {
 		if !IsBeside(i.Name) || i.Size > fileMax || len(out) == filesMax {
 			continue
 		}
 		b, err := disk.ReadFile(fsys, path.Join(dir, i.Name), fileMax)
-		if errors.Is(err, fs.ErrNotExist) || disk.IsMediumError(err) {
-			continue // whoever keeps its place there starts over as well
-		}
-		if err != nil {
+		switch {
+		case err == nil:
+			out = append(out, peer.CopyFile{Name: i.Name, Data: b})
+		case disk.IsMediumError(err):
+			unread = fmt.Errorf("%w: %w", errUnread, err)
+		case !errors.Is(err, fs.ErrNotExist):
 			return nil, err
 		}
-		out = append(out, peer.CopyFile{Name: i.Name, Data: b})
 	}
-	return out, nil
+	return out, unread
 }
 
 // IsBeside reports whether a file of a partition's directory goes to its copies: consumer

@@ -201,7 +201,7 @@ var errAlone = errors.New("the successor hears nothing from the Raft leader")
 
 // leaveTo has the successor store what lies beside the log, the queue among it.
 func (l *Leader) leaveTo(f *follower, set *model.ReplicaSet, queue *lease.State) error {
-	files, err := f.files()
+	files, _, err := f.files()
 	if err != nil {
 		return err
 	}

@@ -176,10 +176,11 @@ func (l *Leader) find(in []*follower, v model.Volume) *follower {
 
 // confirmed and silent are those of Lead. Caller holds mu.
 func (l *Leader) confirmed(v model.Volume) int64 {
-	if f := l.follower(v); f != nil && f.told >= 0 && (f.told >= l.flushed || f.inSync()) { // else it lacks what lies beside the log
-		return f.confirmed
+	f := l.follower(v)
+	if f == nil || f.told < 0 || f.told < l.flushed && !f.inSync() || 0 < f.unread && f.unread < unreadTries && !f.counts() {
+		return -1 // it lacks what lies beside the log
 	}
-	return -1
+	return f.confirmed
 }
 
 func (l *Leader) silent(v model.Volume) bool {

@@ -17,6 +17,9 @@
 //     it does all the same, or is purged, the backup fails. Whatever else a log has lost since
 //     step 1 stands in the archive as expired, and its reader counts what was not acked of that.
 //
+// Offsets and seqs are given out again by a log or WAL that takes the place of a lost one. So each
+// answer says whose they are (peer.History, the volume of a WAL), and the backup fails if that changes.
+//
 // A record may be met twice on its way. The dispatcher and the cursors of the restored cluster ask
 // for it before they store it, as after any crash.
 //
@@ -54,4 +57,7 @@
 //
 // An archive that somebody has made anew, checksums included, with other messages or users: it is
 // not signed. Such a one still names no file outside the data directory, and passes no bound.
+//
+// A partition without copies whose directory is removed from a volume that stays, and which grows
+// to its old length again before it is read.
 package backup

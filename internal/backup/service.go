@@ -74,7 +74,7 @@ func (s *Service) Take(ctx context.Context, to io.Writer, without []string) (dig
 	}
 	defer s.busy.Unlock()
 	head := Head{Cluster: cluster, Began: s.opts.Clock.Now().UTC(), EntryTypes: catalog.NewestType, Without: without}
-	t := taker{Options: s.opts, out: newWriter(to), extents: map[peer.LogRange]peer.Extent{}}
+	t := taker{Options: s.opts, out: newWriter(to), extents: map[peer.LogRange]peer.Extent{}, volumes: map[string]model.ID{}}
 	if err = t.take(ctx, head); err != nil {
 		err = cmp.Or(context.Cause(ctx), err)
 		_ = t.out.put(kindFailed, []byte(err.Error())) // if anybody still listens

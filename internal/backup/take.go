@@ -25,11 +25,15 @@ type taker struct {
 	Options
 	out     *writer
 	extents map[peer.LogRange]peer.Extent // as at step 1, with the end of step 4
+	volumes map[string]model.ID           // of the members, as first seen
 }
 
 func (t *taker) take(ctx context.Context, head Head) error {
 	if err := cmp.Or(t.out.putJSON(kindHead, head), t.out.to.Flush()); err != nil {
 		return err
+	}
+	for _, m := range t.Metadata.Members() {
+		t.volumes[m.ID] = m.Instance
 	}
 	first, _, err := t.Metadata.Contents()
 	if err != nil {
@@ -89,6 +93,9 @@ func (t *taker) readEnds(ctx context.Context, topics []catalog.TopicContents) (o
 	slices.Reverse(topics) // parents last
 	var lost error
 	err = t.eachExtent(ctx, topics, func(r peer.LogRange, x peer.Extent) {
+		if first, ok := t.extents[r]; ok && lost == nil {
+			lost = t.sameLog(r, first.History, x.History)
+		}
 		if end := t.extents[r].End; x.End < end && lost == nil {
 			lost = fmt.Errorf("%s/%d ended at offset %d when the backup began, and now at %d: it has lost messages, so keep the backup before this one",
 				r.Topic, r.Partition, end, x.End)
@@ -98,6 +105,21 @@ func (t *taker) readEnds(ctx context.Context, topics []catalog.TopicContents) (o
 		offsets += x.End - x.Oldest
 	})
 	return offsets, cmp.Or(err, lost)
+}
+
+// sameLog fails where another log has taken the place of the one that was first seen.
+func (t *taker) sameLog(r peer.LogRange, first, now peer.History) error {
+	volume := now.Volume.Instance
+	if volume.IsZero() { // it has a record by now, which began on the volume that its owner had then
+		members := t.Metadata.Members()
+		if i := slices.IndexFunc(members, func(m model.Member) bool { return m.ID == first.Volume.Node }); i >= 0 {
+			volume = members[i].Instance
+		}
+	}
+	if now.Recovered != first.Recovered || volume.Differs(first.Volume.Instance) {
+		return fmt.Errorf("%s/%d is no longer the log that it was when the backup began: it may have lost messages, so keep the backup before this one", r.Topic, r.Partition)
+	}
+	return nil
 }
 
 // eachExtent passes over topics that are deleted by now; copyTopic finds the same.
@@ -148,7 +170,10 @@ func (t *taker) copyBacklog(ctx context.Context, m model.Member) error {
 		}); err != nil {
 			return fmt.Errorf("%s: %w", missing(m.ID), err)
 		}
-		if page.Anew {
+		if page.Volume.Differs(t.volumes[m.ID]) {
+			return fmt.Errorf("member %s has another volume than when the backup began: it may have lost messages, so keep the backup before this one", m.ID)
+		}
+		if t.volumes[m.ID] = page.Volume; page.Anew {
 			end, restarts = page.End, restarts+1
 		}
 		for _, record := range page.Records {
@@ -188,6 +213,9 @@ func (t *taker) copyPartition(ctx context.Context, children []*model.Topic, r pe
 	for r.From, r.Until = x.Oldest, x.End; r.From < r.Until; {
 		f, err := askLeader(ctx, t, r, peer.BackupSource.Frames)
 		if err != nil {
+			return err
+		}
+		if err := t.sameLog(r, x.History, f.History); err != nil {
 			return err
 		}
 		if err := t.out.put(kindFrames, f.Encode()); err != nil {

@@ -26,10 +26,12 @@ type stage struct {
 	all     catalog.Contents
 	reads   []string
 	at      map[string]func(*stage) error
-	anew    uint64 // pages at which a WAL overtakes its reader
-	oldest  int64  // of the logs
-	end     int64  // of the logs
-	cursor  int64  // of b
+	anew    uint64       // pages at which a WAL overtakes its reader
+	oldest  int64        // of the logs
+	end     int64        // of the logs
+	cursor  int64        // of b
+	history peer.History // of the logs
+	volume  model.ID     // of the WALs
 }
 
 func newStage() *stage {
@@ -69,19 +71,20 @@ type member struct {
 }
 
 func (m member) Backlog(_ context.Context, from uint64) (peer.Backlog, error) {
-	return peer.Backlog{Records: [][]byte{[]byte(record)}, Next: from + 1, End: from + 2, Anew: from < m.anew}, m.read("wal " + m.id)
+	page := peer.Backlog{Records: [][]byte{[]byte(record)}, Next: from + 1, End: from + 2, Anew: from < m.anew, Volume: m.volume}
+	return page, m.read("wal " + m.id)
 }
 
 func (m member) Extent(_ context.Context, r peer.LogRange) (peer.Extent, error) {
 	position := peer.CopyFile{Name: "consumer.position", Data: fmt.Appendf(nil, "%s at read %d.", r.Topic, len(m.reads))}
 	cursor := peer.CopyFile{Name: "fanout-b.offset", Data: fmt.Appendf(nil, `{"epoch":"e","next_offset":%d}`, m.cursor)}
-	x := peer.Extent{Oldest: m.oldest, End: m.end, Files: []peer.CopyFile{position, cursor}}
+	x := peer.Extent{Oldest: m.oldest, End: m.end, Files: []peer.CopyFile{position, cursor}, History: m.history}
 	return x, m.read("extent " + r.Topic)
 }
 
 func (m member) Frames(_ context.Context, r peer.LogRange) (peer.Frames, error) {
 	err := m.read("frames " + r.Topic)
-	return peer.Frames{Chunk: commitlog.Chunk{Next: r.Until}, Expired: r.From < m.oldest}, err
+	return peer.Frames{Chunk: commitlog.Chunk{Next: r.Until}, Expired: r.From < m.oldest, History: m.history}, err
 }
 
 func TestBAK2AllIsReadBeforeThePlaceItMovesTo(t *testing.T) {
@@ -198,6 +201,31 @@ func TestBAK3ArchiveNamesTopicsThatWereDeletedMeanwhile(t *testing.T) {
 		_, failed := s.Take(t.Context(), &archive, nil)
 		if sum, err := verify(t, archive.Bytes()); err != nil || strings.Join(sum.Deleted, " ") != want {
 			t.Errorf("deleted and made again at %s: %q, want %q; %v, %v", at, sum.Deleted, want, failed, err)
+		}
+	}
+}
+
+func TestBAK3NothingIsTakenForTheLogOrWALThatItReplaced(t *testing.T) {
+	first, blank := model.Volume{Node: "n1", Instance: model.ID{1}}, model.Volume{Node: "n1", Instance: model.ID{2}}
+	for _, c := range []struct {
+		at   string
+		do   func(*stage)
+		want string // "" = it succeeds
+	}{
+		{"wal n1", func(s *stage) { s.history.Volume = blank }, "b/0 is no longer the log"},
+		{"frames a", func(s *stage) { s.history.Volume = blank }, "a/0 is no longer the log"},
+		{"wal n1", func(s *stage) { s.history = peer.History{Recovered: 7} }, "b/0 is no longer the log"},
+		{"frames b", func(s *stage) { s.history = peer.History{Recovered: 7} }, "b/0 is no longer the log"},
+		{"frames a", func(s *stage) { s.history = peer.History{} }, ""}, // it got a record, to be moved
+		{"frames a", func(s *stage) { s.history, s.members[0].Instance = peer.History{}, blank.Instance }, "a/0 is no longer the log"},
+		{"wal n2", func(s *stage) { s.volume = blank.Instance }, "member n2 has another volume"},
+		{"extent a", func(s *stage) { s.volume, s.members[0].Instance = blank.Instance, blank.Instance }, "member n1 has another volume"},
+	} {
+		s := newStage()
+		s.history.Volume, s.volume, s.members[0].Instance = first, first.Instance, first.Instance
+		s.at = map[string]func(*stage) error{c.at: func(s *stage) error { c.do(s); return nil }}
+		if _, err := s.Take(t.Context(), io.Discard, nil); (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("at %s: %v, want %q", c.at, err, c.want)
 		}
 	}
 }

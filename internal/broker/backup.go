@@ -19,8 +19,8 @@ const extentWait = 2 * time.Second
 // Extent is that of an owned partition; see peer.BackupSource. It waits until all that the log
 // holds is committed: the high watermark of a new leader is below what its predecessor has answered.
 func (b *Broker) Extent(ctx context.Context, r peer.LogRange) (x peer.Extent, err error) {
-	pt, err := b.existing(r)
-	if errors.Is(err, errNotOpened) {
+	pt, history, err := b.existing(r)
+	if x.History = history; errors.Is(err, errNotOpened) {
 		return x, nil
 	}
 	if err != nil {
@@ -53,13 +53,13 @@ func (b *Broker) Extent(ctx context.Context, r peer.LogRange) (x peer.Extent, er
 
 // Frames reads from an owned partition; see peer.BackupSource.
 func (b *Broker) Frames(_ context.Context, r peer.LogRange) (peer.Frames, error) {
-	pt, err := b.existing(r)
+	pt, history, err := b.existing(r)
 	if err != nil {
 		return peer.Frames{}, err
 	}
 	c, err := pt.Log().FramesBefore(nil, r.From, r.Until, peer.BackupBytesMax)
 	if aged, ok := errors.AsType[*model.AgedOutError](err); ok {
-		return peer.Frames{Chunk: commitlog.Chunk{Next: min(aged.Oldest, r.Until)}, Expired: true}, nil
+		return peer.Frames{Chunk: commitlog.Chunk{Next: min(aged.Oldest, r.Until)}, Expired: true, History: history}, nil
 	}
 	if l := pt.Leader(); l != nil && c.Lost {
 		// A backup waits for no copy: it says what it lacks.
@@ -67,14 +67,19 @@ func (b *Broker) Frames(_ context.Context, r peer.LogRange) (peer.Frames, error)
 			c = lent
 		}
 	}
-	return peer.Frames{Chunk: c}, err
+	return peer.Frames{Chunk: c, History: history}, err
 }
 
-// existing opens the partition of a range, if it has files.
-func (b *Broker) existing(r peer.LogRange) (*partition.Partition, error) {
+// existing opens the partition of a range, if it has files, and says which log that is.
+func (b *Broker) existing(r peer.LogRange) (*partition.Partition, peer.History, error) {
 	t, v, err := b.lookupLife(r.Topic, r.Incarnation)
 	if err != nil {
-		return nil, err
+		return nil, peer.History{}, err
 	}
-	return b.get(t, v, r.Partition, false)
+	history := peer.History{Volume: b.self()}
+	if set := v.SetOf(r.Partition); set != nil {
+		history = peer.History{Recovered: set.Recovered} // which also tells of the loss of its only volume (RS-3b)
+	}
+	pt, err := b.get(t, v, r.Partition, false)
+	return pt, history, err
 }

@@ -33,7 +33,7 @@ type backupSource struct {
 // Backlog implements peer.BackupSource.
 func (s backupSource) Backlog(_ context.Context, from uint64) (peer.Backlog, error) {
 	page, err := s.n.ingress.ReadBacklog(from)
-	page.Index = s.n.store.Index()
+	page.Index, page.Volume = s.n.store.Index(), s.n.dir.Instance
 	return page, err
 }
 

@@ -26,10 +26,11 @@ type BackupSource interface {
 // Backlog is a page of a node's WAL.
 type Backlog struct {
 	Records [][]byte
-	Next    uint64 // where the next page begins
-	End     uint64 // of the WAL, now
-	Anew    bool   // the page begins at the checkpoint: what was before may have been appended again, up to End
-	Index   uint64 // how far the node's metadata is
+	Next    uint64   // where the next page begins
+	End     uint64   // of the WAL, now
+	Anew    bool     // the page begins at the checkpoint: what was before may have been appended again, up to End
+	Index   uint64   // how far the node's metadata is
+	Volume  model.ID // whose WAL it is: another gives the same seqs out again
 }
 
 // LogRange names a partition of one life of a topic, and for Frames the offsets from From to before Until.
@@ -40,16 +41,25 @@ type LogRange struct {
 	From, Until int64
 }
 
+// History says which log of a partition an answer is of: one that took the place of another gives
+// the same offsets out again. Archives do not hold it.
+type History struct {
+	Recovered uint64       // of the partition's record
+	Volume    model.Volume // where there is no record; else zero
+}
+
 // Extent is which offsets of a partition are committed, and how far its readers were just before.
 type Extent struct {
 	Oldest, End int64
 	Files       []CopyFile
+	History     History
 }
 
 // Frames is a part of a partition's log.
 type Frames struct {
 	Chunk   commitlog.Chunk
 	Expired bool // the chunk is empty, and retention has taken all before its Next
+	History History
 }
 
 func (r LogRange) encode() (e noderpc.Encoder) {
@@ -77,17 +87,47 @@ func (b Backlog) encode() (e noderpc.Encoder) {
 	e.AppendU64(b.End)
 	e.AppendBool(b.Anew)
 	e.AppendU64(b.Index)
+	e.AppendID(b.Volume)
 	encodeRecords(&e, b.Records)
 	return e
 }
 
 func decodeBacklog(d *noderpc.Decoder) (b Backlog, err error) {
-	b.Next, b.End, b.Anew, b.Index = d.U64(), d.U64(), d.Bool(), d.U64()
+	b.Next, b.End, b.Anew, b.Index, b.Volume = d.U64(), d.U64(), d.Bool(), d.U64(), d.ID()
 	b.Records, err = decodeRecords(d)
 	return b, err
 }
 
-// Encode is the extent as nodes send it, and archives hold it.
+func (h History) encode() (e noderpc.Encoder) {
+	e.AppendU64(h.Recovered)
+	e.AppendStr(h.Volume.Node)
+	e.AppendID(h.Volume.Instance)
+	return e
+}
+
+func readHistory(d *noderpc.Decoder) History {
+	return History{Recovered: d.U64(), Volume: model.Volume{Node: d.Str(), Instance: d.ID()}}
+}
+
+func (x Extent) answer() noderpc.Encoder { return append(x.History.encode(), x.Encode()...) }
+
+func decodeExtentAnswer(d *noderpc.Decoder) (Extent, error) {
+	h := readHistory(d)
+	x, err := DecodeExtent(d)
+	x.History = h
+	return x, err
+}
+
+func (f Frames) answer() noderpc.Encoder { return append(f.History.encode(), f.Encode()...) }
+
+func decodeFramesAnswer(d *noderpc.Decoder) (Frames, error) {
+	h := readHistory(d)
+	f, err := DecodeFrames(d)
+	f.History = h
+	return f, err
+}
+
+// Encode is the extent as archives hold it, and nodes send it behind its history.
 func (x Extent) Encode() (e noderpc.Encoder) {
 	e.AppendI64(x.Oldest)
 	e.AppendI64(x.End)
@@ -104,7 +144,7 @@ func DecodeExtent(d *noderpc.Decoder) (x Extent, err error) {
 	return x, d.Done()
 }
 
-// Encode is the frames as nodes send them, and archives hold them.
+// Encode is the frames as archives hold them, copies lend them, and leaders send them behind their history.
 func (f Frames) Encode() (e noderpc.Encoder) {
 	e.AppendBool(f.Expired)
 	e.AppendI64(f.Chunk.Next)
@@ -146,12 +186,12 @@ func (s backupSource) Backlog(ctx context.Context, from uint64) (Backlog, error)
 
 // Extent implements BackupSource.
 func (s backupSource) Extent(ctx context.Context, r LogRange) (Extent, error) {
-	return askSource(ctx, s, noderpc.OpReadExtent, r.encode(), DecodeExtent)
+	return askSource(ctx, s, noderpc.OpReadExtent, r.encode(), decodeExtentAnswer)
 }
 
 // Frames implements BackupSource.
 func (s backupSource) Frames(ctx context.Context, r LogRange) (Frames, error) {
-	return askSource(ctx, s, noderpc.OpReadFrames, r.encode(), DecodeFrames)
+	return askSource(ctx, s, noderpc.OpReadFrames, r.encode(), decodeFramesAnswer)
 }
 
 // ServeBackups serves ops 52 to 54.
@@ -166,10 +206,10 @@ func (s Server) ServeBackups(src BackupSource) {
 			return nil, errBehind // it may lead no more
 		}
 		x, err := src.Extent(ctx, r)
-		return x.Encode(), err
+		return x.answer(), err
 	})
 	handle(s, noderpc.OpReadFrames, nil, decodeLogRange, func(ctx context.Context, r LogRange) (any, error) {
 		f, err := src.Frames(ctx, r)
-		return f.Encode(), err
+		return f.answer(), err
 	})
 }

@@ -168,6 +168,12 @@ func FuzzAnswers(f *testing.F) {
 		if page, err := decodeBacklog(noderpc.NewDecoder(b)); err == nil && len(page.encode()) != len(b) {
 			t.Fatalf("backlog %+v", page)
 		}
+		if x, err := decodeExtentAnswer(noderpc.NewDecoder(b)); err == nil && len(x.answer()) != len(b) {
+			t.Fatalf("extent %+v", x)
+		}
+		if f, err := decodeFramesAnswer(noderpc.NewDecoder(b)); err == nil && len(f.answer()) != len(b) {
+			t.Fatalf("frames %+v", f)
+		}
 		for want := range 3 {
 			if errs, err := decodeResults(noderpc.NewDecoder(b), want); err == nil && len(errs) != want {
 				t.Fatalf("%d results for %d", len(errs), want)

@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"errors"
-	"fmt"
 	"time"
 
 	"github.com/narad-mq/narad/internal/commitlog"
@@ -13,11 +12,12 @@ import (
 	"github.com/narad-mq/narad/internal/replica"
 )
 
-// extentWait is how long Extent waits for the copies to confirm what the log holds.
+// extentWait is how long Extent waits for the copies to confirm what a leader inherited.
 const extentWait = 2 * time.Second
 
-// Extent is that of an owned partition; see peer.BackupSource. It waits until all that the log
-// holds is committed: the high watermark of a new leader is below what its predecessor has answered.
+// Extent is that of an owned partition; see peer.BackupSource. It ends at the high watermark:
+// a record behind that was not answered, and has left no WAL. Only that of a new leader may be below what
+// its predecessor has answered, so it waits until what was inherited is committed.
 func (b *Broker) Extent(ctx context.Context, r peer.LogRange) (x peer.Extent, err error) {
 	pt, history, err := b.existing(r)
 	if x.History = history; errors.Is(err, errNotOpened) {
@@ -37,16 +37,18 @@ func (b *Broker) Extent(ctx context.Context, r peer.LogRange) (x peer.Extent, er
 			return x, err
 		}
 	}
-	x.End = pt.Log().End()
 	for {
 		changed, err := b.Changed(r.Topic, r.Incarnation, r.Partition)
-		if err != nil || pt.Log().HighWatermark() >= x.End {
+		if err != nil {
 			return x, err
+		}
+		if x.End, err = pt.OffsetAt(ctx, model.TimeNewest); err == nil {
+			return x, nil
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return x, fmt.Errorf("%w: the copies of %s have not confirmed offset %d", model.ErrNotEnoughReplicas, pt.Key(), x.End-1)
+			return x, err
 		}
 	}
 }

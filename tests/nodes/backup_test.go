@@ -6,8 +6,45 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/catalog"
+	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
 )
+
+func TestBAK2EndIsWhatIsCommittedWhileACommitStaysOpen(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.copies()
+		w.alter(func(v *model.Topic) { v.MinInSync = 3 })
+		n := w.nodes[0]
+		must(t, n.store(5))
+		w.nodes[2].kill(1)
+		go n.store(1)
+		pass(10 * time.Second)
+		if x, err := w.extent(); err != nil || x.End != 5 {
+			t.Errorf("it ends at %d of 5, %v", x.End, err)
+		}
+	})
+}
+
+// The last commit was answered, and its copies were not told so.
+func TestBAK2NewLeaderNamesNoEndBeforeWhatItInherited(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.copies()
+		must(t, w.nodes[0].store(5))
+		w.nodes[0].kill(1)
+		w.nodes[2].kill(1)
+		w.nodes[1].succeed()
+		_, _ = w.extent() // a backup tries again
+		pass(10 * time.Second)
+		if x, err := w.extent(); !errors.Is(err, model.ErrNotEnoughReplicas) {
+			t.Errorf("alone it ends at %d of 5, %v", x.End, err)
+		}
+		w.nodes[2].restart(func() {})
+		pass(10 * time.Second)
+		if x, err := w.extent(); err != nil || x.End != 5 {
+			t.Errorf("with a copy it ends at %d of 5, %v", x.End, err)
+		}
+	})
+}
 
 func TestBAK3AnswersNameTheHistoryOfTheirLog(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {

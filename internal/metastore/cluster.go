@@ -60,8 +60,8 @@ func (s *Store) LedFor() time.Duration {
 }
 
 // Predecessor is who led before this node ("" = not known), for how long this node has not heard it,
-// and for how long at least nobody has: voters elect another only after a heartbeat timeout, and a
-// leader that is left with a minority of them steps down after its lease.
+// and for how long at least nobody has: voters elect another only a heartbeat timeout after they
+// heard it or started, and a leader that is left with a minority of them steps down after its lease.
 func (s *Store) Predecessor() (id string, unheard, unheardByAll time.Duration) {
 	r := s.leading.Load()
 	if r == nil || r.after.ID == "" {

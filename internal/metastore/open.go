@@ -308,6 +308,7 @@ func (s *Store) startRaft(o Options, rd raftDisk, action restartAction, logger h
 	s.elections = electionTimers{conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout}
 	if votes {
 		s.transport.AllowVotes()
+		s.transport.WithholdVotes(conf.HeartbeatTimeout) // Predecessor counts on it
 	} else {
 		conf.HeartbeatTimeout, conf.ElectionTimeout = never, never
 	}

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"testing"
 
-	"github.com/hashicorp/raft"
-
 	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/model"
 	narad "github.com/narad-mq/narad/internal/testutil"
@@ -18,16 +16,7 @@ import (
 // misses one that was created: without its barrier it would say that one is gone.
 func TestDoubleKillConfirmsNothingBeforeTheBarrier(t *testing.T) {
 	t.Parallel()
-	var patient [3]bool // never stands for election by itself
-	c := newCluster(t, 3, func(i int, o *Options) {
-		tune := o.Tune
-		o.Tune = func(conf *raft.Config) {
-			tune(conf)
-			if patient[i] {
-				conf.HeartbeatTimeout, conf.ElectionTimeout = clusterWait, clusterWait
-			}
-		}
-	})
+	c := newCluster(t, 3, nil)
 	old := c.follower()
 	c.propose(old, linked("deleted", idA, nil, nil))
 	c.converge()
@@ -44,8 +33,7 @@ func TestDoubleKillConfirmsNothingBeforeTheBarrier(t *testing.T) {
 	c.kill(witness)
 	s := c.start(old)
 	release := c.block(old) // the replay has not begun: nothing is known to be committed
-	patient[witness] = true
-	c.start(witness)
+	c.start(witness, asksNobody)
 	narad.Eventually(t, clusterWait, s.IsLeader, "the restored node to lead")
 
 	unguarded := func(name string, id model.Incarnation) Confirmation {

@@ -15,7 +15,7 @@ const failureCounts = 12 * time.Second
 
 // heartbeats is how those went that this node, as the leader, sent to one server. Whatever else is
 // answered counts as one: after a cut their connection may hang for as long as ioTimeout, while
-// others are made anew.
+// others are made anew. An answer of a newer term does not: its server follows another.
 type heartbeats struct {
 	failure  error     // of the last one; nil = it was answered
 	failedAt time.Time // when failure was noticed
@@ -70,7 +70,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req
 		*commitField(&to) = binary.BigEndian.AppendUint64(nil, t.committedIndex())
 	}
 	err := t.NetworkTransport.AppendEntries(id, addr, &to, resp)
-	if heartbeat || err == nil {
+	if heartbeat && err != nil || err == nil && resp.Term <= req.Term {
 		t.recordHeartbeat(id, addr, sent, err)
 	}
 	return err

@@ -80,3 +80,15 @@ func TestHeartbeatSaysWhatIsCommitted(t *testing.T) {
 		t.Errorf("followed %q, and since then %q", first.ID, second.ID)
 	}
 }
+
+// Who answers with a newer term has elected another: that lets a deposed leader lead nothing for longer (RS-8).
+func TestAnswerOfANewerTermIsNoContact(t *testing.T) {
+	leader, follower := listen(t, Options{NodeID: "a"}), listen(t, Options{NodeID: "b"})
+	follower.SetHeartbeatHandler(func(rpc raft.RPC) { rpc.Respond(&raft.AppendEntriesResponse{Term: 2}, nil) })
+	for term := uint64(1); term <= 2; term++ {
+		must(t, leader.AppendEntries("b", follower.LocalAddr(), &raft.AppendEntriesRequest{RPCHeader: leader.header(), Term: term}, new(raft.AppendEntriesResponse)))
+		if heard := leader.contact.spoke.Load() != 0; heard != (term == 2) {
+			t.Errorf("the leader of term %d was answered in term 2: heard = %v", term, heard)
+		}
+	}
+}

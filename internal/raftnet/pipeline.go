@@ -84,7 +84,7 @@ func (p *pipeline) forward() {
 	for reads := true; ; {
 		select {
 		case answer := <-p.AppendPipeline.Consumer():
-			if answer.Error() == nil {
+			if answer.Error() == nil && answer.Response().Term <= answer.Request().Term {
 				p.t.recordHeartbeat(p.to, p.addr, answer.Start(), nil)
 			}
 			if !reads {

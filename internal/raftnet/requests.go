@@ -19,6 +19,10 @@ var errNoVote = errors.New("this node started with an empty volume and has not c
 // AllowVotes lets this node vote, and stand for election. Until then its votes are all refusals.
 func (t *Transport) AllowVotes() { t.mayVote.Store(true) }
 
+// WithholdVotes has this node elect nobody in the first d of its life, unless a leader hands over: the process
+// before it may have answered a leader just now, and Raft would not have voted for as long. Call it before Start.
+func (t *Transport) WithholdVotes(d time.Duration) { t.withheld = d }
+
 // MayVote reports whether this node may vote.
 func (t *Transport) MayVote() bool { return t.mayVote.Load() }
 
@@ -64,7 +68,7 @@ func (t *Transport) refuse(rpc raft.RPC) bool {
 		rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: r.RPCHeader}, nil) // it is this server: see Confirm
 		return true
 	}
-	if t.mayVote.Load() {
+	if t.mayVote.Load() && (t.contact.now() >= int64(t.withheld) || handsOver(rpc.Command)) {
 		return false
 	}
 	switch r := rpc.Command.(type) {
@@ -78,6 +82,15 @@ func (t *Transport) refuse(rpc raft.RPC) bool {
 		return false
 	}
 	return true
+}
+
+// handsOver reports whether a request is part of an election that the leader asked for.
+func handsOver(command any) bool {
+	if vote, ok := command.(*raft.RequestVoteRequest); ok {
+		return vote.LeadershipTransfer
+	}
+	_, ok := command.(*raft.TimeoutNowRequest)
+	return ok
 }
 
 // mayStand reports whether this node may stand for election.

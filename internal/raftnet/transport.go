@@ -46,6 +46,7 @@ type Transport struct {
 	nodeID   string
 	cluster  func() model.ID // that the replica shows
 	mayVote  atomic.Bool
+	withheld time.Duration // see WithholdVotes
 	clock    clock.Clock
 	log      *slog.Logger
 	refused  *telemetry.Limiter // lines, by server

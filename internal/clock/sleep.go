@@ -52,3 +52,10 @@ func Within(c Clock, d time.Duration, f func()) bool {
 	}()
 	return !Sleep(ctx, c, d)
 }
+
+// NextBeat is the next multiple of a period, at most one period from now. Loops that wait for it
+// wake a process together, and it is the waking that an idle one pays for.
+func NextBeat(c Clock, period time.Duration) time.Time {
+	now := c.Now()
+	return now.Add(period - now.Sub(now.Truncate(period))) // as monotonic as now
+}

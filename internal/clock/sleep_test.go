@@ -20,3 +20,11 @@ func TestSleepEndsWithItsTimeOrItsContext(t *testing.T) {
 		}
 	})
 }
+
+func TestNextBeatIsTheNextMultiple(t *testing.T) {
+	for _, past := range []time.Duration{0, 1, time.Second - 1} {
+		if got := NextBeat(NewFake(time.Unix(7, 0).Add(past)), time.Second); !got.Equal(time.Unix(8, 0)) {
+			t.Errorf("%v past a beat: %v", past, got)
+		}
+	}
+}

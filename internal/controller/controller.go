@@ -5,7 +5,7 @@
 //
 // # A term
 //
-// The membership watch looks every 250 ms. A term begins with a Raft barrier: only
+// The membership watch looks every 200 ms, on the leader. A term begins with a Raft barrier: only
 // behind it is the member table read, for until then the state machine may lack
 // heartbeats that earlier leaders committed. Every 10 s comes a tick: dead marking,
 // then the sweep that places partitions without owner. The sweep also runs soon after
@@ -60,6 +60,8 @@ import (
 type Store interface {
 	// LeaderTerm is the term in which this node takes writes, 0 = none.
 	LeaderTerm() uint64
+	// AwaitElection is true once this node may have begun a term; false at once if it has been elected already.
+	AwaitElection(ctx context.Context) bool
 	// Barrier returns once the replica holds everything committed before; at most 5 s.
 	Barrier(ctx context.Context) error
 	// Propose commits a change on this node, as the leader, or not at all.
@@ -143,18 +145,14 @@ func (c *Controller) Close() error {
 	return nil
 }
 
-// run looks until Close.
+// run looks until Close. On a node that does not lead there is nothing to look at.
 func (c *Controller) run() {
-	c.look(c.quit)
-	timer := c.clock.NewTimer(watchEvery)
-	defer timer.Stop()
 	for {
-		select {
-		case <-timer.C():
-		case <-c.quit.Done():
+		if leads := c.look(c.quit); !leads && c.store.AwaitElection(c.quit) {
+			continue
+		}
+		if !clock.SleepUntil(c.quit, c.clock, clock.NextBeat(c.clock, watchEvery)) {
 			return
 		}
-		c.look(c.quit)
-		timer.Reset(watchEvery)
 	}
 }

@@ -63,6 +63,8 @@ type seam struct {
 	reads   int // of the member table
 	scans   int // of the topics
 
+	awaits bool // set before the controller starts
+
 	clk   *clock.Fake
 	quiet map[string]time.Time // members that fell silent, and when
 
@@ -104,6 +106,11 @@ func (s *seam) Propose(ctx context.Context, c catalog.Command) error {
 		f = s.Store.Propose
 	}
 	return f(ctx, c)
+}
+
+// AwaitElection does not, unless a test asks for it: the clock alone moves the loops.
+func (s *seam) AwaitElection(ctx context.Context) bool {
+	return s.awaits && s.Store.AwaitElection(ctx)
 }
 
 // LastAnswer is by the controllers' clock: Raft's own heartbeats are on the real one.

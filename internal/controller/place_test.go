@@ -188,7 +188,7 @@ func TestSweepWaitsForTheVoters(t *testing.T) {
 	leader := r.leader()
 	r.propose(catalog.CreateTopic{Topic: topicOf("t", 3)})
 	r.govern()
-	r.pass(500 * time.Millisecond)
+	r.pass(600 * time.Millisecond)
 	r.beat(r.others(leader)[0].id)
 	r.pass(time.Second) // seen with the first look
 	if got := r.owners("t"); got[0] != "" {

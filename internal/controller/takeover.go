@@ -73,12 +73,6 @@ type watched struct {
 	told    map[string]bool             // silent members whose partitions' new leaders were logged
 }
 
-// hearing is the last answer of a member, and when the loop first saw it.
-type hearing struct {
-	at    time.Time
-	since time.Duration
-}
-
 // shortage is a leader that answers and has too few copies in sync, while another that may
 // lead answers too. Each successor gets twice the time: copies that reach nobody would else
 // pass the lead around faster than any of them could take others in.
@@ -150,8 +144,10 @@ func (c *Controller) listen() present {
 		m := &members[i]
 		at := c.store.LastAnswer(m.ID)
 		h, ok := r.watched.heard[m.ID]
-		if !ok || !h.at.Equal(at) {
+		if !ok {
 			h = hearing{at: at, since: r.ran}
+		} else if !h.at.Equal(at) {
+			h = hearing{at: at, since: r.ran - min(max(r.looked.Sub(at), 0), watchEvery)}
 		}
 		if !ok && at.IsZero() {
 			h.since -= c.silentBefore(m.ID)

@@ -36,10 +36,16 @@ type heartbeat struct {
 	status model.MemberStatus
 }
 
-// look is one turn of the watch.
-func (c *Controller) look(ctx context.Context) {
+// hearing is the last answer of a member, and when it came: a look before the loop first saw it at the earliest.
+type hearing struct {
+	at    time.Time
+	since time.Duration
+}
+
+// look is one turn of the watch; false = there is no term.
+func (c *Controller) look(ctx context.Context) bool {
 	if c.turn.Acquire(ctx, 1) != nil {
-		return // closing
+		return false // closing
 	}
 	defer c.turn.Release(1)
 	term := c.store.LeaderTerm()
@@ -47,7 +53,7 @@ func (c *Controller) look(ctx context.Context) {
 		c.endTerm()
 	}
 	if term == 0 || c.term == nil && !c.beginTerm(ctx, term) {
-		return
+		return false
 	}
 	r := c.term
 	now := c.clock.Now()
@@ -68,6 +74,7 @@ func (c *Controller) look(ctx context.Context) {
 		c.sweep(ctx)
 	}
 	c.replan(ctx)
+	return true
 }
 
 // beginTerm begins a term behind its barrier; false when that has not passed yet.

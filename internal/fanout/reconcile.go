@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io/fs"
 
+	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/metastore"
 	"github.com/narad-mq/narad/internal/model"
 )
@@ -36,7 +37,7 @@ func (r *reconciler) run() {
 		r.tick()
 		select {
 		case <-timer.C():
-			timer.Reset(reconcileEvery)
+			timer.ResetAt(clock.NextBeat(r.e.opts.Clock, reconcileEvery))
 		case <-r.e.soft.Done():
 			return
 		}

@@ -149,14 +149,15 @@ func (m *Membership) Close() error {
 	return nil
 }
 
-// every calls f, again and again, each time after the pause it returned.
+// every calls f, again and again, each time at the next beat of the period it returned: so the
+// heartbeats of all members share their writes, as far as their clocks agree.
 func (m *Membership) every(f func() time.Duration) {
 	timer := m.clock.NewTimer(0)
 	defer timer.Stop()
 	for {
 		select {
 		case <-timer.C():
-			timer.Reset(f())
+			timer.ResetAt(clock.NextBeat(m.clock, f()))
 		case <-m.ctx.Done():
 			return
 		}

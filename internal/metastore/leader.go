@@ -76,6 +76,10 @@ func (s *Store) prepareToLead() {
 		if err == nil && s.raft.State() == raft.Leader && s.raft.CurrentTerm() == term {
 			s.term.Store(term)
 			s.caughtUpOnce.Do(func() { close(s.caughtUp) })
+			select {
+			case s.elected <- struct{}{}:
+			default:
+			}
 			return
 		}
 		s.log.Debug("metastore: new leader is not ready to write yet", "term", term, "err", err)
@@ -142,6 +146,20 @@ func (s *Store) leaveRaft() {
 
 // IsLeader reports whether this node leads, by its own knowledge.
 func (s *Store) IsLeader() bool { return s.raft.State() == raft.Leader }
+
+// AwaitElection waits, on a node that does not lead, until it may have begun to take writes, and reports
+// whether that is why it returns. It is for one caller.
+func (s *Store) AwaitElection(ctx context.Context) bool {
+	if s.IsLeader() {
+		return false
+	}
+	select {
+	case <-s.elected:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}
 
 // CaughtUp reports whether the replica has been current once since the start
 // (RT-7).

@@ -119,7 +119,7 @@ func Open(ctx context.Context, o Options) (_ *Store, err error) {
 	s := &Store{
 		Catalog: machine.Catalog, machine: machine, clock: o.Clock, log: o.Logger, self: o, started: o.Clock.Now(),
 		quit: quit, done: make(chan struct{}), down: make(chan struct{}),
-		logs: rd.logs, caughtUp: make(chan struct{}),
+		logs: rd.logs, caughtUp: make(chan struct{}), elected: make(chan struct{}, 1),
 		gate: gate{
 			level: o.Level, newest: newestOf(o.Level), used: map[catalog.EntryType]bool{},
 			lines: telemetry.NewLimiter(o.Clock, gateLineEvery),
@@ -291,7 +291,7 @@ func (s *Store) startRaft(o Options, rd raftDisk, action restartAction, logger h
 	conf.TrailingLogs = o.TrailingLogs
 	conf.NoSnapshotRestoreOnStart = action != restoreSnapshot
 	conf.NoLegacyTelemetry = true
-	conf.CommitTimeout = conf.HeartbeatTimeout / 10 // as often as heartbeats: raftnet announces commits
+	conf.CommitTimeout = conf.HeartbeatTimeout / 4 // raftnet announces commits; twice this stays below its silenceMax
 	if o.Tune != nil {
 		o.Tune(conf)
 	}

@@ -59,13 +59,16 @@ func (t *Transport) Hung() error {
 
 // AppendEntries implements raft.Transport.
 func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	heartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
+	if r := t.stream.raft.Load(); heartbeat && r != nil && !t.pace.await(r, id, req.Term) {
+		return nil // Raft has ended that term, and would only log an error
+	}
 	if err := t.Hung(); err != nil {
 		return err
 	}
 	sent := t.clock.Now()
 	to := *req
 	to.Addr = addressed(req.RPCHeader, id)
-	heartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
 	if heartbeat {
 		*commitField(&to) = binary.BigEndian.AppendUint64(nil, t.committedIndex())
 	}

@@ -18,7 +18,7 @@ const (
 // to date. Three things are added to it.
 //
 // The follower learns at once what is committed. Raft tells it with the next entries, or,
-// when there are none, after its commit timeout of 100 to 200 ms. announce has the very
+// when there are none, after its commit timeout of 250 to 500 ms. announce has the very
 // request sent that Raft would send then: no entries, after the last one that went this way.
 // It keeps its place in the stream, so the follower has that entry when it reads it, and its
 // answer goes to Raft like every other.
@@ -29,7 +29,7 @@ const (
 // any other term says nothing about this log, and is not announced.
 //
 // What says nothing new is not sent while heartbeats are answered. Raft repeats its last word after
-// every commit timeout, which would be half of what an idle cluster costs.
+// every commit timeout, which would wake every follower.
 //
 // There is always room for another request. Raft reads no more answers after the first that is no
 // success, and may be sending into the same pipeline then: the sender would wait for room that

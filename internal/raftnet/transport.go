@@ -51,6 +51,7 @@ type Transport struct {
 	log      *slog.Logger
 	refused  *telemetry.Limiter // lines, by server
 	contact  Contact
+	pace     *pace
 	received chan raft.RPC // for Raft
 
 	logWrite     writeTimer
@@ -89,7 +90,7 @@ func newTransport(o Options) *Transport {
 	return &Transport{
 		nodeID: o.NodeID, cluster: o.Cluster, clock: o.Clock, log: o.Logger, refused: telemetry.NewLimiter(o.Clock, refusedLineEvery),
 		contact: Contact{clock: o.Clock, start: o.Clock.Now(), shows: o.Shows, silent: make(chan struct{}, 1)}, received: make(chan raft.RPC), quit: make(chan struct{}),
-		heartbeats: map[raft.ServerID]heartbeats{}, pipelines: map[*pipeline]struct{}{},
+		heartbeats: map[raft.ServerID]heartbeats{}, pipelines: map[*pipeline]struct{}{}, pace: newPace(o.Clock),
 	}
 }
 
@@ -97,6 +98,7 @@ func newTransport(o Options) *Transport {
 func (t *Transport) Start(r *raft.Raft) {
 	t.stream.raft.Store(r)
 	t.wg.Go(t.receive)
+	t.wg.Go(func() { t.pace.run(r) })
 	if secure := t.stream.tls; secure != nil {
 		t.wg.Go(func() { secure.watchCertificates(t.clock, t.log, t.quit) })
 	}
@@ -189,12 +191,14 @@ func (t *Transport) Listening() string { return t.stream.Listener.Addr().String(
 func (t *Transport) Disconnect() {
 	t.closePipelines()
 	t.stream.closeDialled()
+	t.pace.end()
 }
 
 // Close implements raft.WithClose.
 func (t *Transport) Close() error {
 	t.closeOnce.Do(func() {
 		close(t.quit)
+		t.pace.end()
 		t.closePipelines()
 		t.closeErr = t.NetworkTransport.Close()
 		t.CloseStreams()

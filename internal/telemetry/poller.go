@@ -87,7 +87,7 @@ func (p *Poller) run() {
 	defer timer.Stop()
 	for {
 		p.pass()
-		timer.Reset(pollPeriod)
+		timer.ResetAt(clock.NextBeat(p.clk, pollPeriod))
 		select {
 		case <-timer.C():
 		case <-p.stop:

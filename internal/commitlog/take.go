@@ -53,12 +53,34 @@ func (l *Log) take(at Place, c Chunk) error {
 				model.ErrInvalid, first.epoch, h.base, h.incarnation, l.tail.epoch, active, l.tail.id.incarnation, l.opt.Dir)
 		}
 	case l.tail.end == 0 && h.base == active:
+	case l.tail.end == 0 && h.base < at.End && l.oldest.Load() == active:
+		if err := l.rebase(h.base); err != nil {
+			return err
+		}
 	case h.base < at.End:
 		return fmt.Errorf("%w: new segment at offset %d, before the end %d of %s", model.ErrInvalid, h.base, at.End, l.opt.Dir)
 	default:
 		l.roll(h.base)
 	}
 	return l.store(c, id)
+}
+
+// rebase has a log without records go on in a segment that began before its end, as its leader's may where
+// retention went another way there. The offsets in between are a gap.
+func (l *Log) rebase(base int64) error {
+	l.tail.surplus = []int64{l.activeBase()}
+	if err := l.removeSurplus(false); err != nil {
+		l.poison(err)
+		return l.tail.poison
+	}
+	l.mu.Lock()
+	forgotten := l.forget(l.view.segs)
+	l.view.segs = []segment{{base: base, idx: newIndex(base)}}
+	l.view.active().idx.skip(l.next.Load())
+	l.oldest.Store(base)
+	l.mu.Unlock()
+	l.tail.entered = false
+	return forgotten()
 }
 
 // store writes checked frames behind the end of the active segment, with its header if they are

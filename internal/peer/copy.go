@@ -35,7 +35,7 @@ type CopyStep struct {
 	Volume      model.ID // the data directory that is meant
 
 	At    commitlog.Place
-	Cut   bool            // give up what is behind To; with an At that is nowhere, only tell whether there is any
+	Cut   bool            // give up what is behind To, or if that is nowhere what is not committed; with an At that is nowhere, only tell whether there is any
 	To    commitlog.Place // with Cut; else, with an At that is nowhere: tell whether anything behind it is committed
 	Chunk commitlog.Chunk // append this; empty = nothing
 

@@ -105,6 +105,8 @@ func (c *Copy) step(s *peer.CopyStep) (err error) {
 	switch {
 	case at != s.At:
 		return commitlog.ErrPlace
+	case s.Cut && s.To == nowhere():
+		return c.log.Cut(at, commitlog.Place{End: c.log.HighWatermark()})
 	case s.Cut:
 		return c.log.Cut(at, s.To)
 	case s.Oldest > c.log.OldestOffset():

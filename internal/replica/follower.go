@@ -74,9 +74,11 @@ func (f *follower) counts() bool { return f.inSync() || slices.Contains(f.l.lead
 // round trip behind would stay so for as long as there are commits. Caller holds the leader's lock.
 func (f *follower) awaited() bool { return f.near && !f.l.silent(f.volume) || f.counts() }
 
+var errSlow = errors.New("the step has files to read")
+
 // step is the next one towards the copy; false when there is none now. Only the link that has
-// the follower calls it.
-func (f *follower) step() (s peer.CopyStep, ok bool, err error) {
+// the follower calls it. In a hurry it reads no files beside the log, and is errSlow if it has to.
+func (f *follower) step(hurry bool) (s peer.CopyStep, ok bool, err error) {
 	l := f.l
 	l.mu.Lock()
 	end, oldest, news := l.log.End(), l.log.OldestOffset(), l.news
@@ -113,6 +115,8 @@ func (f *follower) step() (s peer.CopyStep, ok bool, err error) {
 	case cut != nil:
 		s.Cut, s.To = true, *cut
 		return s, true, nil
+	case hurry && f.told != news:
+		return s, false, errSlow
 	}
 	if f.told != news {
 		if s.Files, f.skips, err = f.files(); err != nil {
@@ -232,10 +236,8 @@ func ReadBeside(fsys disk.FS, dir string) (out []peer.CopyFile, err error) {
 		switch {
 		case err == nil:
 			out = append(out, peer.CopyFile{Name: i.Name, Data: b})
-		case disk.IsMediumError(err):
-			unread = fmt.Errorf("%w: %w", errUnread, err)
 		case !errors.Is(err, fs.ErrNotExist):
-			return nil, err
+			unread = fmt.Errorf("%w: %w", errUnread, err)
 		}
 	}
 	return out, unread

@@ -104,14 +104,16 @@ func (n *Node) restAfter(began time.Time, bytes int) (rest time.Duration) {
 	return max(rest, n.paid.Sub(now))
 }
 
-// readMax is how long the copies behind one that is brought up to date wait for its leader's disk.
+// readMax is how long the copies behind one wait for its leader's disk.
 const readMax = time.Second
 
-// step is the next one of a follower. What commits wait for was written a moment ago; what is old is read
-// from the disk, and if that hangs the follower comes back by itself, and holds up no other.
+// step is the next one of a follower. The records that commits wait for were written a moment ago; all else is
+// read from the disk, and if that hangs the follower comes back by itself, and holds up no other.
 func (k *link) step(f *follower, q *queue) (s peer.CopyStep, ok bool, err error) {
 	if q == &k.live {
-		return f.step()
+		if s, ok, err = f.step(true); !errors.Is(err, errSlow) {
+			return s, ok, err
+		}
 	}
 	type step struct {
 		peer.CopyStep
@@ -121,7 +123,7 @@ func (k *link) step(f *follower, q *queue) (s peer.CopyStep, ok bool, err error)
 	made, late := make(chan step), make(chan struct{})
 	if !k.n.spawn(func() {
 		var s step
-		s.CopyStep, s.ok, s.err = f.step()
+		s.CopyStep, s.ok, s.err = f.step(false)
 		select {
 		case made <- s:
 		case <-late:
@@ -139,6 +141,11 @@ func (k *link) step(f *follower, q *queue) (s peer.CopyStep, ok bool, err error)
 		return s.CopyStep, s.ok, s.err
 	case <-timer.C():
 		close(late)
+		k.n.spawn(func() {
+			if clock.Sleep(k.n.ctx, k.n.opts.Clock, silentAfter) {
+				f.l.look() // its commits do not wait for ever: the copy is taken out, and may take over
+			}
+		})
 		return s, false, nil
 	}
 }
@@ -201,7 +208,7 @@ func (k *link) locate(f *follower, a *peer.CopyAnswer) {
 	if err != nil {
 		k.n.warn.Warn(k.n.opts.Logger, "locate "+f.l.key.String(), "a copy is not brought up to date: its log cannot be held against the leader's",
 			"topic", f.l.key.Topic, "partition", f.l.key.Partition, "copy", k.node, "err", err)
-		a.Status = peer.CopyUnable
+		a.Status, cut = peer.CopyUnable, nil
 	}
 	k.goOn(f, a, cut)
 }

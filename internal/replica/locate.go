@@ -18,8 +18,9 @@ const (
 	endFixed                 // somebody relies on it: a commit, or a search for repeats
 )
 
-// locate holds the log of a copy against this one, and answers where the copy has to go back to; nil when
-// it can go on where it is, or is found to be ahead. It may wait for the disk and for the copy.
+// locate holds the log of a copy against this one, and answers where the copy has to go back to: nowhere
+// for what it knows as committed; nil when it can go on where it is, or is found to be ahead. It may wait for
+// the disk and for the copy.
 func (f *follower) locate(a *peer.CopyAnswer) (cut *commitlog.Place, err error) {
 	l := f.l
 	l.locating.Lock()
@@ -36,10 +37,30 @@ func (f *follower) locate(a *peer.CopyAnswer) (cut *commitlog.Place, err error) 
 	if to != a.Place && to == l.log.Place() {
 		to, err = f.adopt(to, a)
 	}
-	if err != nil || to == a.Place {
+	if err != nil {
 		return nil, err
 	}
+	if sure, err := f.vouchedTo(to.End); err != nil || !sure {
+		return new(nowhere()), err
+	}
+	if to == a.Place {
+		return nil, nil
+	}
 	return &to, nil
+}
+
+// vouchedTo reports whether the copy's records before an offset are known to be this log's. Where this one has
+// lost them its segments do not say where they ended, and an old leader may have others at the same offsets.
+func (f *follower) vouchedTo(end int64) (bool, error) {
+	l := f.l
+	l.mu.Lock()
+	known := f.mayLead() || f.confirmed >= 0
+	l.mu.Unlock()
+	if known || end <= l.log.OldestOffset() {
+		return true, nil
+	}
+	c, err := l.log.Lend(end-1, end)
+	return len(c.Frames) > 0, err
 }
 
 // adopt appends to this log, which is at a place, what a copy has behind it, and answers where that leaves

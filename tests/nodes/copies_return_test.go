@@ -5,12 +5,16 @@ import (
 	"errors"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/narad-mq/narad/internal/disktest"
 	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/position"
 )
 
 // watchKills has others take over from nodes that do not run, until the answer is called.
@@ -108,14 +112,7 @@ func TestRS4dEndOfACopyThatMayNotLeadIsCut(t *testing.T) {
 		w.copies()
 		n0, n1 := w.nodes[0], w.nodes[1]
 		w.commit("t", 0, "first")
-		w.cut(n0, fault{refuse: true})
-		go n0.store(1)
-		pass(100 * time.Millisecond)
-		n0.kill(1)
-		w.cut(n0, fault{})
-		stop := w.watchKills()
-		pass(5 * time.Second)
-		stop()
+		w.deposedWithOneMore()
 		n1.stop()
 		w.link("n1", "n2", fault{delay: 50 * time.Millisecond})
 		for _, n := range []*node{n0, n1} {
@@ -126,5 +123,142 @@ func TestRS4dEndOfACopyThatMayNotLeadIsCut(t *testing.T) {
 		if got := w.stored("t", 0); !slices.Equal(got, []string{"first"}) {
 			t.Errorf("stored: %q", got)
 		}
+	})
+}
+
+// deposedWithOneMore has the leader die with a record that no copy has, and another take over.
+func (w *world) deposedWithOneMore() {
+	n := w.nodes[0]
+	w.cut(n, fault{refuse: true})
+	go n.store(1)
+	pass(100 * time.Millisecond)
+	n.kill(1)
+	w.cut(n, fault{})
+	defer w.watchKills()()
+	pass(5 * time.Second)
+}
+
+// The old leader has another record at an offset whose segment its successor has lost.
+func TestRS4OldLeaderIsCutWhereItsSuccessorHasAGap(t *testing.T) {
+	for _, gone := range [][]string{{"01"}, {"00", "01"}} {
+		bubble(t, 3, func(t *testing.T, w *world) {
+			w.copies()
+			n1 := w.nodes[1]
+			w.commit("t", 0, "a")
+			w.deposedWithOneMore()
+			w.commit("t", 0, "b")
+			n1.restart(func() {})
+			w.commit("t", 0, "c")
+			n1.restart(func() {
+				for _, base := range gone {
+					must(t, n1.fs.Remove(logDir+"/000000000000000000"+base+".log"))
+				}
+			})
+			w.nodes[0].restart(func() {})
+			pass(10 * time.Second)
+			if got := w.stored("t", 0); !slices.Equal(got, []string{"a", "b", "c"}) || w.inSync("t") != 3 {
+				t.Errorf("without %v: %q, %d in sync", gone, got, w.inSync("t"))
+			}
+		})
+	}
+}
+
+func TestRS4EmptiedLeaderLosesItsEmptySegment(t *testing.T) {
+	for _, marked := range []bool{true, false} {
+		bubble(t, 3, func(t *testing.T, w *world) {
+			w.rested(1)
+			n := w.nodes[0]
+			must(t, n.purge())
+			n.restart(func() {
+				if n.harm(".log", n.fs.Remove); !marked {
+					n.harm(".start", n.fs.Remove)
+				}
+			})
+			must(t, n.store(1))
+			pass(10 * time.Second)
+			if w.inSync("t") != 3 {
+				t.Errorf("marked %v: %d in sync", marked, w.inSync("t"))
+			}
+		})
+	}
+}
+
+// A purge empties the successor's log, and the old leader comes back with the segment that it missed that in.
+func TestRS4EmptiedCopyJoinsASegmentThatGoesOn(t *testing.T) {
+	bubble(t, 2, func(t *testing.T, w *world) {
+		w.copies()
+		n0, n1 := w.nodes[0], w.nodes[1]
+		must(t, n0.store(4))
+		w.consumeFor(4, map[int64]bool{})
+		w.deposedWithOneMore()
+		_, err := n1.running().Purge(t.Context(), w.queue(), model.PurgeRequest{Storage: true})
+		must(t, err)
+		n1.stop()
+		n0.restart(func() {})
+		stop := w.watchKills()
+		pass(5 * time.Second)
+		stop()
+		n1.restart(func() {})
+		pass(5 * time.Second)
+		must(t, n0.store(1))
+		n1.restart(func() {})
+		n1.succeed()
+		got := map[int64]bool{}
+		if w.consumeFor(5, got); len(got) != 2 || w.inSync("t") != 2 {
+			t.Errorf("got %v, %d in sync", got, w.inSync("t"))
+		}
+	})
+}
+
+func TestRS10PositionThatCannotBeOpenedHoldsUpNoCommit(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.copies()
+		w.skipped()
+		n := w.nodes[0]
+		n.fs.Fail(disktest.Rule{Op: disktest.OpOpen, Path: position.FileName, Err: syscall.EACCES})
+		must(t, n.store(1))
+		pass(time.Minute)
+		must(t, n.store(1))
+	})
+}
+
+// Its copies are taken out, so that one of them can take over.
+func TestRS10PositionThatHangsHoldsUpNoOtherTopic(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.copies()
+		names := []string{"t1", "t2", "t3", "t4", "t5", "t6", "t7", "t8", "t9"}
+		for _, name := range names {
+			w.createCopied(name, 1)
+		}
+		w.skipped()
+		n := w.nodes[0]
+		w.link("n0", "n1", fault{delay: 25 * time.Millisecond}) // so that requests carry several
+		w.link("n0", "n2", fault{delay: 25 * time.Millisecond})
+		hang := make(chan struct{})
+		n.fs.Fail(disktest.Rule{Op: disktest.OpRead, Path: logDir + "/" + position.FileName, Hang: hang})
+		ctx, stop := context.WithCancel(t.Context())
+		var all sync.WaitGroup
+		var last [10]atomic.Int64
+		for i, name := range append(names, "t") {
+			all.Go(func() {
+				for n.storeIn(ctx, name) == nil {
+					last[i].Store(time.Now().Unix())
+				}
+			})
+			synctest.Wait()
+		}
+		pass(6 * time.Second)
+		for i, name := range names {
+			if rest := time.Now().Unix() - last[i].Load(); rest > 1 || w.inSync(name) != 3 {
+				t.Errorf("%s: no commit for %d s, %d in sync", name, rest, w.inSync(name))
+			}
+		}
+		if w.inSync("t") != 1 {
+			t.Errorf("%d copies of the one that hangs are in sync", w.inSync("t"))
+		}
+		n.fs.ClearRules()
+		close(hang)
+		stop()
+		all.Wait()
 	})
 }

@@ -30,6 +30,8 @@ type RemoteChild struct {
 	PausedAtMS  int64           `json:"paused_at_ms,omitempty"` // Unix milliseconds
 	Skip        map[int][]int64 `json:"skip,omitempty"`         // offsets that were given up, by partition
 	CreatedBy   string          `json:"created_by,omitempty"`
+	// SkipCommittedAtMS is when each record of Skip was committed, by partition and offset.
+	SkipCommittedAtMS map[int]map[int64]int64 `json:"skip_committed_at_ms,omitempty"`
 }
 
 // RemoteStatus is how a remote child stands: of its partitions the worst. It is zero for a local child.
@@ -68,7 +70,8 @@ type RemotePartition struct {
 // BlockedRecord is a message of the parent that the target refuses.
 type BlockedRecord struct {
 	Place
-	State string `json:"state"` // rejected_record or record_too_large
+	State         string `json:"state"`           // rejected_record or record_too_large
+	CommittedAtMS int64  `json:"committed_at_ms"` // Unix milliseconds
 }
 
 // AttachRemote describes a remote child. All but Remote have defaults.

@@ -53,7 +53,8 @@ func (c AttachRemote) apply(t *txn) error {
 // stub is the record of the child, not linked yet.
 func (c AttachRemote) stub() model.Topic {
 	remote := c.Remote
-	remote.Paused, remote.PauseReason, remote.PausedBy, remote.PausedAtMS, remote.Skip = false, "", "", 0, nil
+	remote.Paused, remote.PauseReason, remote.PausedBy, remote.PausedAtMS = false, "", "", 0
+	remote.Skip, remote.SkipCommittedAt = nil, nil
 	return model.Topic{
 		Name: c.Child, ID: c.ChildID, CreatedAt: c.At, AttachEpoch: c.Epoch, FanoutDelayMS: c.DelayMS, AttachOffsets: c.Offsets, Remote: &remote,
 	}
@@ -160,8 +161,9 @@ type PauseMark struct {
 
 // SkipMark is a record of the parent that is not to be sent.
 type SkipMark struct {
-	Partition int   `json:"partition"`
-	Offset    int64 `json:"offset"`
+	Partition   int   `json:"partition"`
+	Offset      int64 `json:"offset"`
+	CommittedAt int64 `json:"committed_at_ms,omitempty"`
 }
 
 func (c ChangeRemoteChild) apply(t *txn) error {
@@ -189,31 +191,24 @@ func (c ChangeRemoteChild) apply(t *txn) error {
 		if c.Skip.Partition < 0 || c.Skip.Partition >= parent.Partitions || c.Skip.Offset < 0 {
 			return refusef(model.ErrInvalid, "no record %d in partition %d of %q", c.Skip.Offset, c.Skip.Partition, c.Parent)
 		}
-		rec.Remote.Skip = withSkip(rec.Remote.Skip, *c.Skip)
+		addSkip(rec.Remote, *c.Skip)
 	default:
 		return refusef(model.ErrInvalid, "a change of remote child %q pauses, resumes or skips", c.Child)
 	}
 	return t.putTopic(rec)
 }
 
-// withSkip adds an offset, ascending. Past the bound the lowest of the others goes.
-func withSkip(skips map[int][]int64, s SkipMark) map[int][]int64 {
-	if skips == nil {
-		skips = map[int][]int64{}
+// addSkip adds a mark, in the place of an earlier one of its offset. Past the bound the lowest of the others goes.
+func addSkip(r *model.RemoteChild, s SkipMark) {
+	if r.SkipCommittedAt == nil {
+		r.Skip, r.SkipCommittedAt = map[int][]int64{}, map[int]map[int64]int64{}
 	}
-	offsets := skips[s.Partition]
-	i, found := slices.BinarySearch(offsets, s.Offset)
-	if found {
-		return skips
+	marks := map[int64]int64{}
+	maps.Copy(marks, r.SkipCommittedAt[s.Partition])
+	delete(marks, s.Offset)
+	if len(marks) >= model.RemoteSkipsMax {
+		delete(marks, slices.Min(slices.Collect(maps.Keys(marks))))
 	}
-	offsets = slices.Insert(offsets, i, s.Offset)
-	if len(offsets) > model.RemoteSkipsMax {
-		lowest := 0
-		if i == 0 {
-			lowest = 1 // the newest is kept, even as the lowest
-		}
-		offsets = slices.Delete(offsets, lowest, lowest+1)
-	}
-	skips[s.Partition] = offsets
-	return skips
+	marks[s.Offset] = s.CommittedAt
+	r.Skip[s.Partition], r.SkipCommittedAt[s.Partition] = slices.Sorted(maps.Keys(marks)), marks
 }

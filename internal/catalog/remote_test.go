@@ -232,20 +232,23 @@ func TestStubEffects(t *testing.T) {
 
 // Skips ascend, repeat nothing and keep the newest at the bound.
 func TestSkipsAtTheBound(t *testing.T) {
-	skips := map[int][]int64{}
+	r := model.RemoteChild{Skip: map[int][]int64{}, SkipCommittedAt: map[int]map[int64]int64{1: {}}}
 	for i := range int64(model.RemoteSkipsMax) {
-		skips = withSkip(skips, SkipMark{Partition: 1, Offset: 10 + 2*i})
+		r.SkipCommittedAt[1][10+2*i] = 5
 	}
-	skips = withSkip(skips, SkipMark{Partition: 1, Offset: 12})
-	if n := len(skips[1]); n != model.RemoteSkipsMax {
+	addSkip(&r, SkipMark{Partition: 1, Offset: 12, CommittedAt: 6})
+	if at := (model.BlockedRecord{Partition: 1, Offset: 12, CommittedAt: 6}); !r.Skips(&at) {
+		t.Error("a later record of a skipped offset cannot be skipped")
+	}
+	if n := len(r.Skip[1]); n != model.RemoteSkipsMax {
 		t.Fatalf("%d skips", n)
 	}
-	skips = withSkip(skips, SkipMark{Partition: 1, Offset: 13})
-	if got := skips[1][:3]; !reflect.DeepEqual(got, []int64{12, 13, 14}) {
+	addSkip(&r, SkipMark{Partition: 1, Offset: 13})
+	if got := r.Skip[1][:3]; !reflect.DeepEqual(got, []int64{12, 13, 14}) {
 		t.Errorf("the lowest did not go: %v", got)
 	}
-	skips = withSkip(skips, SkipMark{Partition: 1, Offset: 1})
-	if got := skips[1][:3]; !reflect.DeepEqual(got, []int64{1, 13, 14}) || len(skips[1]) != model.RemoteSkipsMax {
+	addSkip(&r, SkipMark{Partition: 1, Offset: 1})
+	if got := r.Skip[1][:3]; !reflect.DeepEqual(got, []int64{1, 13, 14}) || len(r.Skip[1]) != model.RemoteSkipsMax {
 		t.Errorf("the newest went: %v", got)
 	}
 }

@@ -150,3 +150,23 @@ func TestRC29NoOriginFollowsFromWhatIsListed(t *testing.T) {
 		t.Errorf("both clusters send as %q", a)
 	}
 }
+
+func TestRC11ASkipGivesUpNoLaterRecordOfItsOffset(t *testing.T) {
+	r := newRig(t, withRemote(target(func(keys []string) bool { return keys[0] == "fine" })))
+	r.topic("p", 1)
+	r.commit("p", 0, "poison", "fine")
+	r.attachRemote()
+	var at *model.BlockedRecord
+	blocked := func() bool { at = r.listed("p").BlockedAt; return at != nil }
+	r.pump(blocked, "the child is blocked")
+	r.edit("c", func(v *model.TopicView) {
+		v.Remote.Skip, v.Remote.SkipCommittedAt = map[int][]int64{0: {0}}, map[int]map[int64]int64{0: {0: at.CommittedAt}}
+	})
+	r.caughtUp("p", "c")
+	r.close()
+	must(t, r.fs.Rename(dataDir+"/topics/p/p00000", dataDir+"/lost"))
+	r.clk.Advance(time.Second)
+	r.open()
+	r.commit("p", 0, "precious")
+	r.pump(blocked, "the child is blocked on the new record")
+}

@@ -84,7 +84,7 @@ func (s *PartitionStatus) fill(l *peer.CursorLag, settings *model.RemoteChild) {
 		s.NextOffset, s.HighWatermark, s.AckFrontier = &l.Next, &l.HighWatermark, r.AckFrontier
 	}
 	s.State, s.BlockedAt, s.LastSuccessAt = sender.State(r.State), r.BlockedAt, shownTime(r.LastSuccessAt)
-	if b := r.BlockedAt; b != nil && b.State == r.State && slices.Contains(settings.Skip[s.Partition], b.Offset) {
+	if b := r.BlockedAt; b != nil && b.State == r.State && settings.Skips(b) {
 		s.State, s.BlockedAt = sender.Running, nil
 	}
 	switch {

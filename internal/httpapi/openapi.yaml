@@ -2346,6 +2346,9 @@ components:
         skip:
           type: object
           description: offsets that were given up, by partition
+        skip_committed_at_ms:
+          type: object
+          description: when each of those records was committed, by partition and offset; a later record of that offset is not given up
         created_by:
           type: string
           description: for admins
@@ -2384,6 +2387,9 @@ components:
         state:
           type: string
           enum: [rejected_record, record_too_large]
+        committed_at_ms:
+          type: integer
+          description: when it was committed to the parent, in Unix milliseconds
     CreatedStub:
       allOf:
         - $ref: "#/components/schemas/Topic"

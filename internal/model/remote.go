@@ -105,6 +105,8 @@ type RemoteChild struct {
 	PausedAtMS  int64           `json:"paused_at_ms,omitempty"`
 	Skip        map[int][]int64 `json:"skip,omitempty"` // offsets by parent partition, ascending
 	CreatedBy   string          `json:"created_by,omitempty"`
+	// SkipCommittedAt is when each record of Skip was committed, by partition and offset.
+	SkipCommittedAt map[int]map[int64]int64 `json:"skip_committed_at_ms,omitempty"`
 }
 
 // HeldBackError refuses what some member's release does not know (412). It matches

@@ -27,6 +27,12 @@ func (r *RemoteChild) Anonymous() *RemoteChild {
 	return &c
 }
 
+// Skips reports whether an admin has given up this very record: its offset may have been another's (RC-27).
+func (r *RemoteChild) Skips(b *BlockedRecord) bool {
+	at, marked := r.SkipCommittedAt[b.Partition][b.Offset]
+	return marked && at == b.CommittedAt
+}
+
 // StreamReport is how the sending of one parent partition to a remote child stands, as its owner says.
 type StreamReport struct {
 	State         string         `json:"state"`
@@ -39,9 +45,10 @@ type StreamReport struct {
 
 // BlockedRecord is a record of a parent that the target of a remote child refuses.
 type BlockedRecord struct {
-	Partition int    `json:"partition"`
-	Offset    int64  `json:"offset"`
-	State     string `json:"state"` // rejected_record or record_too_large
+	Partition   int    `json:"partition"`
+	Offset      int64  `json:"offset"`
+	State       string `json:"state"` // rejected_record or record_too_large
+	CommittedAt int64  `json:"committed_at_ms"`
 }
 
 // DetailedError is a refusal whose answer has fields beside its text and code.

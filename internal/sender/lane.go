@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"net/http"
-	"slices"
 
 	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/model"
@@ -53,10 +52,11 @@ func (ln *lane) send(ctx context.Context, r *route, recs []*commitlog.Stored) (o
 		}
 		o.accepted += n
 		if state := stateOf(err); state.ofRecord() {
-			if ln.skips(recs[0].Offset) {
+			b := &model.BlockedRecord{Partition: ln.stream.partition, Offset: recs[0].Offset, State: string(state), CommittedAt: recs[0].CommittedAt}
+			if ln.stream.link.skips(b) {
 				n, err = 1, nil
 			} else {
-				o.blocked = &model.BlockedRecord{Partition: ln.stream.partition, Offset: recs[0].Offset, State: string(state)}
+				o.blocked = b
 			}
 		}
 		if err != nil {
@@ -121,13 +121,12 @@ func mayBeItsSize(f *remote.Failure) bool {
 }
 
 // skips reports whether an admin has given up a record that the target refuses, and counts it then.
-func (ln *lane) skips(offset int64) bool {
-	l, p := ln.stream.link, ln.stream.partition
-	if to, active := l.settings(); !active || !slices.Contains(to.Skip[p], offset) {
+func (l *link) skips(b *model.BlockedRecord) bool {
+	if to, active := l.settings(); !active || !to.Skips(b) {
 		return false
 	}
 	l.counts.skipped.Inc()
-	l.s.opts.Logger.Warn("remote child skipped a record an admin skipped", l.attrs("partition", p, "offset", offset)...)
+	l.s.opts.Logger.Warn("remote child skipped a record an admin skipped", l.attrs("partition", b.Partition, "offset", b.Offset)...)
 	return true
 }
 

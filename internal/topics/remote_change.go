@@ -119,13 +119,14 @@ func (s Skip) entry(ctx context.Context, m *Manager, parent *model.TopicView, st
 	if cursors == nil || cursors[p] == nil || cursors[p].Remote == nil {
 		return c, fmt.Errorf("%w: the owner of %s/%d did not report", model.ErrUnavailable, parent.Name, p)
 	}
-	if at := cursors[p].Remote.BlockedAt; at == nil || at.Offset != offset {
+	at := cursors[p].Remote.BlockedAt
+	if at == nil || at.Offset != offset {
 		text := fmt.Sprintf("remote child %q is not blocked on offset %d of partition %d", stub.Name, offset, p)
 		if at != nil {
 			text += fmt.Sprintf(", but on %d", at.Offset)
 		}
 		return c, &model.DetailedError{Status: 409, Code: "not_blocked", Text: text, Details: map[string]any{"blocked_at": at}}
 	}
-	c.Skip = &catalog.SkipMark{Partition: p, Offset: offset}
+	c.Skip = &catalog.SkipMark{Partition: p, Offset: offset, CommittedAt: at.CommittedAt}
 	return c, nil
 }

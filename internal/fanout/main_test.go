@@ -141,6 +141,8 @@ type rig struct {
 	inSlabs atomic.Int64         // records of those reads, unless they asked for one
 	reg     *prometheus.Registry // of the broker
 	opt     Options              // what a test wants different
+
+	beforeSlab func(topic string) // called before a read of more than one record
 }
 
 // owners lets commits fail: by partition of a topic.
@@ -193,10 +195,14 @@ func (o *owners) asked(k model.PartitionKey) bool {
 type parents struct {
 	*broker.Broker
 	slabs, inSlabs *atomic.Int64
+	before         func(topic string)
 }
 
 func (p parents) Slab(name string, id model.Incarnation, part int, dst []commitlog.Stored, from int64, lim commitlog.SlabLimit) (commitlog.Slab, error) {
 	p.slabs.Add(1)
+	if lim.MaxRecords > 1 && p.before != nil {
+		p.before(name)
+	}
 	s, err := p.Broker.Slab(name, id, part, dst, from, lim)
 	if lim.MaxRecords > 1 {
 		p.inSlabs.Add(int64(len(s.Records)))
@@ -243,7 +249,7 @@ func (r *rig) tryOpen() error {
 		return err
 	}
 	o := r.opt
-	o.FS, o.DataDir, o.Node, o.Replica, o.Leader, o.Parents, o.Placement = r.fs, dataDir, node, r.rep, r.rep, parents{b, &r.slabs, &r.inSlabs}, &r.own
+	o.FS, o.DataDir, o.Node, o.Replica, o.Leader, o.Parents, o.Placement = r.fs, dataDir, node, r.rep, r.rep, parents{b, &r.slabs, &r.inSlabs, r.beforeSlab}, &r.own
 	o.Clock, o.Logger = r.clk, r.log
 	r.e, err = Open(o)
 	return err

@@ -47,26 +47,34 @@ func (c *cursor) sendSlab(ctx context.Context, next int64) (pauseKind, error) {
 		return c.pass(first, next)
 	}
 	c.head.Store(first.Records[0].CommittedAt) // the recovery point
-	turn, ok := c.stream.Await(ctx)
-	if !ok {
+	var buf *slabBuffer
+	var slab commitlog.Slab
+	done, accepted := c.stream.Send(ctx, func() []commitlog.Stored {
+		lanes := c.link.stub.Remote.Lanes
+		buf = c.e.buffer()
+		if slab, err = c.read(ctx, buf, next, lanes*sender.SlabRecordsPerLane, lanes*sender.SlabBytesPerLane); err != nil {
+			return nil
+		}
+		return slab.Records
+	})
+	if buf == nil { // no turn yet
 		c.file.release()
 		return pauseKind{}, nil
 	}
-	defer turn.End()
-	buf, lanes := c.e.buffer(), c.link.stub.Remote.Lanes
-	defer c.e.putBuffer(buf)
-	slab, err := c.read(ctx, buf, next, lanes*sender.SlabRecordsPerLane, lanes*sender.SlabBytesPerLane)
+	c.link.counts.committed.Add(float64(accepted))
+	stuck := false
+	if done < len(slab.Records) {
+		end := slab.Records[done].Offset
+		slab = commitlog.Slab{Next: end, Skipped: end - next - int64(done)}
+		stuck = end == next
+	}
+	slab.Records = nil
+	c.e.putBuffer(buf) // before the disk is waited for
 	if err != nil {
 		return c.readFailed(err, next)
 	}
-	done, accepted := turn.Send(ctx, slab.Records)
-	c.link.counts.committed.Add(float64(accepted))
-	if done < len(slab.Records) {
-		end := slab.Records[done].Offset
-		if end == next {
-			return pauseKind{}, nil
-		}
-		slab = commitlog.Slab{Next: end, Skipped: end - next - int64(done)}
+	if stuck {
+		return pauseKind{}, nil
 	}
 	pause, err := c.pass(slab, next)
 	if slab.Next >= c.high.Load() {

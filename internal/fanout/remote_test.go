@@ -127,6 +127,7 @@ func TestRC23ABacklogStaysOnTheDisk(t *testing.T) {
 	testutil.Long(t)
 	const partitions, each, size = model.RemoteLanesMax + 2, 34, 64 << 10
 	var taken atomic.Int64
+	var reading atomic.Bool
 	answer := make(chan struct{})
 	r := newRig(t, withRemote(target(func(keys []string) bool {
 		select {
@@ -134,7 +135,7 @@ func TestRC23ABacklogStaysOnTheDisk(t *testing.T) {
 		case <-t.Context().Done():
 		}
 		return taken.Add(int64(len(keys))) > 0
-	})))
+	})), func(r *rig) { r.beforeSlab = func(string) { reading.Store(true) } })
 	r.topic("p", partitions)
 	for p := range partitions {
 		_, err := r.b.Commit(t.Context(), "p", p, slices.Repeat([]model.Record{{Payload: make([]byte, size)}}, each))
@@ -142,8 +143,9 @@ func TestRC23ABacklogStaysOnTheDisk(t *testing.T) {
 	}
 	r.attachRemote()
 	const most = model.RemoteLanesMax * sender.SlabBytesPerLane / size
-	r.pump(func() bool { return r.inSlabs.Load() >= most }, "every lane has its slab")
-	r.pass(20 * time.Second) // a cursor that waits looks again meanwhile
+	r.pump(reading.Load, "a slab is read")
+	testutil.Eventually(t, time.Minute, func() bool { return r.inSlabs.Load() >= most }, "every lane to have its slab") // the clock stands: no read is late
+	r.pass(20 * time.Second)                                                                                            // a cursor that waits looks again meanwhile
 	if n := r.inSlabs.Load(); n > most {
 		t.Errorf("%d records were read for a target that does not answer, want %d at most", n, most)
 	}
@@ -233,8 +235,10 @@ func TestRC28ACursorWhoseDiskHangsSaysSo(t *testing.T) {
 
 func TestRC25ALinkThatAProxyRefusesBacksOff(t *testing.T) {
 	var checks atomic.Int64
-	r := newRig(t, withRemote(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-		checks.Add(1)
+	r := newRig(t, withRemote(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+		if strings.HasPrefix(q.URL.Path, "/v1/topics/") {
+			checks.Add(1)
+		}
 		w.Header().Set("Retry-After", "10")
 		http.Error(w, "a page of a proxy", http.StatusForbidden)
 	})))

@@ -31,8 +31,6 @@ type Client struct {
 	salt          []byte // the cluster's
 	pool          *pool
 	slots         *semaphore.Weighted // of requests with records
-	checking      *semaphore.Weighted // one check at a time
-	probing       *semaphore.Weighted // one search for capabilities at a time
 	life          context.Context
 	end           context.CancelFunc
 

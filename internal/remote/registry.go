@@ -222,7 +222,7 @@ func (r *Registry) newEntry(rec model.Remote, salt []byte) *entry {
 	c := &Client{
 		registry: r, record: rec, salt: salt, authorization: "Basic " + base64.StdEncoding.EncodeToString(login),
 		pool:  &pool{guard: r.guard, clock: r.opts.Clock, at: at, roots: roots, limits: rec.Limits},
-		slots: semaphore.NewWeighted(int64(rec.Limits.MaxInFlight)), checking: semaphore.NewWeighted(1), probing: semaphore.NewWeighted(1),
+		slots: semaphore.NewWeighted(int64(rec.Limits.MaxInFlight)),
 	}
 	c.life, c.end = context.WithCancel(r.life)
 	return &entry{record: rec, client: c}

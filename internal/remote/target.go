@@ -21,7 +21,8 @@ type Capabilities struct {
 	Origins     bool `json:"origins"` // it stores nothing twice that comes with an origin
 }
 
-// Capabilities asks the remote once per check interval, by batches that it has to refuse.
+// Capabilities asks the remote by batches that it has to refuse, and keeps the answer for a check interval.
+// Nobody waits for the question of another, whose topic may hang.
 func (c *Client) Capabilities(ctx context.Context, topic string) (Capabilities, error) {
 	can, err := c.capabilities(ctx, topic)
 	if err != nil {
@@ -31,10 +32,6 @@ func (c *Client) Capabilities(ctx context.Context, topic string) (Capabilities, 
 }
 
 func (c *Client) capabilities(ctx context.Context, topic string) (Capabilities, error) {
-	if err := c.probing.Acquire(ctx, 1); err != nil {
-		return Capabilities{}, failure(Unavailable)
-	}
-	defer c.probing.Release(1)
 	c.mu.Lock()
 	can, until := c.can, c.canUntil
 	c.mu.Unlock()
@@ -121,6 +118,21 @@ func (c *Client) children(ctx context.Context, topic string) (l listing, err err
 	return l, err
 }
 
+// usersPath names no topic, needs credentials, and costs a Narad nothing to refuse.
+const usersPath = "/v1/users"
+
+// Ping asks what no topic can hold up. nil means that a Narad has taken the credentials.
+func (c *Client) Ping(ctx context.Context) error {
+	a, err := c.do(ctx, request{path: usersPath})
+	if err != nil {
+		return c.note(err)
+	}
+	if f := a.failure(0); f.Class != Forbidden && (a.status != http.StatusOK || !a.decode(new(json.RawMessage))) {
+		return c.note(f)
+	}
+	return nil
+}
+
 // Verify is the check of a link that runs: the topic is still the one with this id, and sends to no
 // remote itself.
 func (c *Client) Verify(ctx context.Context, topic, targetID string) error {
@@ -165,10 +177,6 @@ func (c *Client) identify(ctx context.Context, l listing, topic, targetID string
 
 // inspect is the whole check of a target (REM-9); it stores nothing there. source may be zero.
 func (c *Client) inspect(ctx context.Context, topic string, source described) (target described, can Capabilities, err error) {
-	if err := c.checking.Acquire(ctx, 1); err != nil {
-		return target, can, failure(Unavailable)
-	}
-	defer c.checking.Release(1)
 	// First, so that the password goes to nothing that does not ask for one.
 	if err := c.refuses(ctx, request{path: topicPath(topic), anonymous: true}, AuthFailed, TargetSecurityOff); err != nil {
 		return target, can, err
@@ -185,7 +193,7 @@ func (c *Client) inspect(ctx context.Context, topic string, source described) (t
 	if can, err = c.probe(ctx, topic); err != nil {
 		return target, can, err
 	}
-	return target, can, c.refuses(ctx, request{path: "/v1/users"}, Forbidden, AdminCredential)
+	return target, can, c.refuses(ctx, request{path: usersPath}, Forbidden, AdminCredential)
 }
 
 // refuses makes a request that has to fail as want; served is the failure if it is served.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -13,64 +14,106 @@ import (
 )
 
 // gate is the circuit breaker of one remote, shared by this node's links to it. Until the remote has
-// answered, and from when it fails as a whole, it gets one check at a time and one per backoff, however
+// answered, and from when it fails as a whole, it gets one probe at a time and one per backoff, however
 // many links and partitions wait.
 type gate struct {
 	opts    *Options
 	client  *remote.Client
-	lanes   *semaphore.Weighted // that have records in memory
-	retries *semaphore.Weighted // those of them whose last turn went unanswered
-	probe   *semaphore.Weighted // held by the one check of a gate that is not open
+	ping    func(context.Context) error // the probe: it names no topic
+	lanes   *semaphore.Weighted         // that have records in memory
+	retries *semaphore.Weighted         // those of them whose last turn went unanswered
+	probe   *semaphore.Weighted         // held by the one who probes
 
 	mu       sync.Mutex // guards the rest
 	open     bool
 	cause    error     // that closed it
 	until    time.Time // no probe before
 	failures int       // in a row
+	closings atomic.Int64
 }
 
 func newGate(o *Options, c *remote.Client) *gate {
 	slots := c.Remote().Limits.MaxInFlight
 	lanes := func(n int) *semaphore.Weighted { return semaphore.NewWeighted(int64(max(n, model.RemoteLanesMax))) }
-	return &gate{opts: o, client: c, lanes: lanes(lanesPerSlot * slots), retries: lanes(slots / 2), probe: semaphore.NewWeighted(1)}
+	return &gate{opts: o, client: c, ping: c.Ping, lanes: lanes(lanesPerSlot * slots), retries: lanes(slots / 2), probe: semaphore.NewWeighted(1)}
 }
 
-// try runs a check, or returns what closed the gate if no probe is due. One that a person asked for is
+// try runs a link's check, or returns what closed the gate if no probe is due. One that a person asked for is
 // always due.
 func (g *gate) try(ctx context.Context, asked bool, check func() error) error {
-	probes := !g.isOpen()
-	if probes {
+	if !g.isOpen() {
 		if err := g.probe.Acquire(ctx, 1); err != nil {
 			return err
 		}
-		if probes = !g.isOpen(); probes {
-			defer g.probe.Release(1)
-		} else { // the probe before has opened it
-			g.probe.Release(1)
+		if !g.isOpen() {
+			return g.reopen(ctx, asked, check)
 		}
-		if left, cause := g.closedFor(); left > 0 && !asked {
-			return cause
-		}
+		g.probe.Release(1) // the probe before has opened it
 	}
-	err := check()
-	switch {
-	case ctx.Err() != nil, ofTopic(err): // says nothing of the remote
-	case stateOf(err).ofRemote(), remote.ClassOf(err) == remote.Unavailable:
+	return g.judge(ctx, check())
+}
+
+// reopen is try for who holds the probe, and gives that back.
+func (g *gate) reopen(ctx context.Context, asked bool, check func() error) error {
+	release := func() { g.probe.Release(1) }
+	closings := g.closings.Load()
+	if left, cause := g.closedFor(); left > 0 && !asked {
+		release()
+		return cause
+	}
+	err := g.ping(ctx)
+	if g.closeIfDown(ctx, err) {
+		release()
+		return err
+	}
+	if err == nil {
+		g.openUnlessClosed(closings)
+		release()
+		return g.judge(ctx, check())
+	}
+	// A proxy has answered, and may let topics through all the same. Only the check can tell, which may hang.
+	held := lend(g.opts.Clock, probeTurn, release)
+	if err = check(); stateOf(err).ofRemote() {
 		g.close(err)
-	case probes: // another check is older than what may have closed the gate meanwhile
-		g.mu.Lock()
-		defer g.mu.Unlock()
-		g.open, g.cause, g.until, g.failures = true, nil, time.Time{}, 0
+	} else if stateOf(err) != State(remote.Unavailable) {
+		g.openUnlessClosed(closings)
+	}
+	if held() {
+		release()
 	}
 	return err
 }
 
-// errOneTopic goes with a check that got no answer while that of another topic got one.
-var errOneTopic = errors.New("the remote answers for other topics")
+// judge closes the gate if the failure of a check is the remote's, and returns it. Whether one without an
+// answer is that or its topic's, a probe tells.
+func (g *gate) judge(ctx context.Context, err error) error {
+	if stateOf(err).ofRemote() {
+		g.close(err)
+	} else if remote.ClassOf(err) == remote.Unavailable && g.probe.TryAcquire(1) { // else another link is finding out
+		defer g.probe.Release(1)
+		if g.isOpen() {
+			g.closeIfDown(ctx, g.ping(ctx))
+		}
+	}
+	return err
+}
 
-// ofTopic reports whether the failure of a check may be that of its topic alone.
-func ofTopic(err error) bool {
-	return remote.ClassOf(err) == remote.Edge || errors.Is(err, errOneTopic)
+// closeIfDown takes the outcome of a probe, and reports whether no request is worth making.
+func (g *gate) closeIfDown(ctx context.Context, err error) bool {
+	down := stateOf(err).ofRemote() || remote.ClassOf(err) == remote.Unavailable
+	if down && ctx.Err() == nil {
+		g.close(err)
+	}
+	return down
+}
+
+// openUnlessClosed opens the gate, unless a failure is newer than the request that got through.
+func (g *gate) openUnlessClosed(closings int64) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.closings.Load() == closings {
+		g.open, g.cause, g.until, g.failures = true, nil, time.Time{}, 0
+	}
 }
 
 func (g *gate) isOpen() bool {
@@ -95,6 +138,7 @@ func (g *gate) close(cause error) {
 		return
 	}
 	g.failures++
+	g.closings.Add(1)
 	wait := backoff(g.failures, gateBackoffMax)
 	if f, ok := errors.AsType[*remote.Failure](cause); ok {
 		wait = max(wait, f.RetryAfter)

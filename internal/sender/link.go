@@ -3,7 +3,6 @@ package sender
 import (
 	"context"
 	"errors"
-	"fmt"
 	"sync"
 	"time"
 
@@ -19,7 +18,7 @@ type link struct {
 	counts  linkCounts
 	queue   *queue
 	streams int
-	refused int // checks that failed for its topic alone since one passed; of its goroutine
+	refused int // checks that were made and failed since one passed; of its goroutine
 
 	edited   chan struct{} // the stub changed
 	doubted  chan struct{} // a stream has withdrawn the route
@@ -143,18 +142,12 @@ func (l *link) check(ctx context.Context, to *model.RemoteChild, asked bool) (r 
 		return nil, stallRetry, err
 	}
 	r = &route{gate: g, topicID: to.TargetID}
-	var yield time.Duration
+	made := false
 	err = g.try(ctx, asked, func() error {
+		made = true
 		err := g.client.Verify(ctx, to.Topic, to.TargetID)
 		if err == nil {
 			r.takes, err = g.client.Capabilities(ctx, to.Topic)
-		}
-		if err != nil {
-			l.counts.failedChecks.Inc()
-		}
-		if remote.ClassOf(err) == remote.Unavailable {
-			yield = backoffFirst // the next probe is another link's, whose topic may answer
-			return l.crossCheck(ctx, g, err)
 		}
 		return err
 	})
@@ -162,32 +155,20 @@ func (l *link) check(ctx context.Context, to *model.RemoteChild, asked bool) (r 
 		l.refused = 0
 		return r, jittered(time.Duration(g.client.Remote().Limits.CheckIntervalMS) * time.Millisecond), nil
 	}
-	if f, ok := errors.AsType[*remote.Failure](err); ok && ofTopic(err) {
-		l.refused++
-		return nil, max(backoff(l.refused, gateBackoffMax), f.RetryAfter), err
+	l.counts.failedChecks.Inc()
+	if !made {
+		left, _ := g.closedFor()
+		return nil, min(max(left, 0), stallRetry), err // another link may open the gate before
 	}
 	if state := stateOf(err); state.NeedsPerson() && !state.ofRemote() {
 		return nil, stallRetry, err
 	}
-	left, _ := g.closedFor()
-	return nil, min(max(left, 0)+yield, stallRetry), err // another link may open the gate before
-}
-
-// crossCheck finds out whose failure an unavailable check is before it closes the gate, by asking for the
-// topic of another link.
-func (l *link) crossCheck(ctx context.Context, g *gate, failed error) error {
-	other := l.s.runningBeside(l)
-	if other == nil || !g.isOpen() {
-		return failed
+	l.refused++
+	again = backoff(l.refused, gateBackoffMax)
+	if f, ok := errors.AsType[*remote.Failure](err); ok {
+		again = max(again, f.RetryAfter)
 	}
-	err := g.client.Verify(ctx, other.Topic, other.TargetID)
-	switch state := stateOf(err); {
-	case state.ofRemote():
-		return err
-	case state == State(remote.Unavailable):
-		return failed
-	}
-	return fmt.Errorf("%w (%w)", failed, errOneTopic)
+	return nil, again, err
 }
 
 // publish wakes the streams with a new standing, and returns the state before.

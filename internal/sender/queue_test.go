@@ -31,10 +31,10 @@ func TestRC25LinksTakeTurns(t *testing.T) {
 					var all sync.WaitGroup
 					for range partitions {
 						all.Go(func() {
-							turn := Turn{&Stream{link: l, lanes: make([]lane, lanes), state: state}, r, retry}
+							turn := turn{&Stream{link: l, lanes: make([]lane, lanes), state: state}, r, retry}
 							if turn.begin(t.Context()) {
 								send(turn.stream)
-								turn.End()
+								turn.release()
 							}
 						})
 					}

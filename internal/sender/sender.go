@@ -106,20 +106,6 @@ func (s *Sender) leave(l *link) (last bool) {
 	return true
 }
 
-// runningBeside is where another link to the same remote sends, whose last check did not fail; nil = there is none.
-func (s *Sender) runningBeside(l *link) *model.RemoteChild {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, other := range s.links {
-		if other != l && other.stub.Remote.Name == l.stub.Remote.Name && other.standing().state == Running {
-			if to, active := other.settings(); active {
-				return to
-			}
-		}
-	}
-	return nil
-}
-
 // gateOf is the gate of a remote as it is configured now: a changed remote gets a fresh one.
 func (s *Sender) gateOf(name string) (*gate, error) {
 	s.mu.Lock()

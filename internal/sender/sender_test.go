@@ -2,6 +2,7 @@ package sender
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"slices"
 	"sync"
@@ -22,6 +23,13 @@ func TestRC25OneProbeForEachBackoff(t *testing.T) {
 	probes := func(asked bool, answer error) int32 { // of ten links at once
 		var n atomic.Int32
 		var links sync.WaitGroup
+		g.ping = func(context.Context) error {
+			if stateOf(answer).ofRemote() || remote.ClassOf(answer) == remote.Unavailable {
+				n.Add(1)
+				return answer
+			}
+			return nil
+		}
 		for range 10 {
 			links.Go(func() { _ = g.try(t.Context(), asked, func() error { n.Add(1); return answer }) })
 		}
@@ -107,6 +115,7 @@ func TestRC8TheWorstStateIsShown(t *testing.T) {
 func TestRC25OnlyAProbeThatTheRemoteAnswersOpensTheGate(t *testing.T) {
 	clk := clock.NewFake(time.Unix(1e9, 0))
 	g := &gate{opts: &Options{Clock: clk}, probe: semaphore.NewWeighted(1), open: true}
+	g.ping = func(context.Context) error { return &remote.Failure{Class: remote.Edge} }
 	throttled := &remote.Failure{Class: remote.Throttled, RetryAfter: time.Minute}
 	_ = g.try(t.Context(), false, func() error { g.close(throttled); return nil })
 	if g.isOpen() {
@@ -119,5 +128,27 @@ func TestRC25OnlyAProbeThatTheRemoteAnswersOpensTheGate(t *testing.T) {
 	}
 	if err := g.try(t.Context(), false, func() error { return nil }); err != nil || !g.isOpen() {
 		t.Errorf("the next link's probe: %v, open %t; want it made at once", err, g.isOpen())
+	}
+}
+
+func TestRC25AProbeTellsWhoseFailureACheckIs(t *testing.T) {
+	down := &remote.Failure{Class: remote.Unavailable}
+	for _, answer := range []error{nil, &remote.Failure{Class: remote.Edge}, down} {
+		g := &gate{opts: &Options{Clock: clock.NewFake(time.Unix(1e9, 0))}, probe: semaphore.NewWeighted(1), open: true}
+		g.ping = func(context.Context) error { return answer }
+		if _ = g.try(t.Context(), false, func() error { return down }); g.isOpen() == (answer == down) {
+			t.Errorf("open %t after a probe that ended with %v", g.isOpen(), answer)
+		}
+	}
+}
+
+func TestRC25AProbeUndoesNoNewerRetryAfter(t *testing.T) {
+	g := &gate{opts: &Options{Clock: clock.NewFake(time.Unix(1e9, 0))}, probe: semaphore.NewWeighted(1)}
+	g.ping = func(context.Context) error {
+		g.close(&remote.Failure{Class: remote.Throttled, RetryAfter: time.Minute})
+		return nil
+	}
+	if _ = g.try(t.Context(), false, func() error { return nil }); g.isOpen() {
+		t.Error("the gate is open")
 	}
 }

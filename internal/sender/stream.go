@@ -106,7 +106,7 @@ func (st *Stream) SetSourceFailing(failing bool) {
 }
 
 // SetSourceBusy is to be told when the cursor begins to work and to wait: a disk that hangs returns no error.
-// Await and Send count as waiting.
+// Send counts as waiting, but for its read.
 func (st *Stream) SetSourceBusy(busy bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -116,25 +116,44 @@ func (st *Stream) SetSourceBusy(busy bool) {
 	}
 }
 
-// Turn is the right to have one slab in memory and to send it. It is to be ended.
-type Turn struct {
+// turn is the right to have one slab in memory and to send it.
+type turn struct {
 	stream *Stream
 	route  *route
 	retry  bool // it counts among the retries of the gate
 }
 
-// Await waits for the stream's next turn; false = it has not come yet, or ctx ended.
-func (st *Stream) Await(ctx context.Context) (Turn, bool) {
+// Send waits for the stream's next turn, for a while. If that comes, it sends what read gives: records of
+// ascending offsets, each lane until it fails. It returns how many of them from the first on are done with:
+// accepted by the target, or skipped by an admin. The others are to come again in the next turn, which leaves
+// out those that the target has. accepted counts what it took in this one.
+func (st *Stream) Send(ctx context.Context, read func() []commitlog.Stored) (done, accepted int) {
 	st.SetSourceBusy(false)
 	defer st.SetSourceBusy(true)
+	var recs []commitlog.Stored
+	t, ok := st.await(ctx)
+	if !ok || !t.read(ctx, func() { recs = read() }) {
+		return 0, 0
+	}
+	defer t.release()
+	if len(recs) == 0 {
+		return 0, 0
+	}
+	return t.send(ctx, recs)
+}
+
+// await waits for a turn, which is to be released; false = it has not come yet, or ctx ended.
+func (st *Stream) await(ctx context.Context) (turn, bool) {
 	clk, now := st.link.s.opts.Clock, st.link.standing()
 	wait := st.retryAt.Sub(clk.Now())
 	switch {
 	case !st.link.usable(now.route):
 		wait = awaitMax
+	case st.link.queue.late.Load() >= lateMax:
+		wait = readTurn
 	case wait <= 0 || now.mended != st.mended:
 		st.mended, st.retryAt = now.mended, time.Time{}
-		t := Turn{st, now.route, st.state == State(remote.Unavailable)}
+		t := turn{st, now.route, st.state == State(remote.Unavailable)}
 		ok := t.begin(ctx)
 		return t, ok
 	}
@@ -145,7 +164,7 @@ func (st *Stream) Await(ctx context.Context) (Turn, bool) {
 	case <-now.replaced:
 	case <-ctx.Done():
 	}
-	return Turn{}, false
+	return turn{}, false
 }
 
 // Passed is to be told where the position has moved: a stall ends when its record has aged out.
@@ -158,13 +177,8 @@ func (st *Stream) Passed(next int64) {
 	}
 }
 
-// Send sends records of ascending offsets, each lane until it fails, and returns how many of them from the
-// first on are done with: accepted by the target, or skipped by an admin. The others are to come again in
-// the next turn, which leaves out those that the target has. accepted counts what it took in this one.
-func (t Turn) Send(ctx context.Context, recs []commitlog.Stored) (done, accepted int) {
+func (t *turn) send(ctx context.Context, recs []commitlog.Stored) (done, accepted int) {
 	st := t.stream
-	st.SetSourceBusy(false)
-	defer st.SetSourceBusy(true)
 	if st.topicID != t.route.topicID { // a target that was made again has nothing of what the old one took
 		st.topicID = t.route.topicID
 		for i := range st.lanes {

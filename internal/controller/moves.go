@@ -37,7 +37,9 @@ func MovesOf(topic string, partition int, s *model.ReplicaSet) (moves []Move) {
 			to = append(to, id)
 		}
 	}
-	if len(from)+len(to) == 0 {
+	if len(from)+len(to) == 0 && len(s.Eligible) > 0 {
+		from = []string{s.Eligible[0].Node}
+	} else if len(from)+len(to) == 0 {
 		from, to = []string{s.Leader}, s.Replicas[:1]
 	}
 	for i := range max(len(from), len(to)) {

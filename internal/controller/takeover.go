@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/narad-mq/narad/internal/catalog"
@@ -50,7 +49,7 @@ func (p present) count(ids []string) (n int) {
 // noneLeft reports whether a partition's only volume is gone for good. Of several some may have been
 // put back from backups, or have fallen behind: which to go on from is for an operator to say (RS-15).
 func (p present) noneLeft(s *model.ReplicaSet) bool {
-	return len(s.Replicas) == 1 && s.Settled() && len(s.Eligible) == 0 && p.exchanged(s.InSync[0])
+	return len(s.Replicas) == 1 && s.Settled() && p.exchanged(s.InSync[0])
 }
 
 // empty is a set that begins anew on the volume that its leader has now, with whatever is there.
@@ -185,71 +184,9 @@ func (c *Controller) silentBefore(id string) time.Duration {
 	return min(unheard, unheardByAll+failoverAfter-replica.LeadMax)
 }
 
-// findHeirs is findLost where each new leader has said itself which volume it has. A node that comes
-// back with another one answers Raft before its record says so.
-func (c *Controller) findHeirs(ctx context.Context) (found []takeover, waiting map[string]int, sure bool) {
-	w := &c.term.watched
-	for sure = true; ; sure = false {
-		found, waiting = c.findLost()
-		strangers := c.strangers(ctx, found)
-		if len(strangers) == 0 {
-			return found, waiting, sure
-		}
-		w.present = maps.Clone(w.present)
-		for _, id := range strangers {
-			delete(w.present, id)
-		}
-	}
-}
-
-// strangers are those who are to lead and do not answer with the volume that they are known by.
-func (c *Controller) strangers(ctx context.Context, found []takeover) (ids []string) {
-	heirs := map[string]model.ID{}
-	for i := range found {
-		if set := &found[i].change.Set; set.Leader != c.self && !found[i].stays {
-			v, _ := model.VolumeOf(set.InSync, set.Leader)
-			heirs[set.Leader] = v.Instance
-		}
-	}
-	said := c.volumesOf(ctx, func(id string) bool { _, ok := heirs[id]; return ok })
-	for id, volume := range heirs {
-		if !said.answers(model.Volume{Node: id, Instance: volume}) {
-			ids = append(ids, id)
-		}
-	}
-	return ids
-}
-
-// volumesOf asks some members which volume they have.
-func (c *Controller) volumesOf(ctx context.Context, whom func(id string) bool) present {
-	ctx, cancel := context.WithTimeout(ctx, heirTimeout)
-	defer cancel()
-	var mu sync.Mutex // guards said
-	var asked sync.WaitGroup
-	said := present{}
-	for _, m := range c.store.Members() {
-		if !whom(m.ID) {
-			continue
-		}
-		asked.Go(func() {
-			has, err := m.Instance, error(nil)
-			if m.ID != c.self {
-				has, err = c.volumeOf(ctx, m.Addr)
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			if err == nil {
-				said[m.ID] = has
-			}
-		})
-	}
-	asked.Wait()
-	return said
-}
-
 // findLost are the partitions whose leader has to be replaced and can be, up to takeoversMax;
 // and how many wait for each silent member, since no other copy may lead.
-func (c *Controller) findLost() (found []takeover, waiting map[string]int) {
+func (c *Controller) findLost(mayLead func(model.Volume) bool) (found []takeover, waiting map[string]int) {
 	r := c.term
 	w := &r.watched
 	before, lacked := w.short, w.lacks
@@ -276,9 +213,9 @@ func (c *Controller) findLost() (found []takeover, waiting map[string]int) {
 			if !silent {
 				c.noteSick(model.PartitionKey{Topic: v.Name, Partition: p}, lacked)
 			}
-			next, ok := replica.TakeOver(*s, v.MinCopiesOf(s), w.present.answers)
+			next, ok := replica.TakeOver(*s, v.MinCopiesOf(s), mayLead)
 			switch key := (model.PartitionKey{Topic: v.Name, Partition: p}); {
-			case !ok && silent && w.present.noneLeft(s):
+			case !ok && silent && w.present.noneLeft(s) && mayLead(model.Volume{Node: s.Leader, Instance: w.present[s.Leader]}):
 				change := catalog.ReplicaChange{Topic: v.Name, ID: v.ID, Partition: p, Epoch: s.Epoch, Set: w.present.empty(*s)}
 				found = append(found, takeover{change: change, from: s.Leader, empty: true})
 			case !ok && silent:

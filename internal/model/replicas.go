@@ -71,7 +71,7 @@ func (s *ReplicaSet) Names(node string) bool {
 
 // Settled reports whether the set is as it is meant to be: nothing is on its way.
 func (s *ReplicaSet) Settled() bool {
-	if len(s.InSync) != len(s.Replicas) || len(s.Replicas) > 0 && s.Leader != s.Replicas[0] {
+	if len(s.InSync) != len(s.Replicas) || len(s.Eligible) > 0 || len(s.Replicas) > 0 && s.Leader != s.Replicas[0] {
 		return false
 	}
 	for _, v := range s.InSync {

@@ -57,6 +57,8 @@ func (t *Transport) Hung() error {
 	return nil
 }
 
+var errTermOver = errors.New("the answer is to a request of an earlier term")
+
 // AppendEntries implements raft.Transport.
 func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	heartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
@@ -75,6 +77,9 @@ func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req
 	err := t.NetworkTransport.AppendEntries(id, addr, &to, resp)
 	if heartbeat && err != nil || err == nil && resp.Term <= req.Term {
 		t.recordHeartbeat(id, addr, sent, err)
+	}
+	if r := t.stream.raft.Load(); err == nil && r != nil && r.CurrentTerm() > req.Term {
+		return errTermOver // Raft would take a refusal for the answer to a prompt of then, and end the term of now
 	}
 	return err
 }

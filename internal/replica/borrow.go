@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// borrowWaitMax is how long damaged records wait for a copy that does not answer (RS-4b).
+	// borrowWaitMax is how long lost and damaged records wait for a copy that does not answer (RS-4a, RS-4b).
 	borrowWaitMax = 10 * time.Minute
 	// borrowRest is for how many times as long as it kept a reader waiting in vain a copy is left alone.
 	borrowRest = 4

@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -37,7 +38,8 @@ type Leader struct {
 	mu        sync.Mutex // guards what follows; never held while a disk or a node is waited for
 	moved     sync.Cond  // the high watermark, the record, or ended
 	lead      Lead
-	minInSync int // of the topic; see needed
+	minInSync int       // of the topic; see needed
+	beganAt   time.Time // the stint
 	ending    ending
 	copies    []*follower
 	asked     *model.ReplicaSet // proposed, and not decided yet
@@ -123,6 +125,7 @@ func (l *Leader) Deposed() bool {
 func (l *Leader) begin(set *model.ReplicaSet) {
 	l.lead.Set, l.lead.Pending, l.lead.Undecided, l.asked, l.fresh = set, nil, set.Epoch <= l.since.Load(), nil, true
 	l.lead.Began, l.lead.End, l.lead.Committed = l.log.End(), l.log.End(), l.log.HighWatermark()
+	l.beganAt = l.now()
 	l.lostEnd = l.log.Held() < l.lead.Committed || set.Used && l.lead.End == 0
 	for _, f := range l.copies {
 		f.gone = true
@@ -130,7 +133,8 @@ func (l *Leader) begin(set *model.ReplicaSet) {
 	l.copies = nil
 }
 
-// enlist has a follower for each volume that is in sync or meant to hold a copy. Caller holds mu.
+// enlist has a follower for each volume that is in sync or meant to hold a copy, or may have what this log
+// has lost. Caller holds mu.
 func (l *Leader) enlist() {
 	var want []model.Volume
 	for _, v := range l.lead.Set.InSync {
@@ -144,6 +148,11 @@ func (l *Leader) enlist() {
 		}
 		if m, ok := l.n.member(id); ok && !m.Instance.IsZero() {
 			want = append(want, model.Volume{Node: id, Instance: m.Instance})
+		}
+	}
+	for _, v := range l.lead.Set.Eligible {
+		if l.lostEnd && !slices.Contains(want, v) {
+			want = append(want, v)
 		}
 	}
 	var have []*follower
@@ -226,6 +235,9 @@ func (l *Leader) decide() {
 		if !f.busy || f.awaited() { // else it waits its turn among those that catch up, and so would commits
 			known = append(known, f.volume)
 		}
+	}
+	if l.awaitsEligible() {
+		known = nil
 	}
 	next, ok := l.lead.Next(known)
 	switch {

@@ -49,10 +49,16 @@ func (l *Leader) needed() int {
 	return l.minInSync
 }
 
-// hidesUse reports whether the record has to say that the partition has had messages: without that a
-// leader that lost its directory would go on alone. Caller holds mu.
+// awaitsEligible reports whether a copy that is away may have what this log has lost. No other is taken in
+// meanwhile: that would give it up (RS-4a). Caller holds mu.
+func (l *Leader) awaitsEligible() bool {
+	return l.lostEnd && l.unheard(l.lead.Set.Eligible) && l.now().Sub(l.beganAt) < borrowWaitMax
+}
+
+// hidesUse reports whether the record has yet to say that the partition has had messages: without that a
+// leader that lost its directory would not know. Caller holds mu.
 func (l *Leader) hidesUse() bool {
-	return l.minInSync == 1 && l.lead.Committed > 0 && !l.lead.Set.Used && len(l.lead.Set.InSync) > 1
+	return l.lead.Committed > 0 && !l.lead.Set.Used && len(l.lead.Set.InSync) > 1
 }
 
 // witnessed reports whether a copy in sync knows of no commit that this log lacks. Caller holds mu.
@@ -76,7 +82,7 @@ func (l *Leader) withholds(f *follower, offset int64) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.lostEnd && (l.lead.Undecided || l.unheard(l.lead.Set.InSync))
+	return l.lostEnd && (l.lead.Undecided || l.unheard(l.lead.Set.InSync) || l.awaitsEligible())
 }
 
 // stepDown proposes that a copy leads which has committed records that this log lacks, and that

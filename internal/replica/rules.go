@@ -91,7 +91,7 @@ func (l *Lead) Next(known []model.Volume) (set model.ReplicaSet, ok bool) {
 	switch {
 	case len(inSync) > len(s.InSync), len(s.Eligible) > 0 && l.enough():
 		return s.WithInSync(inSync, l.MinInSync), true
-	case missing || s.Settled():
+	case missing || s.Settled() || len(s.Eligible) > 0:
 		return s, len(l.Pending) > 0
 	case s.Leader != s.Replicas[0]:
 		s.Leader = s.Replicas[0]

@@ -262,3 +262,53 @@ func TestRS10PositionThatHangsHoldsUpNoOtherTopic(t *testing.T) {
 		all.Wait()
 	})
 }
+
+// The only copy moves, and its leader dies between taking the new one in and handing over.
+func TestRS7aTakeoverAtTheEndOfAMoveLetsTheOldNodeGo(t *testing.T) {
+	bubble(t, 2, func(t *testing.T, w *world) {
+		w.copies()
+		w.alter(func(v *model.Topic) { v.Replicas = 1 })
+		w.nodes[0].kill(1)
+		w.wish(0, "n1")
+		defer w.watchKills()()
+		pass(10 * time.Second)
+		if v, _ := w.Topic("t"); v.Sets[0].Names("n0") {
+			t.Errorf("%+v", v.Sets[0])
+		}
+	})
+}
+
+// Two copies on three nodes. The one that takes over has lost records, and the planner replaces the other at once.
+func TestRS4aLeaderThatKnowsOfALossWaitsForTheEligibleCopy(t *testing.T) {
+	for _, harm := range []func(*node){(*node).loseLastCommit, (*node).loseDirectory} {
+		for _, back := range []bool{true, false} {
+			bubble(t, 3, func(t *testing.T, w *world) {
+				w.copies()
+				n0, n1 := w.nodes[0], w.nodes[1]
+				w.alter(func(v *model.Topic) { v.Replicas = 2 })
+				w.wish(0, "n0", "n1")
+				pass(5 * time.Second)
+				must(t, n0.store(4))
+				must(t, n0.store(4))
+				pass(3 * time.Second)
+				n1.restart(func() { harm(n1) })
+				n0.kill(1)
+				stop := w.watchKills()
+				pass(5 * time.Second)
+				stop()
+				w.wish(0, "n1", "n2")
+				pass(9 * time.Minute)
+				if !back {
+					pass(2 * time.Minute)
+				} else {
+					n0.restart(func() {})
+					got := map[int64]bool{}
+					if w.consumeFor(15, got); len(got) != 8 {
+						t.Errorf("%d of 8 messages", len(got))
+					}
+				}
+				must(t, w.leader().store(1))
+			})
+		}
+	}
+}

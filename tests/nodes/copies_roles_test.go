@@ -58,6 +58,7 @@ func TestRS9NoAckIsTakenAfterAnUndecidedHandOver(t *testing.T) {
 		w.copies()
 		n0 := w.nodes[0]
 		must(t, n0.store(1))
+		pass(time.Second) // the first commit changes the record, and the node is to miss another change
 		b := n0.running()
 		ds, err := b.Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
 		must(t, err)

@@ -2,18 +2,16 @@
 
 package access
 
-import (
-	"context"
-	"testing"
-)
+import "testing"
 
 // The race detector makes sync.Pool drop values, hence the build tag.
 
 func TestCachedCredentialAllocatesNothing(t *testing.T) {
 	a, header := cachedHeader(t)
 	defer a.Close()
+	conn := from("10.0.0.1")
 	if n := testing.AllocsPerRun(1000, func() {
-		if _, err := a.Authenticate(context.Background(), header); err != nil {
+		if _, err := a.Authenticate(conn, header); err != nil {
 			t.Fatal(err)
 		}
 	}); n >= 1 {

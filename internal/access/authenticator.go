@@ -151,10 +151,14 @@ func (a *Authenticator) now() time.Duration { return a.clock.Now().Sub(a.start) 
 func (a *Authenticator) verify(ctx context.Context, s *scratch, cred credential) (*Caller, error) {
 	version := a.users.UsersVersion() // before the record is read
 	m := s.sign(cred.text)
-	known := a.cache.get(cred.username)
-	if known != nil && known.is(m) {
-		if st := known.state.Load(); st.version >= version {
-			return st.caller, nil
+	from, known := connOf(ctx), a.cache.get(cred.username)
+	var st *grantState
+	if known != nil {
+		st = known.state.Load()
+	}
+	if st != nil && st.version >= version {
+		if caller, err := a.recall(from, known, st.caller, m); caller != nil || err != nil {
+			return caller, err
 		}
 	}
 	if !a.users.CaughtUp() { // nothing is cached by then
@@ -170,10 +174,14 @@ func (a *Authenticator) verify(ctx context.Context, s *scratch, cred credential)
 			a.cache.replace(username, known, nil)
 		}
 		return nil, model.CredentialsInvalid
-	case known != nil && known.is(m) && known.hash == acct.PasswordHash:
-		caller := callerOf(acct)
-		known.state.Store(&grantState{version: version, caller: caller})
-		return caller, nil
+	case st != nil && st.version < version && known.hash == acct.PasswordHash:
+		st = &grantState{version: version, caller: callerOf(acct)}
+		known.state.Store(st)
+		if caller, err := a.recall(from, known, st.caller, m); caller != nil || err != nil {
+			return caller, err
+		}
+	}
+	switch {
 	case known != nil && known.hash == acct.PasswordHash && known.was(m):
 		return nil, model.CredentialsInvalid // who still sends it locks nobody out
 	case len(cred.password) < 1 || len(cred.password) > PasswordMax:
@@ -183,7 +191,30 @@ func (a *Authenticator) verify(ctx context.Context, s *scratch, cred credential)
 	if err == model.CredentialsInvalid && known != nil && known.is(m) {
 		a.cache.replace(username, known, &verified{hash: acct.PasswordHash})
 	}
+	if err == nil && from != nil {
+		if known = a.cache.get(cred.username); known != nil && known.is(m) {
+			from.proved.Store(known)
+		}
+	}
 	return caller, err
+}
+
+// recall compares m with a cached credential that is current, if the connection may learn the
+// result (AUTH-16). It returns the caller if they are equal, and nothing if they are not.
+func (a *Authenticator) recall(from *conn, known *verified, caller *Caller, m mac) (*Caller, error) {
+	right := known.is(m)
+	if from != nil && from.proved.Load() != known {
+		if wait := known.guesses.admit(from.source, m, known.was(m) || right, a.now()); wait > 0 {
+			return nil, a.refuse(caller.Username(), &throttle{wait: wait})
+		}
+		if right {
+			from.proved.Store(known)
+		}
+	}
+	if !right {
+		return nil, nil
+	}
+	return caller, nil
 }
 
 // check has the password compared with the record's hash.

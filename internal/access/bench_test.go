@@ -30,9 +30,10 @@ func (c constant) UsersVersion() uint64 { return c.version }
 func BenchmarkAuthenticateCached(b *testing.B) {
 	a, header := cachedHeader(b)
 	defer a.Close()
+	conn := from("10.0.0.1")
 	b.ReportAllocs()
 	for b.Loop() {
-		c, err := a.Authenticate(context.Background(), header)
+		c, err := a.Authenticate(conn, header)
 		if err != nil || c.MayProduce("orders-eu") != nil {
 			b.Fatal(err)
 		}
@@ -44,8 +45,9 @@ func BenchmarkAuthenticateCachedParallel(b *testing.B) {
 	defer a.Close()
 	b.ReportAllocs()
 	b.RunParallel(func(pb *testing.PB) {
+		conn := from("10.0.0.1")
 		for pb.Next() {
-			if _, err := a.Authenticate(context.Background(), header); err != nil {
+			if _, err := a.Authenticate(conn, header); err != nil {
 				b.Error(err)
 				return
 			}

@@ -2,12 +2,13 @@ package access
 
 import "time"
 
-// Budgets of AUTH-8 and AUTH-10.
+// Budgets of AUTH-8, AUTH-10 and AUTH-16.
 const (
 	userBurst   = 5
 	userPeriod  = 12 * time.Second
 	nodeBurst   = 32
 	nodePeriod  = time.Second / 4
+	sourceBurst = 32
 	bucketsIdle = 1024 // buckets kept before full ones are looked for
 )
 
@@ -24,13 +25,14 @@ type rate struct {
 	period time.Duration
 }
 
-// The two kinds of bucket.
+// The kinds of bucket.
 const (
-	ofUser = iota // failures of one username (AUTH-8)
-	ofNode        // failures of all of them (AUTH-10)
+	ofUser   = iota // failures of one username (AUTH-8)
+	ofNode          // failures of all of them (AUTH-10)
+	ofSource        // guesses of one source at one cached credential (AUTH-16)
 )
 
-var rates = [...]rate{ofUser: {userBurst, userPeriod}, ofNode: {nodeBurst, nodePeriod}}
+var rates = [...]rate{ofUser: {userBurst, userPeriod}, ofNode: {nodeBurst, nodePeriod}, ofSource: {sourceBurst, userPeriod}}
 
 // take takes one token. until is what giveBack wants to know; wait is how long the
 // bucket stays empty when there is none.

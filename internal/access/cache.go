@@ -15,12 +15,13 @@ const cacheMax = 4096
 // secret that lives and dies with the process.
 type mac [32]byte
 
-// verified is a user's right credential. All but state is immutable.
+// verified is a user's right credential. All but state and guesses is immutable.
 type verified struct {
-	mac    mac    // zero = none is known since the password was changed
-	hash   string // of the user's password
-	former mac    // what was right before it; zero = not known
-	state  atomic.Pointer[grantState]
+	mac     mac                        // zero = none is known since the password was changed
+	hash    string                     // of the user's password
+	former  mac                        // what was right before it; zero = not known
+	state   atomic.Pointer[grantState] // nil while mac is zero
+	guesses guesses
 }
 
 // grantState is the user as of a users version.

@@ -22,6 +22,10 @@
 //     username's bucket, and for a username whose bucket was not full one of the node's
 //     failure budget. Tokens are taken before the run and given back by a right password,
 //     so that guesses in flight count.
+//   - The cache tells right from wrong without a check, so wrong passwords have a budget there
+//     too, per entry and source. A source that has used it up is refused whatever it sends, but on
+//     a connection that was let in with that entry: guesses lock out nobody who is at work.
+//   - A wrong password that is sent again is no new guess, for any budget.
 //   - A new password is not held up by what went wrong with the one before: its failures
 //     are counted anew, and the credential that was right until then, which clients go on
 //     sending for a while, is refused without a check.

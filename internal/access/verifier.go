@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"golang.org/x/crypto/bcrypt"
 
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/model"
@@ -53,7 +54,8 @@ type throttle struct {
 // does not pay for them.
 type failures struct {
 	bucket
-	hash string
+	hash  string
+	wrong wrong // as bcrypt found; sent again they cost nothing (AUTH-17)
 }
 
 // verifier admits checks and runs them. Its goroutines live while there are checks.
@@ -95,12 +97,15 @@ func (v *verifier) join(c *check) (*check, *throttle) {
 		close(c.done)
 		return c, nil
 	}
-	if v.closed {
+	if b := v.failed(c); b != nil && b.wrong.has(c.key.mac) {
+		c.err = bcrypt.ErrMismatchedHashAndPassword
+	} else if v.closed {
 		c.err = model.ErrShuttingDown
 	} else if len(v.first)+len(v.second) >= queueMax {
 		c.err = model.ErrAuthBusy
 	}
 	if c.err != nil {
+		clear(c.password)
 		close(c.done)
 		return c, nil
 	}
@@ -113,10 +118,18 @@ func (v *verifier) join(c *check) (*check, *throttle) {
 	return c, nil
 }
 
+// failed returns the failures that c counts with, or nil. Caller holds mu.
+func (v *verifier) failed(c *check) *failures {
+	if b := v.buckets[c.username]; b != nil && b.hash == c.key.hash {
+		return b
+	}
+	return nil
+}
+
 // admit takes what the check costs. Caller holds mu.
 func (v *verifier) admit(c *check, now time.Duration) *throttle {
-	b := v.buckets[c.username]
-	if b == nil || b.hash != c.key.hash {
+	b := v.failed(c)
+	if b == nil {
 		b = &failures{hash: c.key.hash}
 	}
 	c.clean = b.isFull(now)
@@ -201,6 +214,9 @@ func (v *verifier) settle(c *check, err error) {
 	case c.clean:
 		v.node.take(ofNode, now) // if any is left
 	}
+	if b := v.failed(c); b != nil && isMismatch(err) {
+		b.wrong.add(c.key.mac)
+	}
 	delete(v.inFlight, c.key)
 	v.queued.Dec()
 	c.err = err
@@ -209,7 +225,7 @@ func (v *verifier) settle(c *check, err error) {
 
 // refund gives back what admit took. Caller holds mu.
 func (v *verifier) refund(c *check, now time.Duration) {
-	if b := v.buckets[c.username]; b != nil && b.hash == c.key.hash {
+	if b := v.failed(c); b != nil {
 		b.giveBack(ofUser, c.userUntil, now)
 		if b.isFull(now) {
 			delete(v.buckets, c.username)

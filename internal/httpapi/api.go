@@ -144,6 +144,11 @@ func (a *API) Stop() { a.stop() }
 // ServeHTTP answers one request on the API port.
 func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) { a.serve(w, r, false) }
 
+// Connected implements httpserver.Handler: guesses are counted by where they come from (AUTH-16).
+func (a *API) Connected(ctx context.Context, addr string) context.Context {
+	return access.WithConn(ctx, addr)
+}
+
 // OpsHandler is the handler of the separate metrics listener: /metrics, /healthz
 // and /readyz alone.
 func (a *API) OpsHandler() http.Handler {

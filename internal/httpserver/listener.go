@@ -159,7 +159,7 @@ func (c *limitConn) CloseWrite() error {
 
 type connKey struct{}
 
-// withConn is the http.Server's ConnContext.
+// withConn lets the requests of a connection find it.
 func withConn(ctx context.Context, conn net.Conn) context.Context {
 	if secure, ok := conn.(*tls.Conn); ok {
 		conn = secure.NetConn()

@@ -3,7 +3,9 @@
 package httpserver
 
 import (
+	"context"
 	"log/slog"
+	"net"
 	"net/http"
 	"time"
 
@@ -16,13 +18,23 @@ const headerTimeout = 5 * time.Second
 // headerSlop is what net/http reads past MaxHeaderBytes before it refuses.
 const headerSlop = 4096
 
+// Handler answers requests, and may keep something for each connection.
+type Handler interface {
+	http.Handler
+	// Connected returns the context of all requests of a new connection from addr.
+	Connected(ctx context.Context, addr string) context.Context
+}
+
 // New makes the server of the API port. The read timeout bounds headers and
 // body; net/http lifts it once the body is read, so a long poll may outlast it.
 // The caller serves it on LimitListener and shuts it down.
-func New(h http.Handler, cfg config.HTTP, log *slog.Logger) *http.Server {
+func New(h Handler, cfg config.HTTP, log *slog.Logger) *http.Server {
+	connected := func(ctx context.Context, conn net.Conn) context.Context {
+		return h.Connected(withConn(ctx, conn), conn.RemoteAddr().String())
+	}
 	return &http.Server{
 		Handler:                      noted{h},
-		ConnContext:                  withConn,
+		ConnContext:                  connected,
 		ReadHeaderTimeout:            headerTimeout,
 		ReadTimeout:                  cfg.ReadTimeout,
 		WriteTimeout:                 cfg.WriteTimeout,

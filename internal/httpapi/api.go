@@ -16,6 +16,7 @@ import (
 	"github.com/narad-mq/narad/internal/broker"
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/config"
+	"github.com/narad-mq/narad/internal/httpserver"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/remote"
 	"github.com/narad-mq/narad/internal/router"
@@ -162,7 +163,16 @@ func (a *API) serve(w http.ResponseWriter, r *http.Request, ops bool) {
 	a.metrics.inFlight.Inc()
 	defer a.finish(c)
 	if err := a.handle(c, ops); err != nil {
+		c.yieldIfStranger()
 		a.refuse(c, err)
+	}
+}
+
+// yieldIfStranger comes before an answer, which a client can hold up: who was not let in has no
+// claim to a connection (AUTH-18).
+func (c *call) yieldIfStranger() {
+	if c.caller == nil {
+		httpserver.Stranger(c.req.Context())
 	}
 }
 
@@ -191,6 +201,7 @@ func (a *API) handle(c *call, ops bool) error {
 	if err := a.admit(c, r, ops, be); err != nil {
 		return err
 	}
+	c.yieldIfStranger()
 	switch {
 	case crossSite(c.req):
 		return errCrossSite

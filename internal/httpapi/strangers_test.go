@@ -8,6 +8,9 @@ import (
 	"net/http"
 	"testing"
 	"time"
+
+	"github.com/narad-mq/narad/internal/config"
+	"github.com/narad-mq/narad/internal/testutil"
 )
 
 // connect opens one connection. What it returns asks over it, and gives the status, or 0 once
@@ -50,5 +53,29 @@ func TestAUTH16_AGuesserIsNotToldWhichGuessIsRight(t *testing.T) {
 	}
 	if got := service("/v1/topics", as("alice")); got != 200 {
 		t.Errorf("who was let in before: %d", got)
+	}
+}
+
+func TestAUTH18_BusyStrangersKeepNobodyOut(t *testing.T) {
+	for name, ask := range map[string][2]string{
+		"no credentials": {"/v1/topics", "X-None: 1"},
+		"wrong ones":     {"/v1/topics", basic("nobody", "x")},
+		"none needed":    {"/healthz", "X-None: 1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			n := newSecuredNode(t, func(c *config.HTTP) { c.MaxConnections = 2 })
+			service := connect(t, n.addr) // the older of the two
+			service("/v1/topics", as("alice"))
+			stranger, late := connect(t, n.addr), connect(t, n.addr)
+			testutil.Eventually(t, 5*time.Second, func() bool {
+				if got := service("/v1/topics", as("alice")); got != 200 {
+					t.Fatalf("a busy user: %d", got)
+				}
+				return stranger(ask[0], ask[1]) == 0
+			}, "the stranger to lose its place")
+			if got := late("/v1/topics", as("bob")); got != 200 {
+				t.Errorf("who waited for a place: %d", got)
+			}
+		})
 	}
 }

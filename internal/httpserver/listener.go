@@ -128,12 +128,14 @@ func (l *limitListener) Close() error {
 // limitConn gives its place back when it is closed.
 type limitConn struct {
 	net.Conn
-	in    *limitListener
-	host  string       // at the other end
-	since atomic.Int64 // when it came to rest; 0 while a request is served
+	in     *limitListener
+	host   string       // at the other end
+	since  atomic.Int64 // when it came to rest; 0 while a request is served
+	before int64        // since, as the request that is served found it; its handler owns it
 }
 
-func (c *limitConn) rests() { c.since.Store(c.in.now()) }
+// rests begins the rest, unless it goes on.
+func (c *limitConn) rests() { c.since.CompareAndSwap(0, c.in.now()) }
 
 // Close closes the connection.
 func (c *limitConn) Close() error {
@@ -176,8 +178,16 @@ type noted struct{ http.Handler }
 
 func (n noted) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if c, ok := r.Context().Value(connKey{}).(*limitConn); ok {
-		c.since.Store(0)
+		c.before = c.since.Swap(0)
 		defer c.rests()
 	}
 	n.Handler.ServeHTTP(w, r)
+}
+
+// Stranger says that the request of ctx is nobody's: its connection has been at rest all along, and
+// may be closed for another even while the answer is written. The request's handler calls it.
+func Stranger(ctx context.Context) {
+	if c, ok := ctx.Value(connKey{}).(*limitConn); ok {
+		c.since.Store(c.before)
+	}
 }

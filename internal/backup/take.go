@@ -141,18 +141,16 @@ func (t *taker) eachExtent(ctx context.Context, topics []catalog.TopicContents, 
 }
 
 func (t *taker) copyBacklogs(ctx context.Context, without []string) error {
-	members := t.Metadata.Members()
-	for _, leaves := range []bool{true, false} {
-		for _, m := range members {
-			if m.Draining != leaves || slices.Contains(without, m.ID) {
-				continue
-			}
-			if err := t.copyBacklog(ctx, m); err != nil {
-				return err
-			}
+	rounds := model.BacklogRoundsOf(t.Metadata.Members())
+	for _, m := range slices.Concat(rounds.Leaving, rounds.Staying) {
+		if slices.Contains(without, m.ID) {
+			continue
+		}
+		if err := t.copyBacklog(ctx, m); err != nil {
+			return err
 		}
 	}
-	if !slices.EqualFunc(members, t.Metadata.Members(), func(a, b model.Member) bool { return a.ID == b.ID && a.Draining == b.Draining }) {
+	if !rounds.HoldFor(t.Metadata.Members()) {
 		return errors.New("a member came or went while accepted messages were read: take the backup again")
 	}
 	return nil

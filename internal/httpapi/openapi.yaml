@@ -2096,7 +2096,7 @@ components:
           description: of unshipped_records, committed and not at the target
         lag_complete:
           type: boolean
-          description: of unshipped_records, every partition has reported
+          description: of unshipped_records, every partition has reported, and no member came or went meanwhile
         dispatch_backlog:
           type: object
           description: of unshipped_records, accepted and not committed, by member

@@ -1,6 +1,9 @@
 package model
 
-import "errors"
+import (
+	"errors"
+	"slices"
+)
 
 // Sentinels of members and users; see errors.go for the rules.
 var (
@@ -52,3 +55,25 @@ type Member struct {
 
 // Receives reports whether new partitions may be placed on the member.
 func (m *Member) Receives() bool { return m.Status == MemberAlive && !m.Draining }
+
+// BacklogRounds is the order in which WALs are read so that no record is missed: a member that leaves hands
+// records on to those that stay. It holds if the rounds are the same afterwards.
+type BacklogRounds struct{ Leaving, Staying []Member }
+
+// BacklogRoundsOf puts members in that order.
+func BacklogRoundsOf(members []Member) (r BacklogRounds) {
+	for _, m := range members {
+		if m.Draining {
+			r.Leaving = append(r.Leaving, m)
+		} else {
+			r.Staying = append(r.Staying, m)
+		}
+	}
+	return r
+}
+
+// HoldFor reports whether no member has come, gone, or begun or ceased to leave.
+func (r BacklogRounds) HoldFor(members []Member) bool {
+	now, same := BacklogRoundsOf(members), func(a, b Member) bool { return a.ID == b.ID }
+	return slices.EqualFunc(r.Leaving, now.Leaving, same) && slices.EqualFunc(r.Staying, now.Staying, same)
+}

@@ -108,13 +108,29 @@ type unshipped struct {
 // unshipped asks every member for its backlog, and then the owners for the lag. In this order no record is
 // missed: it leaves a backlog only once it counts as lag.
 func (m *Manager) unshipped(ctx context.Context, parent *model.TopicView, stubs []string) unshipped {
-	u := unshipped{LagComplete: true, Backlog: map[string]int64{}}
+	u := unshipped{Backlog: map[string]int64{}}
+	rounds := model.BacklogRoundsOf(m.Remote.Store.Members())
+	both, cancel := context.WithTimeout(ctx, peer.BacklogBudget)
+	defer cancel()
+	first, cancel := context.WithTimeout(both, peer.BacklogBudget/2)
+	defer cancel()
+	m.countBacklogs(first, rounds.Leaving, parent, &u)
+	m.countBacklogs(both, rounds.Staying, parent, &u)
+	slices.Sort(u.NotAnswering)
+	u.LagComplete = rounds.HoldFor(m.Remote.Store.Members())
+	u.cursors = m.Remote.Nodes.Cursors(ctx, parent)
+	for _, name := range stubs {
+		lag, complete := peer.TotalLag(u.cursors[name])
+		u.Lag, u.LagComplete = u.Lag+lag, u.LagComplete && complete
+	}
+	return u
+}
+
+func (m *Manager) countBacklogs(ctx context.Context, members []model.Member, parent *model.TopicView, u *unshipped) {
 	var mu sync.Mutex // guards u
 	var group sync.WaitGroup
-	for _, member := range m.Remote.Store.Members() {
+	for _, member := range members {
 		group.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, peer.BacklogBudget)
-			defer cancel()
 			n, err := m.Remote.Nodes.Backlog(ctx, member, parent.Name)
 			mu.Lock()
 			defer mu.Unlock()
@@ -127,13 +143,6 @@ func (m *Manager) unshipped(ctx context.Context, parent *model.TopicView, stubs 
 		})
 	}
 	group.Wait()
-	slices.Sort(u.NotAnswering)
-	u.cursors = m.Remote.Nodes.Cursors(ctx, parent)
-	for _, name := range stubs {
-		lag, complete := peer.TotalLag(u.cursors[name])
-		u.Lag, u.LagComplete = u.Lag+lag, u.LagComplete && complete
-	}
-	return u
 }
 
 func (u unshipped) none() bool {
@@ -150,7 +159,7 @@ func (u unshipped) refusal(stubs []string) error {
 	case len(u.NotAnswering) > 0:
 		count += " and those of " + strings.Join(u.NotAnswering, ", ") + ", which did not answer"
 	case !u.LagComplete:
-		count += " and those of a partition that did not report"
+		count += " and those of a partition that did not report, or of a member that came or went meanwhile"
 	}
 	return &model.DetailedError{Status: 409, Code: "unshipped_records", Details: u, Text: fmt.Sprintf(
 		"remote child %q has unshipped records (%s): stop the producers and wait for a lag of 0, or detach it with force to abandon them",

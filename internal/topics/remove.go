@@ -54,7 +54,7 @@ func (m *Manager) remove(ctx context.Context, v *model.TopicView, caller access.
 		}
 	}
 	if !force {
-		if err := m.checkTargetsRemain(ctx, stubs, left.cursors); err != nil {
+		if err := m.checkTargetsRemain(ctx, stubs, v.Remote == nil); err != nil {
 			return err
 		}
 	}
@@ -101,8 +101,6 @@ type unshipped struct {
 	LagComplete  bool             `json:"lag_complete"`
 	Backlog      map[string]int64 `json:"dispatch_backlog"` // by member that has one
 	NotAnswering []string         `json:"not_answering,omitempty"`
-
-	cursors map[string][]*peer.CursorLag // that the lag is of, by child
 }
 
 // unshipped asks every member for its backlog, and then the owners for the lag. In this order no record is
@@ -118,9 +116,9 @@ func (m *Manager) unshipped(ctx context.Context, parent *model.TopicView, stubs 
 	m.countBacklogs(both, rounds.Staying, parent, &u)
 	slices.Sort(u.NotAnswering)
 	u.LagComplete = rounds.HoldFor(m.Remote.Store.Members())
-	u.cursors = m.Remote.Nodes.Cursors(ctx, parent)
+	cursors := m.Remote.Nodes.Cursors(ctx, parent)
 	for _, name := range stubs {
-		lag, complete := peer.TotalLag(u.cursors[name])
+		lag, complete := peer.TotalLag(cursors[name])
 		u.Lag, u.LagComplete = u.Lag+lag, u.LagComplete && complete
 	}
 	return u
@@ -166,8 +164,10 @@ func (u unshipped) refusal(stubs []string) error {
 		strings.Join(stubs, ", "), count)}
 }
 
-// checkTargetsRemain refuses if a target was deleted or made again: a lag of 0 then says nothing of what it has.
-func (m *Manager) checkTargetsRemain(ctx context.Context, stubs []string, cursors map[string][]*peer.CursorLag) error {
+// checkTargetsRemain refuses if a target says that it is gone: a lag of 0 then says nothing of what it has.
+// Where messages are destroyed it has to say that it is not. A detach destroys none, and a remote that is down
+// for good must not keep a link that has sent everything.
+func (m *Manager) checkTargetsRemain(ctx context.Context, stubs []string, destroys bool) error {
 	ctx, cancel := context.WithTimeout(ctx, identifyBudget)
 	defer cancel()
 	var group errgroup.Group
@@ -177,38 +177,23 @@ func (m *Manager) checkTargetsRemain(ctx context.Context, stubs []string, cursor
 			continue
 		}
 		group.Go(func() error {
-			class := m.targetLost(ctx, stub.Remote, cursors[name])
-			if class == "" {
+			to := stub.Remote
+			client, err := m.Remote.Registry.Client(to.Name)
+			if err == nil {
+				err = client.Identify(ctx, to.Topic, to.TargetID)
+			}
+			class, why := remote.ClassOf(err), ""
+			switch {
+			case class == remote.TargetMissing, class == remote.TargetReplaced:
+				why = "it lacks what remote child %q has sent; detach that with force, and attach it from earliest to send again what is still here"
+			case err != nil && destroys:
+				why = "it does not confirm that it is still the target of remote child %q; try again, or detach that first"
+			default:
 				return nil
 			}
-			return &model.DetailedError{Status: class.Status(), Code: "remote_check_failed", Details: map[string]any{"class": class}, Text: fmt.Sprintf(
-				"topic %q on remote %s: %s: what remote child %q has sent is gone; detach it with force, and attach it from earliest to send again what is still here",
-				stub.Remote.Topic, stub.Remote.Name, class, name)}
+			return &model.DetailedError{Status: 409, Code: "remote_check_failed", Details: map[string]any{"class": class},
+				Text: fmt.Sprintf("topic %q on remote %s: %s: "+why, to.Topic, to.Name, class, name)}
 		})
 	}
 	return group.Wait()
-}
-
-// targetLost is TargetMissing, TargetReplaced, or "" if neither is known. Where the target does not say, the
-// cursors' word counts: a remote that is down for good must not keep a link that has sent everything.
-func (m *Manager) targetLost(ctx context.Context, to *model.RemoteChild, cursors []*peer.CursorLag) remote.Class {
-	client, err := m.Remote.Registry.Client(to.Name)
-	if err == nil {
-		err = client.Identify(ctx, to.Topic, to.TargetID)
-	}
-	if err == nil {
-		return ""
-	}
-	found := []remote.Class{remote.ClassOf(err)}
-	for _, c := range cursors {
-		if c != nil && c.Remote != nil {
-			found = append(found, remote.Class(c.Remote.State))
-		}
-	}
-	for _, class := range found {
-		if class == remote.TargetMissing || class == remote.TargetReplaced {
-			return class
-		}
-	}
-	return ""
 }

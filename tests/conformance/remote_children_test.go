@@ -223,6 +223,7 @@ var remoteChildChecks = map[string]check{
 		p.caughtUp(m.source, m.topic, m.child)
 		p.ask(m.target, "DELETE /v1/topics/"+m.topic, "").is(204, "")
 		p.detach(m.source, m.topic, m.child).says(409, `"code":"remote_check_failed"`, `"class":"target_missing"`)
+		p.ask(m.source, "DELETE /v1/topics/"+m.topic, "").says(409, `"code":"remote_check_failed"`, `"class":"target_missing"`)
 		p.ask(m.source, "DELETE /v1/topics/"+m.child+"?force=true", "").is(204, "")
 	},
 	"RC-13": func(p *probe) {

@@ -56,17 +56,14 @@ func TestRC12ATargetThatIsGoneHasNothing(t *testing.T) {
 	p.target.create(t)
 	refused("target_replaced")
 
-	// What the link has found stands while the target does not answer.
 	must(p.source.UpdateRemote(t.Context(), west, client.RemoteSettings{Limits: client.RemoteLimits{MaxInFlight: 9}}))(t) // brings its check forward
 	p.await("target_replaced", 0)
 	p.narad("topic wait orders orders-west --lag-zero", 2, "target_replaced")
-	p.link(down)
-	refused("target_replaced")
 
-	// Silence alone refuses nothing.
-	p.link((*exchange).pass)
-	must(p.source.ResumeChild(t.Context(), topic, child, true))(t)
-	p.await("running", 0)
+	// Silence keeps the parent, whatever the link remembers, but no link.
+	must(p.source.PauseChild(t.Context(), topic, child, ""))(t)
+	p.await("paused", 0)
 	p.link(down)
+	conflicts(t, p.source.DeleteTopic(t.Context(), topic), "unavailable")
 	must(0, p.source.Detach(t.Context(), topic, child))(t)
 }

@@ -21,9 +21,10 @@ type ChildStatus struct {
 
 // Children are the children of a parent, in the order they were attached.
 type Children struct {
-	Parent   string        `json:"parent"`
-	ParentID string        `json:"parent_id"` // changes when the parent is deleted and made again
-	Children []ChildStatus `json:"children"`
+	Parent          string        `json:"parent"`
+	ParentID        string        `json:"parent_id"`                   // changes when the parent is deleted and made again
+	ParentRestoreID string        `json:"parent_restore_id,omitempty"` // see Topic.RestoreID
+	Children        []ChildStatus `json:"children"`
 }
 
 // Attach makes child a child of parent: from here on it gets a copy of everything

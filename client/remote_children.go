@@ -113,7 +113,7 @@ func (c *Client) PauseChild(ctx context.Context, parent, child, reason string) (
 }
 
 // ResumeChild checks the target of a remote child, and has a paused or stalled one go on at once. A topic
-// that was made again there is refused, unless acceptTarget.
+// that was made again or restored there is refused, unless acceptTarget.
 func (c *Client) ResumeChild(ctx context.Context, parent, child string, acceptTarget bool) (Topic, error) {
 	return c.changeChild(ctx, parent, child, "/resume", map[string]bool{"accept_target": acceptTarget})
 }

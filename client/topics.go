@@ -14,7 +14,8 @@ import (
 // Topic is a topic as the server describes it. Times are Unix seconds.
 type Topic struct {
 	Name              string        `json:"name"`
-	ID                string        `json:"id"` // changes when the topic is deleted and made again
+	ID                string        `json:"id"`                   // changes when the topic is deleted and made again
+	RestoreID         string        `json:"restore_id,omitempty"` // of a topic that came from a backup; changes with each restore
 	Partitions        int           `json:"partitions"`
 	Retention         time.Duration `json:"-"` // or Forever
 	VisibilityTimeout time.Duration `json:"-"`

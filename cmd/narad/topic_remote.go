@@ -49,7 +49,7 @@ func topicResume(r *remote) *cobra.Command {
 			return cl.ResumeChild(ctx, args[0], args[1], accept)
 		}),
 	}
-	c.Flags().BoolVar(&accept, "accept-target", false, "also if the topic there was made again; it does not get what the old one had")
+	c.Flags().BoolVar(&accept, "accept-target", false, "also if the topic there was made again or restored; it does not get what the old one had")
 	return c
 }
 

@@ -33,6 +33,7 @@ func (c *Catalog) Contents() (all Contents, remote []string, err error) {
 			return err
 		}
 		for _, rec := range topics {
+			rec.RestoreID = model.ID{}
 			t := TopicContents{Topic: rec, Schemas: map[int][]byte{}}
 			if err := rows(tx, bucketSchemas, rec.Name, func(version int, _, doc []byte) error {
 				t.Schemas[version] = slices.Clone(doc)
@@ -142,6 +143,7 @@ func (s *Seed) Write(dir string, index uint64) error {
 			errs = append(errs, t.putUser(u))
 		}
 		for _, topic := range s.Topics {
+			topic.RestoreID = s.Cluster
 			errs = append(errs, t.seedTopic(topic, s.Copies[topic.Name]))
 		}
 		return errors.Join(append(errs, writeFSMMeta(tx, fsmMeta{newest: s.Newest, index: index, term: 1, cluster: s.Cluster, rows: t.rowSum}))...)

@@ -101,8 +101,9 @@ func (a *API) listChildren(c *call, be *Backends) error {
 	return a.sendJSON(c, 200, struct {
 		Parent   string            `json:"parent"`
 		ParentID model.Incarnation `json:"parent_id"`
+		Restore  model.ID          `json:"parent_restore_id,omitzero"`
 		Children []fanout.Child    `json:"children"`
-	}{view.Name, view.ID, children})
+	}{view.Name, view.ID, view.RestoreID, children})
 }
 
 // detachChild serves DELETE /v1/topics/{parent}/children/{child} (DC-1 to DC-15).

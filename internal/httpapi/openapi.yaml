@@ -2204,6 +2204,10 @@ components:
           type: string
           description: this life of the name
           pattern: "^[0-9a-f]{16}$"
+        restore_id:
+          type: string
+          description: of a topic that came from a backup; another after each restore
+          pattern: "^[0-9a-f]{32}$"
         partitions:
           type: integer
         retention_ms:
@@ -2262,6 +2266,9 @@ components:
         parent_id:
           type: string
           description: the parent's life
+        parent_restore_id:
+          type: string
+          description: the parent's restore_id, if it has one
         children:
           type: array
           items:
@@ -2328,7 +2335,7 @@ components:
           description: the target
         target_id:
           type: string
-          description: the life of the target that was attached
+          description: the id of the target that was attached, and after a dot its restore_id if it has one
         from:
           type: string
           enum: [attach, unconsumed, earliest]
@@ -2430,7 +2437,7 @@ components:
       properties:
         accept_target:
           type: boolean
-          description: also if the target was made again
+          description: also if the target was made again or restored
     SkipRecord:
       type: object
       required: [partition, offset]

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strings"
 )
 
 // Sentinels of remotes; see errors.go for the rules.
@@ -107,6 +108,20 @@ type RemoteChild struct {
 	CreatedBy   string          `json:"created_by,omitempty"`
 	// SkipCommittedAt is when each record of Skip was committed, by partition and offset.
 	SkipCommittedAt map[int]map[int64]int64 `json:"skip_committed_at_ms,omitempty"`
+}
+
+// TargetID is what a link knows its target by (RC-30). A restore keeps a topic's id, but not all its messages.
+func TargetID(topic Incarnation, restore ID) string {
+	if restore.IsZero() {
+		return string(topic)
+	}
+	return string(topic) + "." + restore.String()
+}
+
+// TopicOfTarget is the topic's id in a TargetID.
+func TopicOfTarget(id string) string {
+	topic, _, _ := strings.Cut(id, ".")
+	return topic
 }
 
 // HeldBackError refuses what some member's release does not know (412). It matches

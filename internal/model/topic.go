@@ -76,6 +76,7 @@ func (i Incarnation) Differs(j Incarnation) bool { return i != "" && j != "" && 
 type Topic struct {
 	Name                string      `json:"name"`
 	ID                  Incarnation `json:"id"`
+	RestoreID           ID          `json:"restore_id,omitzero"` // the cluster's id at the restore that brought the topic here
 	Partitions          int         `json:"partitions"`
 	RetentionMS         int64       `json:"retention_ms"` // 0 keeps forever
 	VisibilityTimeoutMS int64       `json:"visibility_timeout_ms"`

@@ -127,7 +127,7 @@ func (r *Registry) checkHere(ctx context.Context, q peer.RemoteQuestion) (Verdic
 	if err != nil {
 		return v, nil
 	}
-	v.Checks[0].TargetID, v.Capabilities = string(target.ID), &can
+	v.Checks[0].TargetID, v.Capabilities = target.targetID(), &can
 	warn := func(applies bool, text string) {
 		if applies {
 			v.Warnings = append(v.Warnings, text)

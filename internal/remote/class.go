@@ -73,7 +73,7 @@ var classes = [...]classRow{
 	{TargetIsStub, 409, "the target is a remote child and stores nothing; name another topic"},
 	{TargetIsDelayChild, 409, "the target is a delay child and takes no produces; name another topic"},
 	{TargetHasRemoteChildren, 409, "the target has a remote child of its own, which could make a loop; detach that first"},
-	{TargetReplaced, 409, "the target was deleted and created again; resume with accept_target to send to the new one"},
+	{TargetReplaced, 409, "the target was deleted and created again, or restored from a backup; resume with accept_target to send to the new one"},
 	{SchemaMismatch, 409, "source and target have different schemas; make them the same"},
 	{RejectedRecord, 409, "the remote or a proxy before it refuses a record; change them so that it passes, or skip it"},
 	{RecordTooLarge, 409, "a record is too large for the remote or a proxy before it; raise the limit there, or skip it"},

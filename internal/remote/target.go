@@ -92,10 +92,13 @@ type described struct {
 
 func (d *described) hasSchema() bool { return d.Schema != nil && string(d.Schema) != schema.Removed }
 
+func (d *described) targetID() string { return model.TargetID(d.ID, d.RestoreID) }
+
 // listing is what matters here of the children of a topic.
 type listing struct {
 	Parent   string
-	ParentID *string `json:"parent_id"` // older releases have none
+	ParentID *model.Incarnation `json:"parent_id"` // older releases have none
+	Restore  model.ID           `json:"parent_restore_id"`
 	Children []struct{ Remote *struct{} }
 }
 
@@ -167,9 +170,9 @@ func (c *Client) identify(ctx context.Context, l listing, topic, targetID string
 		if err != nil {
 			return err
 		}
-		l.ParentID = new(string(d.ID))
+		l.ParentID = &d.ID
 	}
-	if *l.ParentID != targetID {
+	if model.TargetID(*l.ParentID, l.Restore) != targetID {
 		return failure(TargetReplaced)
 	}
 	return nil
@@ -187,7 +190,7 @@ func (c *Client) inspect(ctx context.Context, topic string, source described) (t
 	if class := unfit(source, target); class != "" {
 		return target, can, failure(class)
 	}
-	if err := c.verify(ctx, topic, string(target.ID)); err != nil {
+	if err := c.verify(ctx, topic, target.targetID()); err != nil {
 		return target, can, err
 	}
 	if can, err = c.probe(ctx, topic); err != nil {
@@ -218,7 +221,7 @@ func unfit(source, target described) Class {
 	switch {
 	case target.ID != "" && malformed != nil: // it would be stored here
 		return Edge
-	case target.ID != "" && target.ID == source.ID:
+	case target.ID != "" && target.targetID() == source.targetID():
 		return TargetIsSource
 	case target.Remote != nil:
 		return TargetIsStub

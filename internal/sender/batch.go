@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/narad-mq/narad/internal/commitlog"
+	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/rawjson"
 )
 
@@ -27,7 +28,7 @@ func (b *batch) encode(recs []*commitlog.Stored, limit int) (n int) {
 		body = append(body, `"origin":"`+b.origin+`",`...)
 	}
 	if b.topicID != "" {
-		body = append(body, `"topic_id":"`+b.topicID+`",`...)
+		body = append(body, `"topic_id":"`+model.TopicOfTarget(b.topicID)+`",`...)
 	}
 	body = b.appendMessage(append(body, `"messages":[`...), recs[0])
 	for n = 1; n < len(recs) && len(body)+len(recs[n].Payload) < limit; n++ {

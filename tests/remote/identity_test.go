@@ -3,10 +3,15 @@ package remote
 import (
 	"errors"
 	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/narad-mq/narad/client"
+	"github.com/narad-mq/narad/internal/testutil"
 )
 
 // conflicts holds an error to a 409 that says something.
@@ -66,4 +71,56 @@ func TestRC12ATargetThatIsGoneHasNothing(t *testing.T) {
 	p.link(down)
 	conflicts(t, p.source.DeleteTopic(t.Context(), topic), "unavailable")
 	must(0, p.source.Detach(t.Context(), topic, child))(t)
+}
+
+// offline runs a command on the data directory of a node that is stopped, and returns what it prints.
+func offline(t *testing.T, n *testutil.Node, args ...string) string {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), testutil.Binary(t), append(args, "--node-id", "n1", "--data-dir", n.Dir)...)
+	cmd.Env = slices.Concat(os.Environ(), n.Env, []string{"NARAD_CLUSTER_ADDR=127.0.0.1:0"})
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	return string(out)
+}
+
+// backup returns the file of a backup of the region.
+func (r *region) backup(t *testing.T) string {
+	file := filepath.Join(t.TempDir(), "b.narad")
+	(&pair{t: t, source: r}).narad("backup "+file, 0, "")
+	return file
+}
+
+// restoreTarget puts a cluster that is made of a backup in the place of the target.
+func (p *pair) restoreTarget(t *testing.T, file string) {
+	n := testutil.NewNode(t, t.TempDir())
+	n.Env = p.target.nodes[0].Env
+	p.target.nodes[0].Kill()
+	offline(t, n, "restore", file)
+	n.Start()
+	p.target.nodes[0], p.target.urls[0] = n, n.URL
+	p.target.open(t)
+}
+
+func TestRC30ARestoredTopicIsAnotherTarget(t *testing.T) {
+	t.Parallel()
+	p := newPair(t, 1)
+	must(p.source.CreateUser(t.Context(), "replicator", password, client.Grant{Action: client.ActionProduce, Patterns: []string{topic}}))(t)
+	seed := p.source.backup(t)
+	p.restoreTarget(t, seed)
+	p.attach(1) // it is not the source
+	p.produce("lost")
+	p.await("running", 0)
+
+	p.restoreTarget(t, seed)
+	conflicts(t, p.source.DeleteTopic(t.Context(), topic), "target_replaced")
+	_, err := p.source.ResumeChild(t.Context(), topic, child, false)
+	conflicts(t, err, "target_replaced")
+	must(p.source.ResumeChild(t.Context(), topic, child, true))(t)
+	p.produce("sent")
+	p.arrived("sent")
+
+	p.target.restart(t)
+	must(0, p.source.DeleteTopic(t.Context(), topic))(t)
 }

@@ -69,8 +69,9 @@ func recoverCluster(cfg *config.Config, io *remote, by string, yes bool) error {
 	log := slog.New(slog.NewTextHandler(io.err, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	r, err := node.Recover(cfg, by, log, func(r catalog.Recovery) error {
 		fmt.Fprintf(io.err, "The metadata of node %s, up to index %d of cluster %s, becomes a cluster of this node alone.\n"+
-			"What only these servers knew is lost: %s. They must never start with their old metadata again.\n",
-			r.Node, r.Index, r.Former, strings.Join(r.Lost, ", "))
+			"What only these servers knew is lost: %s. They must never start with their old metadata again.\n"+
+			"Remote children, if there are any, are paused until `narad topic resume`, because %s.\n",
+			r.Node, r.Index, r.Former, strings.Join(r.Lost, ", "), catalog.RecoveryPause)
 		if yes {
 			return nil
 		}

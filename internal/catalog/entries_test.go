@@ -68,7 +68,7 @@ func allCommands() map[EntryType]Command {
 		AlterReplicas{Name: "t", ID: "00112233aabbccdd", Replicas: 3, MinInSync: 2},
 		GrowReplicatedTopic{Name: "t", ID: "00112233aabbccdd", First: 3, Copies: [][]string{{"a", "b"}}},
 		AlterVisibility{Name: "t", ID: "00112233aabbccdd", TimeoutMS: 5000},
-		RecoverCluster{Recovery{Cluster: model.ID{1}, Former: model.ID{2}, Node: "a", By: "ops", At: 17, Index: 9, Lost: []string{"b"}}},
+		RecoverCluster{Recovery: Recovery{Cluster: model.ID{1}, Former: model.ID{2}, Node: "a", By: "ops", At: 17, Index: 9, Lost: []string{"b"}}},
 	} {
 		out[TypeOf(c)] = c
 	}

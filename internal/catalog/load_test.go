@@ -60,7 +60,7 @@ func TestTheFirstRegistrationFoundsTheCluster(t *testing.T) {
 		t.Errorf("a member of another cluster: %v", err)
 	}
 	is(a)
-	m.ok(RecoverCluster{Recovery{Cluster: c, Former: a, Index: 5}}, RegisterMember{ID: "other", Cluster: a}, RegisterMember{ID: "leader", Cluster: c})
+	m.ok(RecoverCluster{Recovery: Recovery{Cluster: c, Former: a, Index: 5}}, RegisterMember{ID: "other", Cluster: a}, RegisterMember{ID: "leader", Cluster: c})
 	is(c)
 	if err := m.do(RegisterMember{ID: "stranger", Cluster: b}); !errors.Is(err, model.ErrOtherCluster) {
 		t.Errorf("a member of another cluster after a recovery: %v", err)

@@ -64,7 +64,7 @@ func stories(r *rand.Rand) [][]Command {
 				Leader: n, Replicas: []string{n}, InSync: []model.Volume{{Node: n, Instance: model.ID{2}}},
 			}}}},
 		},
-		{RegisterMember{ID: m, Cluster: model.ID{1}}, RecoverCluster{Recovery{Cluster: model.ID{2}, Node: m}}, RegisterMember{ID: m, Cluster: model.ID{1}}},
+		{RegisterMember{ID: m, Cluster: model.ID{1}}, RecoverCluster{Recovery{Cluster: model.ID{2}, Node: m}, &PauseMark{At: 1}}, RegisterMember{ID: m, Cluster: model.ID{1}}},
 	}
 }
 

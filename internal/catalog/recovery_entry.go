@@ -23,11 +23,26 @@ type Recovery struct {
 
 // RecoverCluster (type 38) records a recovery, and gives the cluster another id: a member
 // of before may come back with entries that this history does not have.
-type RecoverCluster struct{ Recovery }
+type RecoverCluster struct {
+	Recovery
+	Pause *PauseMark `json:"pause,omitempty"` // for the remote children that are not paused
+}
+
+// RecoveryPause is why a recovery pauses remote children (ORG-5).
+const RecoveryPause = "the cluster was recovered: resume only if this is no copy of one that still sends, or the target drops messages of that one as repeats"
 
 func (c RecoverCluster) apply(t *txn) error {
 	if c.Cluster.IsZero() {
 		return refusef(model.ErrInvalid, "a recovery without a cluster id")
+	}
+	if err := t.eachStub(func(stub *model.Topic) error {
+		if c.Pause == nil || stub.Remote.Paused {
+			return nil
+		}
+		c.Pause.put(stub.Remote)
+		return t.putTopic(*stub)
+	}); err != nil {
+		return err
 	}
 	c.Former, t.cluster = t.cluster, c.Cluster
 	return t.put(bucketRecoveries, binary.BigEndian.AppendUint64(nil, c.Index), c.Recovery)

@@ -159,6 +159,10 @@ type PauseMark struct {
 	At     int64  `json:"at"` // Unix milliseconds
 }
 
+func (p *PauseMark) put(on *model.RemoteChild) {
+	on.Paused, on.PauseReason, on.PausedBy, on.PausedAtMS = true, p.Reason, p.By, p.At
+}
+
 // SkipMark is a record of the parent that is not to be sent.
 type SkipMark struct {
 	Partition   int   `json:"partition"`
@@ -183,7 +187,7 @@ func (c ChangeRemoteChild) apply(t *txn) error {
 	}
 	switch {
 	case c.Pause != nil && !c.Resume && c.Skip == nil && c.TargetID == nil:
-		rec.Remote.Paused, rec.Remote.PauseReason, rec.Remote.PausedBy, rec.Remote.PausedAtMS = true, c.Pause.Reason, c.Pause.By, c.Pause.At
+		c.Pause.put(rec.Remote)
 	case c.Resume && c.Pause == nil && c.Skip == nil:
 		rec.Remote.Paused, rec.Remote.PauseReason, rec.Remote.PausedBy, rec.Remote.PausedAtMS = false, "", "", 0
 		setIf(&rec.Remote.TargetID, c.TargetID)

@@ -78,7 +78,7 @@ func (rd raftDisk) recover(o Options, facts catalog.Facts, r catalog.Recovery, a
 	if err := agree(r); err != nil {
 		return r, err
 	}
-	record, err := catalog.Encode(catalog.RecoverCluster{Recovery: r})
+	record, err := catalog.Encode(catalog.RecoverCluster{Recovery: r, Pause: &catalog.PauseMark{Reason: catalog.RecoveryPause, By: r.By, At: r.At}})
 	if err != nil {
 		return r, err
 	}

@@ -124,3 +124,24 @@ func TestRC30ARestoredTopicIsAnotherTarget(t *testing.T) {
 	p.target.restart(t)
 	must(0, p.source.DeleteTopic(t.Context(), topic))(t)
 }
+
+// A copy of the volume is recovered as the original would be, and has the same origins.
+func TestORG5ARecoveredClusterSendsNothingUntilResumed(t *testing.T) {
+	t.Parallel()
+	p := newPair(t, 1)
+	p.attach(1)
+	n := p.source.nodes[0]
+	n.Addr = strings.TrimPrefix(n.URL, "http://")
+	n.Stop()
+	said := offline(t, n, "cluster", "recover", "--yes")
+	n.Start()
+	p.produce("drill")
+	to := must(p.source.DescribeTopic(t.Context(), child))(t).Remote
+	if !to.Paused || to.PauseReason == "" || !strings.Contains(said, to.PauseReason) {
+		t.Fatalf("%+v, want it paused for a reason that is in %q", to, said)
+	}
+	p.await("paused", 1)
+	if n := p.target.end(t); n != 0 {
+		t.Errorf("the target has %d messages, want none", n)
+	}
+}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -116,13 +115,13 @@ func TestRC29AnOriginLastsAsLongAsItsAttach(t *testing.T) {
 	n := p.source.nodes[0]
 	n.Addr = strings.TrimPrefix(n.URL, "http://")
 	n.Kill()
-	cmd := exec.CommandContext(t.Context(), testutil.Binary(t), "cluster", "recover", "--node-id", "n1", "--data-dir", n.Dir, "--by", "tester")
-	cmd.Env, cmd.Stdin = slices.Concat(os.Environ(), n.Env, []string{"NARAD_CLUSTER_ADDR=127.0.0.1:0"}), strings.NewReader("n1\n")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, out)
-	}
+	offline(t, n, "cluster", "recover", "--yes")
 	p.link((*exchange).pass)
 	n.Start()
+	until(t, func() error {
+		_, err := p.source.ResumeChild(t.Context(), topic, child, false)
+		return err
+	})
 	p.await("running", 0)
 	if n := p.target.end(t); n != 2 {
 		t.Errorf("the target has stored %d messages, want 2", n)

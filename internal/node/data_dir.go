@@ -72,7 +72,7 @@ func (n *Node) introduce(ctx context.Context) error {
 		ID: cl.NodeID, APIAddr: n.cfg.AdvertiseAPI(n.listeners.api.Addr().String()), RaftAddr: cl.Advertise(),
 		Identity: peer.Identity{Cluster: n.dir.Cluster, Instance: n.dir.Instance, Process: model.NewID()},
 	}
-	who := peer.NodeStatus{Node: n.self.ID, Instance: n.self.Identity.Instance, Process: n.self.Identity.Process}
+	who := peer.NodeStatus{Node: n.self.ID, Instance: n.self.Identity.Instance, Process: n.self.Identity.Process, SecurityEnabled: n.cfg.Security.Enabled}
 	peer.Server{RPC: n.rpcServer}.ServeStatus(func() peer.NodeStatus { return who }) // until there is more to tell
 	if len(cl.Peers) == 0 {
 		return nil

@@ -40,14 +40,14 @@ func TestAUTH15SecurityIsTurnedOffOnlyOnPurpose(t *testing.T) {
 	must(run(func(n *Node) {
 		n.stopRecovery()
 		must(n.store.Propose(t.Context(), catalog.CreateUser{Username: model.RootUsername, PasswordHash: "x", Root: true}))
-		n.recovered.Store(false)
+		n.security.open.Store(false)
 		request(t, n, 200, "GET", "/v1/topics", "") // alone it is its operator's
 
 		n.cfg.Cluster.Peers = peers
-		n.recovered.Store(true)
+		n.security.open.Store(true)
 		request(t, n, 200, "GET", "/v1/topics", "") // it ran before the cluster was secured
 
-		n.recovered.Store(false) // it hears of root while it catches up
+		n.security.open.Store(false) // it hears of root while it catches up
 		request(t, n, 503, "GET", "/v1/topics", "")
 		must(n.recoverOwned(t.Context()))
 		if err := n.Wait(t.Context()); !errors.Is(err, errDowngrade) {
@@ -79,7 +79,7 @@ func TestAUTH15NoBodyIsHeldBackPastTheRefusal(t *testing.T) {
 	request(t, n, 201, "POST", "/v1/topics", `{"name":"t"}`)
 	n.stopRecovery()
 	n.cfg.Cluster.Peers = []config.Peer{{ID: "n1", RaftAddr: cfg.Cluster.Addr, APIAddr: cfg.HTTP.Addr}}
-	n.recovered.Store(false)
+	n.security.open.Store(false)
 	var finish []func()
 	for route, body := range map[string]string{"purge": `{}`, "seek": `{"to":"newest"}`, "produce": `1`, "produce/batch": `{"messages":[{"payload":1}]}`} {
 		conn, err := net.Dial("tcp", n.listeners.api.Addr().String())
@@ -146,7 +146,7 @@ func TestAUTH15NoConsumeWaitsPastTheRefusal(t *testing.T) {
 	request(t, n, 201, "POST", "/v1/topics", `{"name":"t"}`)
 	n.stopRecovery()
 	n.cfg.Cluster.Peers = []config.Peer{{ID: "n1", RaftAddr: cfg.Cluster.Addr, APIAddr: cfg.HTTP.Addr}}
-	n.recovered.Store(false)
+	n.security.open.Store(false)
 	admitted, done := make(chan struct{}), make(chan struct{})
 	answer := watchedAnswer{httptest.NewRecorder(), sync.OnceFunc(func() { close(admitted) })}
 	go func() {

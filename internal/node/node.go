@@ -72,6 +72,7 @@ type Node struct {
 	owners   *router.Table
 	auth     *access.Authenticator
 	remotes  *remote.Registry
+	security security
 	seeder   *users.Seeder // nil with security off
 	lastLogs lastLogs      // of membership and metastore
 
@@ -104,7 +105,7 @@ func Start(ctx context.Context, cfg config.Config, secrets Secrets, build Build,
 		n.openClient,     // before the metastore: an empty node asks its peers whether there is a cluster
 		n.introduce,      // before the metastore: a second process of a running node must not take part
 		n.openMetastore,  // everything below asks it who owns what
-		n.checkDowngrade, // before anything is served
+		n.askSecurity,    // before anything is served
 		n.openMembership, // as early as it can: others may be waiting for this node's answer
 		n.openAccess,     // users are in the metastore; a first one is made in the background
 		n.openRemotes,    // before whatever sends to them

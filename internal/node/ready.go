@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"sync"
 
 	"github.com/narad-mq/narad/internal/model"
 )
@@ -56,12 +57,14 @@ func (n *Node) Degraded() []string { return n.store.Degraded() }
 func (n *Node) recoverOwned(ctx context.Context) error {
 	work, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
-	n.stopRecovery = func() { cancel(); <-done }
+	var watch sync.WaitGroup
+	watch.Go(func() { n.watchSecurity(work) })
+	n.stopRecovery = func() { cancel(); <-done; watch.Wait() }
 	go func() {
 		defer close(done)
 		err := n.store.WaitReady(work)
 		if err == nil {
-			err = n.checkDowngrade(work)
+			err = n.checkDowngrade()
 		}
 		if err == nil {
 			err = n.broker.Recover(work, iter.Seq[*model.TopicView](func(yield func(*model.TopicView) bool) { n.store.Range(yield) }))

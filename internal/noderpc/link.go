@@ -162,8 +162,6 @@ func (l *link) openFailed(err error) error {
 	lost = asTold(lost)
 	l.close(closeDone, "no stream")
 	switch {
-	case closedBy(lost, closeRejected):
-		return fmt.Errorf("%w: %w: %w", ErrProof, err, lost)
 	case refusesUs(lost):
 		return fmt.Errorf("%w: %w", err, lost)
 	case lost != nil:

@@ -164,10 +164,13 @@ func refusesUs(cause error) bool {
 	return closedBy(cause, closeRejected) || closedBy(cause, closeBusy)
 }
 
-// asTold names what a peer says by closing a connection as busy.
+// asTold names what a peer says by closing a connection as busy, or as rejected.
 func asTold(cause error) error {
-	if closedBy(cause, closeBusy) {
+	switch {
+	case closedBy(cause, closeBusy):
 		return fmt.Errorf("%w: %w", ErrTakesNone, cause)
+	case closedBy(cause, closeRejected):
+		return fmt.Errorf("%w: %w", ErrProof, cause)
 	}
 	return cause
 }

@@ -63,7 +63,7 @@ func (f *decommissionFlags) follow(ctx context.Context, cl *client.Client, r *re
 	last := ""
 	for seen := !f.status; ; seen = true { // one that was never a member is a typing error
 		d, err := leaving(ctx, cl, id)
-		if f.wait && last != "" && client.Retryable(err) && pause(ctx, leavingEvery) {
+		if f.wait && last != "" && (client.Retryable(err) || errors.Is(err, errStaleList)) && pause(ctx, leavingEvery) {
 			continue // as while a leader that leaves hands over
 		}
 		if err != nil {
@@ -116,14 +116,15 @@ func leaving(ctx context.Context, cl *client.Client, id string) (departure, erro
 		return departure{}, err
 	}
 	i := slices.IndexFunc(members, func(m client.Member) bool { return m.ID == id })
-	if i < 0 {
-		return departure{ID: id, State: "gone"}, nil
-	}
-	m := members[i]
-	if !m.Draining {
+	switch {
+	case i >= 0 && members[i].Draining:
+		return departure{ID: id, State: "leaving", Member: &members[i]}, nil
+	case !isCurrent(members):
+		return departure{}, errStaleList
+	case i >= 0:
 		return departure{}, errors.New("it is not being decommissioned")
 	}
-	return departure{ID: id, State: "leaving", Member: &m}, nil
+	return departure{ID: id, State: "gone"}, nil
 }
 
 func (d departure) String() string {

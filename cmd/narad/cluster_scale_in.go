@@ -83,16 +83,23 @@ func (s *scaleIn) surplus(ctx context.Context, cl *client.Client) ([]client.Memb
 	if err != nil {
 		return nil, err
 	}
-	current := slices.ContainsFunc(members, func(m client.Member) bool { return m.Status == "alive" })
+	current := isCurrent(members)
 	members = slices.DeleteFunc(members, func(m client.Member) bool {
 		suffix, ours := strings.CutPrefix(m.ID, s.set+"-")
 		ordinal, err := strconv.Atoi(suffix)
 		return !ours || err != nil || ordinal < s.replicas
 	})
 	if len(members) == 0 && !current {
-		return nil, errors.New("the node that answers sees no leader")
+		return nil, errStaleList
 	}
 	return members, nil
+}
+
+var errStaleList = errors.New("the node that answers sees no leader")
+
+// isCurrent reports whether a list of members says who is none: only a node that follows a leader calls one alive (FG-10).
+func isCurrent(members []client.Member) bool {
+	return slices.ContainsFunc(members, func(m client.Member) bool { return m.Status == "alive" })
 }
 
 func memberIDs(members []client.Member) string {

@@ -102,6 +102,9 @@ func (a *API) listMembers(c *call, be *Backends) error {
 			list[len(list)-1].Blocked = be.Duties.Departure(m.ID).Blocked
 		}
 	}
+	if len(list) == 0 && leader == "" {
+		return errNotReady // it knows nothing yet, which is not that there is nobody
+	}
 	slices.SortFunc(list, func(a, b memberView) int { return cmp.Compare(a.ID, b.ID) })
 	if detail {
 		askStatus(c.req.Context(), be.Nodes, list)

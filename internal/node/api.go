@@ -103,7 +103,7 @@ func (n *Node) openRoutes(context.Context) error {
 		Auth: n.auth, Directory: n.store, Topics: manager, Schemas: n.store, Remotes: n.remotes,
 		Users: users.NewManager(n.store, n.auth, httpapi.NewUserLeader(authority, n.members)), Authority: authority,
 		Links: manager, Children: n.fanout, Router: n.router, Backlog: n.router, Produce: n.ingress, Health: n,
-		Members: n.store, Nodes: n, Duties: duties{n.members, n.controller}, Forward: downgradeGate{n.members, n},
+		Members: roster{n.store}, Nodes: n, Duties: duties{n.members, n.controller}, Forward: downgradeGate{n.members, n},
 	})
 	n.servePeers()
 	registerBoot(n.reg, n.clk.Now().Sub(n.began), n.Ready)

@@ -135,3 +135,12 @@ func TestAUTH15SecurityIsTurnedOnNodeByNode(t *testing.T) {
 		t.Errorf("the secured node warns of %q", got)
 	}
 }
+
+func TestFG10ABlankNodeListsNoMembers(t *testing.T) {
+	n, err := start(t.Context(), clusterSettings(t, 2)[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Close()
+	request(t, n, 503, "GET", "/v1/cluster/members", "")
+}

@@ -6,6 +6,7 @@ import (
 	"github.com/narad-mq/narad/internal/access"
 	"github.com/narad-mq/narad/internal/controller"
 	"github.com/narad-mq/narad/internal/membership"
+	"github.com/narad-mq/narad/internal/metastore"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
 )
@@ -40,6 +41,17 @@ func (n *Node) Forget(ctx context.Context, id string, caller access.Identity) (v
 		return false, err
 	}
 	return n.peers.Forget(ctx, addr, id, caller)
+}
+
+// roster is what the members are listed from: httpapi.Members.
+type roster struct{ *metastore.Store }
+
+// Leader names none until the replica has caught up: a list of long ago must not look current (FG-10).
+func (r roster) Leader() (id, addr string) {
+	if !r.CaughtUp() {
+		return "", ""
+	}
+	return r.Store.Leader()
 }
 
 // duties are the leader's for members and copies: httpapi.Duties.

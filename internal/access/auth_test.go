@@ -267,7 +267,7 @@ func TestAUTH8AUTH12UserBucket(t *testing.T) {
 	r.clock.Advance(time.Second)
 	r.mustLogin(t, "ada", "right") // the attempt that came back; it is right, so it costs nothing
 	r.refused(t, "ada", "guess", model.CredentialsInvalid)
-	if s := r.throttled429(t, "ada", "another"); s != 12 {
+	if s := r.throttled429(t, "ada", "guess2"); s != 12 {
 		t.Fatalf("Retry-After %d", s)
 	}
 	r.mustLogin(t, "ada", "right") // cached

@@ -14,11 +14,12 @@ import (
 func TestAUTH17AStaleClientLocksNobodyOut(t *testing.T) {
 	r := newRig(t)
 	r.users.set(t, "ada", "right")
-	for range 10 * userBurst {
-		r.refused(t, "ada", "stale", model.CredentialsInvalid)
+	for range 2 * userPeriod / (time.Second / 2) {
+		_, _ = r.Authenticate(t.Context(), basic("ada", "stale"))
 		r.clock.Advance(time.Second / 2)
 	}
-	if n := r.runs.count(); n != 1 {
+	r.refused(t, "ada", "stale", model.CredentialsInvalid)
+	if n := r.runs.count(); n != 1+repeatsMax {
 		t.Errorf("%d bcrypt runs", n)
 	}
 	r.mustLogin(t, "ada", "right")
@@ -35,13 +36,18 @@ func TestAUTH17WrongPasswordsAreBounded(t *testing.T) {
 		r.refused(t, "ada", fmt.Sprint("guess", i), model.CredentialsInvalid)
 		r.clock.Advance(userPeriod)
 	}
+	for i := range repeatsMax {
+		r.refused(t, "ada", fmt.Sprint("guess", i+1), model.CredentialsInvalid)
+		r.clock.Advance(userPeriod)
+	}
+	before := r.runs.count()
 	for i := wrongMax; i > 0; i-- {
 		r.refused(t, "ada", fmt.Sprint("guess", i), model.CredentialsInvalid)
 	}
 	kept := r.runs.count()
 	r.refused(t, "ada", "guess0", model.CredentialsInvalid)
-	if all := r.runs.count(); kept != wrongMax+1 || all != kept+1 {
-		t.Errorf("%d runs, and %d with the oldest", kept, all)
+	if all := r.runs.count(); kept != before || all != kept+1 {
+		t.Errorf("%d runs, %d with the last %d, and %d with the oldest", before, kept, wrongMax, all)
 	}
 }
 

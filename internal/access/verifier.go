@@ -54,9 +54,14 @@ type throttle struct {
 // does not pay for them.
 type failures struct {
 	bucket
-	hash  string
-	wrong wrong // as bcrypt found; sent again they cost nothing (AUTH-17)
+	hash    string
+	wrong   wrong // as bcrypt found
+	repeats int   // failures with one of those since the last new one; see repeatsMax
 }
+
+// repeatsMax is how many attempts are taken by wrong passwords that are sent again. A client that nobody
+// updated would else take each one that is regained, and its user would never get in (AUTH-17).
+const repeatsMax = userBurst
 
 // verifier admits checks and runs them. Its goroutines live while there are checks.
 type verifier struct {
@@ -97,7 +102,11 @@ func (v *verifier) join(c *check) (*check, *throttle) {
 		close(c.done)
 		return c, nil
 	}
-	if b := v.failed(c); b != nil && b.wrong.has(c.key.mac) {
+	if b := v.failed(c); b != nil && b.repeats >= repeatsMax && b.wrong.has(c.key.mac) {
+		spare := b.bucket
+		if _, wait, ok := spare.take(ofUser, v.now()); !ok {
+			return nil, &throttle{wait: wait}
+		}
 		c.err = bcrypt.ErrMismatchedHashAndPassword
 	} else if v.closed {
 		c.err = model.ErrShuttingDown
@@ -215,7 +224,10 @@ func (v *verifier) settle(c *check, err error) {
 		v.node.take(ofNode, now) // if any is left
 	}
 	if b := v.failed(c); b != nil && isMismatch(err) {
-		b.wrong.add(c.key.mac)
+		if b.repeats++; !b.wrong.has(c.key.mac) {
+			b.wrong.add(c.key.mac)
+			b.repeats = 0
+		}
 	}
 	delete(v.inFlight, c.key)
 	v.queued.Dec()

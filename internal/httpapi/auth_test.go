@@ -161,8 +161,8 @@ func TestAuthenticationErrors(t *testing.T) {
 // TestAUTH8_BucketOverHTTP: five wrong passwords, then 429 even for the right one.
 func TestAUTH8_BucketOverHTTP(t *testing.T) {
 	n := newSecuredNode(t, nil)
-	for i := range 5 {
-		n.do(t, "GET", "/v1/topics", "", basic("alice", fmt.Sprint("guess", i))).expect(t, 401, "invalid credentials")
+	for range 5 {
+		n.do(t, "GET", "/v1/topics", "", basic("alice", "guess")).expect(t, 401, "invalid credentials")
 	}
 	a := n.do(t, "GET", "/v1/topics", "", as("alice"))
 	a.expect(t, 429, "too many failed authentication attempts")

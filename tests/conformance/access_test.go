@@ -472,10 +472,11 @@ var accessChecks = map[string]check{
 // lockOut fails a user's logins until one is refused unseen, and returns that refusal.
 func (p *probe) lockOut(user *server) *answer {
 	p.Helper()
-	for i := range 5 {
-		p.ask(user.as(user.user, "wrong"+strconv.Itoa(i)), "GET /v1/topics", "").is(401, textCredentials)
+	wrong := user.as(user.user, "wrong")
+	for range 5 {
+		p.ask(wrong, "GET /v1/topics", "").is(401, textCredentials)
 	}
-	return p.ask(user.as(user.user, "wrong"), "GET /v1/topics", "").is(429, textThrottled)
+	return p.ask(wrong, "GET /v1/topics", "").is(429, textThrottled)
 }
 
 // listAll pages through the topics, and counts the pages.

@@ -61,7 +61,7 @@ func (l *Log) recover() error {
 		segs = segs[:n]
 	}
 	if len(segs) == 0 {
-		segs = []segment{{base: l.start(), idx: newIndex(l.start())}}
+		segs = []segment{{idx: newIndex(0)}}
 	}
 	if l.opt.Copied {
 		segs = l.withLostStart(segs)

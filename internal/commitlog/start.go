@@ -24,9 +24,6 @@ func startsIn(infos []disk.Info) (starts []int64) {
 	return starts
 }
 
-// start is what the newest mark says.
-func (l *Log) start() int64 { return slices.Max(append([]int64{0}, l.starts...)) }
-
 // markStart says, durably, that the log begins at its oldest offset. Caller holds sweep.
 func (l *Log) markStart(dir disk.Dir) error {
 	oldest := l.oldest.Load()
@@ -47,7 +44,7 @@ func (l *Log) markStart(dir disk.Dir) error {
 // withLostStart puts an empty segment in the place of the oldest ones where they have vanished: their
 // offsets read as damaged, and so are borrowed, until the next segment expires.
 func (l *Log) withLostStart(segs []segment) []segment {
-	start := l.start()
+	start := slices.Max(append([]int64{0}, l.starts...))
 	if start >= segs[0].base {
 		return segs
 	}

@@ -151,6 +151,10 @@ func (f *follower) answered(a *peer.CopyAnswer, cut *commitlog.Place) (rest bool
 	}
 	switch a.Status {
 	case peer.CopyDone:
+		if f.cut != nil && f.cut.Salt == 0 && *f.cut != nowhere() { // to no place in common: what is left is looked at again
+			f.placed, f.cut, f.near = false, nil, false
+			return false
+		}
 		stands := f.placed && a.Place == f.place && f.told == f.telling
 		if f.told != f.telling {
 			f.tookFiles()

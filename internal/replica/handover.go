@@ -201,7 +201,7 @@ var errAlone = errors.New("the successor hears nothing from the Raft leader")
 
 // leaveTo has the successor store what lies beside the log, the queue among it.
 func (l *Leader) leaveTo(f *follower, set *model.ReplicaSet, queue *lease.State) error {
-	files, _, err := f.files()
+	files, err := l.filesInTime()
 	if err != nil {
 		return err
 	}
@@ -231,6 +231,19 @@ func (l *Leader) leaveTo(f *follower, set *model.ReplicaSet, queue *lease.State)
 		return fmt.Errorf("%w: %q does not take %s over", model.ErrConflict, f.volume.Node, l.key)
 	}
 	return nil
+}
+
+// filesInTime is what lies beside the log, as far as the disk gives it within readMax: the partition stands still meanwhile.
+func (l *Leader) filesInTime() ([]peer.CopyFile, error) {
+	var files []peer.CopyFile
+	var err error
+	if !clock.Within(l.n.opts.Clock, readMax, func() { files, err = ReadBeside(l.n.opts.FS, l.dir) }) {
+		return nil, nil
+	}
+	if errors.Is(err, errUnread) {
+		return files, nil
+	}
+	return files, err
 }
 
 // outdate has the epoch pass by which a successor would take up a queue that it may have stored:

@@ -236,7 +236,7 @@ func (l *Leader) decide() {
 			known = append(known, f.volume)
 		}
 	}
-	if l.awaitsEligible() {
+	if l.awaitsCopy() {
 		known = nil
 	}
 	next, ok := l.lead.Next(known)

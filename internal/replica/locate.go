@@ -40,27 +40,44 @@ func (f *follower) locate(a *peer.CopyAnswer) (cut *commitlog.Place, err error) 
 	if err != nil {
 		return nil, err
 	}
-	if sure, err := f.vouchedTo(to.End); err != nil || !sure {
-		return new(nowhere()), err
-	}
-	if to == a.Place {
-		return nil, nil
-	}
-	return &to, nil
+	return f.cutFor(a.Place, to)
 }
 
-// vouchedTo reports whether the copy's records before an offset are known to be this log's. Where this one has
-// lost them its segments do not say where they ended, and an old leader may have others at the same offsets.
-func (f *follower) vouchedTo(end int64) (bool, error) {
+// cutFor is the cut for a copy at a place, whose last one in common is to. Where this log has lost the records
+// around that, its segments do not say where they ended: an old leader may have others at the same offsets, and
+// any copy may have the right ones. Then a copy keeps what lies in the gap as far as it is known to be committed.
+func (f *follower) cutFor(at, to commitlog.Place) (*commitlog.Place, error) {
 	l := f.l
 	l.mu.Lock()
-	known := f.mayLead() || f.confirmed >= 0
+	known := f.mayLead() || f.confirmed >= 0 // all that it has below the high watermark
 	l.mu.Unlock()
-	if known || end <= l.log.OldestOffset() {
-		return true, nil
+	if known && to == at || at.End <= l.log.OldestOffset() {
+		return differing(at, to), nil
 	}
-	c, err := l.log.Lend(end-1, end)
-	return len(c.Frames) > 0, err
+	before, err := l.log.Lend(to.End-1, to.End)
+	if err != nil {
+		return nil, err
+	}
+	behind, err := l.log.Lend(to.End, l.log.End())
+	gapEnd := max(to.End, behind.First())
+	switch {
+	case err != nil:
+		return nil, err
+	case gapEnd == to.End && (len(before.Frames) > 0 || to.End <= l.log.OldestOffset()):
+		return differing(at, to), nil
+	case at.End > gapEnd:
+		return &commitlog.Place{End: gapEnd}, nil
+	case known:
+		return nil, nil
+	}
+	return new(nowhere()), nil
+}
+
+func differing(at, to commitlog.Place) *commitlog.Place {
+	if to == at {
+		return nil
+	}
+	return &to
 }
 
 // adopt appends to this log, which is at a place, what a copy has behind it, and answers where that leaves

@@ -49,11 +49,9 @@ func (l *Leader) needed() int {
 	return l.minInSync
 }
 
-// awaitsEligible reports whether a copy that is away may have what this log has lost. No other is taken in
+// awaitsCopy reports whether a copy that is away may have what this log has lost. No other is taken in
 // meanwhile: that would give it up (RS-4a). Caller holds mu.
-func (l *Leader) awaitsEligible() bool {
-	return l.lostEnd && l.unheard(l.lead.Set.Eligible) && l.now().Sub(l.beganAt) < borrowWaitMax
-}
+func (l *Leader) awaitsCopy() bool { return l.lostEnd && l.now().Sub(l.beganAt) < borrowWaitMax }
 
 // hidesUse reports whether the record has yet to say that the partition has had messages: without that a
 // leader that lost its directory would not know. Caller holds mu.
@@ -82,7 +80,7 @@ func (l *Leader) withholds(f *follower, offset int64) bool {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.lostEnd && (l.lead.Undecided || l.unheard(l.lead.Set.InSync) || l.awaitsEligible())
+	return l.lostEnd && (l.lead.Undecided || l.unheard(l.lead.Set.InSync) || l.awaitsCopy())
 }
 
 // stepDown proposes that a copy leads which has committed records that this log lacks, and that

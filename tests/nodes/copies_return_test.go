@@ -283,11 +283,8 @@ func TestRS4aLeaderThatKnowsOfALossWaitsForTheEligibleCopy(t *testing.T) {
 	for _, harm := range []func(*node){(*node).loseLastCommit, (*node).loseDirectory} {
 		for _, back := range []bool{true, false} {
 			bubble(t, 3, func(t *testing.T, w *world) {
-				w.copies()
+				w.twoOfThree()
 				n0, n1 := w.nodes[0], w.nodes[1]
-				w.alter(func(v *model.Topic) { v.Replicas = 2 })
-				w.wish(0, "n0", "n1")
-				pass(5 * time.Second)
 				must(t, n0.store(4))
 				must(t, n0.store(4))
 				pass(3 * time.Second)

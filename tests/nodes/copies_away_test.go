@@ -1,0 +1,137 @@
+package nodes
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/narad-mq/narad/internal/broker"
+	"github.com/narad-mq/narad/internal/disk"
+	"github.com/narad-mq/narad/internal/disktest"
+	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/position"
+)
+
+// twoOfThree is t with copies on n0 and n1.
+func (w *world) twoOfThree() {
+	w.copies()
+	w.alter(func(v *model.Topic) { v.Replicas = 2 })
+	w.wish(0, "n0", "n1")
+	pass(5 * time.Second)
+}
+
+// The copy that has the records is away, and still in sync on record when a move begins.
+func TestRS4aNoNewCopyJoinsWhileOneInSyncIsUnheard(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.twoOfThree()
+		n0, n1 := w.nodes[0], w.nodes[1]
+		must(t, n0.store(8))
+		pass(3 * time.Second)
+		n0.restart(n0.loseDirectory)
+		n1.kill(1)
+		w.wish(0, "n0", "n2")
+		got := map[int64]bool{}
+		w.consumeFor(20, got)
+		n1.restart(func() {})
+		if w.consumeFor(15, got); len(got) != 8 {
+			t.Errorf("%d of 8 messages", len(got))
+		}
+	})
+}
+
+func TestRS4cMarkOfRetentionHidesNoLoss(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.twoOfThree()
+		n0, n1 := w.nodes[0], w.nodes[1]
+		must(t, n0.store(4))
+		must(t, n0.purge())
+		must(t, n0.store(8))
+		pass(3 * time.Second)
+		n1.kill(1)
+		n1.harm(".log", n1.fs.Remove)
+		n1.restart(func() {})
+		n0.kill(1)
+		stop := w.watchKills()
+		pass(5 * time.Second)
+		stop()
+		w.wish(0, "n1", "n2")
+		pass(20 * time.Second)
+		n0.restart(func() {})
+		got := map[int64]bool{}
+		if w.consumeFor(15, got); len(got) != 8 {
+			t.Errorf("%d of 8 messages", len(got))
+		}
+	})
+}
+
+func TestRS5CopyThatEndsInAMiddleSegmentThatTheLeaderLostComesBack(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.copies()
+		n0, n2 := w.nodes[0], w.nodes[2]
+		w.commit("t", 0, "a")
+		n0.restart(func() {})
+		w.commit("t", 0, "b")
+		pass(3 * time.Second)
+		n2.stop()
+		n0.restart(func() {})
+		w.commit("t", 0, "c")
+		n0.restart(func() { must(t, n0.fs.Remove(logDir+"/00000000000000000001.log")) })
+		n2.restart(func() {})
+		w.wish(0, "n2", "n1")
+		pass(time.Minute)
+		if got := w.stored("t", 0); w.leader() != n2 || !slices.Equal(got, []string{"a", "b", "c"}) {
+			t.Errorf("%s leads, with %q", w.leader().id, got)
+		}
+	})
+}
+
+// The leader lost its end, gave the other copy up and went on. That one knows other records as committed.
+func TestRS4CopyOfAnotherHistoryStaysOut(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.twoOfThree()
+		n0, n1 := w.nodes[0], w.nodes[1]
+		name := logDir + "/00000000000000000000.log"
+		w.commit("t", 0, "old")
+		first, err := disk.ReadFile(n0.fs, name, 1<<20)
+		must(t, err)
+		for range 5 {
+			w.commit("t", 0, "lost")
+		}
+		ds, err := n0.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 2})
+		must(t, err)
+		for _, d := range ds {
+			must(t, n0.running().Settle(t.Context(), "t", d.Handle, model.Ack))
+		}
+		pass(3 * time.Second)
+		n1.stop()
+		n0.kill(1)
+		must(t, n0.fs.Corrupt(name, func(all []byte) []byte { return all[:len(first)] }))
+		n0.restart(func() {})
+		w.wish(0, "n0", "n2")
+		pass(11 * time.Minute)
+		w.commit("t", 0, "new")
+		w.wish(0, "n0", "n1")
+		n1.restart(func() {})
+		pass(time.Minute)
+		if v, _ := w.Topic("t"); slices.Contains(v.Sets[0].InSync, n1.volume()) {
+			t.Errorf("%+v", v.Sets[0])
+		}
+	})
+}
+
+func TestRS10PositionThatHangsHoldsUpNoHandOver(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.copies()
+		w.skipped()
+		pass(5 * time.Second)
+		hang := make(chan struct{})
+		w.nodes[0].fs.Fail(disktest.Rule{Op: disktest.OpRead, Path: logDir + "/" + position.FileName, Hang: hang})
+		w.wish(0, "n1", "n0", "n2")
+		if pass(2 * time.Second); w.leader().id != "n1" {
+			t.Errorf("%s leads", w.leader().id)
+		}
+		w.nodes[0].fs.ClearRules()
+		close(hang)
+		pass(time.Second)
+	})
+}

@@ -18,6 +18,7 @@ import (
 // Bounds of narad cluster scale-in.
 const (
 	scaleInListTimeout = 15 * time.Second // for the list of members; then DNS decides
+	scaleInListEvery   = time.Second / 4  // until one is current
 	scaleInLookups     = 32               // pods past the new size that are looked for in DNS
 )
 
@@ -52,47 +53,69 @@ func clusterScaleIn(r *remote) *cobra.Command {
 	return c
 }
 
-// guard goes by the list of members, which also has those whose pod does not run now (DEP-6).
+// guard goes by the list of members, which also has those whose pod does not run now (DEP-6). Another
+// pod may join while some leave, so only a list that was read after that lets the change pass.
 func (s *scaleIn) guard(ctx context.Context, cl *client.Client) error {
-	surplus, err := s.surplus(ctx, cl)
-	switch {
-	case err != nil:
-		return s.guardByDNS(ctx, err)
-	case len(surplus) > 0 && !s.decommission:
-		return fmt.Errorf("%d pods would leave out %s, which may hold messages: run 'narad cluster decommission <id> --wait' for each, "+
-			"or have it done with --decommission (in the chart: allowScaleInTo=%[1]d)", s.replicas, memberIDs(surplus))
-	}
-	if err := decommissionAll(ctx, cl, surplus); err != nil {
-		return err
-	}
-	for _, m := range surplus {
-		if err := (&decommissionFlags{wait: true}).follow(ctx, cl, s.r, m.ID); err != nil {
-			return fmt.Errorf("%s: %w", m.ID, err)
+	for {
+		surplus, err := s.surplus(ctx, cl)
+		switch {
+		case err != nil:
+			return s.guardByDNS(ctx, err)
+		case len(surplus) == 0:
+			return s.r.say(map[string]string{"judged_by": "members"}, "No pod from %s on is a member.", s.pod(s.replicas))
+		case !s.decommission:
+			return fmt.Errorf("%d pods would leave out %s, which may hold messages: run 'narad cluster decommission <id> --wait' for each, "+
+				"or have it done with --decommission (in the chart: allowScaleInTo=%[1]d)", s.replicas, memberIDs(surplus))
+		}
+		if err := decommissionAll(ctx, cl, surplus); err != nil {
+			return err
+		}
+		for _, m := range surplus {
+			if err := (&decommissionFlags{wait: true}).follow(ctx, cl, s.r, m.ID); err != nil {
+				return fmt.Errorf("%s: %w", m.ID, err)
+			}
 		}
 	}
-	return s.r.say(map[string]string{"judged_by": "members"}, "No pod from %s on is a member.", s.pod(s.replicas))
 }
 
 func (s *scaleIn) pod(ordinal int) string { return s.set + "-" + strconv.Itoa(ordinal) }
 
-// surplus are the members whose pods are to be deleted.
+// surplus are the members whose pods are to be deleted. It asks the servers in turn until one has a
+// current list. If none has, an old list still says who may be a member, but not that nobody is (DEP-7).
 func (s *scaleIn) surplus(ctx context.Context, cl *client.Client) ([]client.Member, error) {
 	ctx, cancel := context.WithTimeout(ctx, scaleInListTimeout)
 	defer cancel()
-	members, err := cl.Members(ctx, false)
-	if err != nil {
-		return nil, err
+	var old []client.Member
+	var unread error
+	for {
+		members, err := cl.Members(ctx, false)
+		if err == nil && !isCurrent(members) {
+			err = errStaleList
+		}
+		members = slices.DeleteFunc(members, s.stays)
+		if err == nil {
+			return members, nil
+		}
+		if len(members) > 0 {
+			old = members
+		}
+		if unread == nil || ctx.Err() == nil { // that the time is over says less
+			unread = err
+		}
+		if again := errors.Is(err, errStaleList) || client.Retryable(err); !again || !pause(ctx, scaleInListEvery) {
+			break
+		}
 	}
-	current := isCurrent(members)
-	members = slices.DeleteFunc(members, func(m client.Member) bool {
-		suffix, ours := strings.CutPrefix(m.ID, s.set+"-")
-		ordinal, err := strconv.Atoi(suffix)
-		return !ours || err != nil || ordinal < s.replicas
-	})
-	if len(members) == 0 && !current {
-		return nil, errStaleList
+	if len(old) > 0 {
+		return old, nil
 	}
-	return members, nil
+	return nil, unread
+}
+
+func (s *scaleIn) stays(m client.Member) bool {
+	suffix, ours := strings.CutPrefix(m.ID, s.set+"-")
+	ordinal, err := strconv.Atoi(suffix)
+	return !ours || err != nil || ordinal < s.replicas
 }
 
 var errStaleList = errors.New("the node that answers sees no leader")

@@ -57,6 +57,8 @@ narad:
 extraEnv: {}
 
 security:
+  # To change this, restart all pods at once: a rolling upgrade stalls at the first one. The
+  # commands, and the way back by allowDowngrade: docs/kubernetes.md, "Turn security on".
   enabled: true
   # The Secret, which you make; "" = <name>-security.
   existingSecret: ""

@@ -21,7 +21,8 @@ var (
 	errWALFailed    = errors.New("the ingress WAL has failed: produces are refused until a restart; see the log, mend the volume, restart")
 	errLeaving      = errors.New("this node is being decommissioned: it takes no messages")
 	// Whoever came now would be refused, with the right password too.
-	errNoUser = errors.New("no user can sign in yet: the leader has not made the first one, or this node has not heard of it")
+	errNoUser = errors.New("no user can sign in yet: the leader has not made the first one, or this node has not heard of it. " +
+		"If security is being turned on, this node waits for a leader with security on: restart the other nodes with it now, without waiting for readiness")
 )
 
 // Ready returns nil, or why this node cannot do its part: its startup work first, then whether
@@ -39,10 +40,14 @@ func (n *Node) Ready() error {
 	if err := n.store.Ready(); err != nil {
 		return err
 	}
+	noUser := n.seeder != nil && !n.seeder.Known()
 	if len(n.cfg.Cluster.Peers) > 0 && !n.members.Registered() {
+		if noUser { // a leader with security off may have no secret, and takes no registration then
+			return n.lastLogs.explain(fmt.Errorf("%w; %w", errUnregistered, errNoUser))
+		}
 		return n.lastLogs.explain(errUnregistered)
 	}
-	if n.seeder != nil && !n.seeder.Known() {
+	if noUser {
 		return errNoUser
 	}
 	return nil

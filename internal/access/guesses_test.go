@@ -149,3 +149,41 @@ func TestAUTH17RepeatsDoNotCountForTheSource(t *testing.T) {
 	}
 	r.ada(t, from("10.0.0.1"), "right", nil)
 }
+
+func TestAUTH17SeveralStaleClientsShareTheirRepeats(t *testing.T) {
+	for n := 1; n <= wrongMax; n++ {
+		r := newRig(t)
+		r.users.set(t, "ada", "right")
+		for range n + 1 {
+			r.resend(n)
+			r.throttled429(t, "ada", "right")
+			r.clock.Advance(userPeriod)
+		}
+		r.resend(n)
+		if _, err := r.login("ada", "right"); err != nil {
+			t.Errorf("%d stale passwords, after %v: %v", n, r.now(), err)
+		}
+	}
+}
+
+// resend has n stale clients try, one after the other, for as long as it could take an attempt.
+func (r *rig) resend(n int) {
+	for i := range n {
+		for range 1 + repeatsMax {
+			_, _ = r.login("ada", fmt.Sprint("stale", i))
+		}
+	}
+}
+
+func TestAUTH17RepeatsCountAgainOnceAllAttemptsAreBack(t *testing.T) {
+	r := newRig(t)
+	r.users.set(t, "ada", "right")
+	for range 2 {
+		r.resend(1)
+		r.clock.Advance(userBurst * userPeriod)
+	}
+	for range userBurst {
+		r.refused(t, "ada", "another", model.CredentialsInvalid)
+	}
+	r.throttled429(t, "ada", "another")
+}

@@ -56,7 +56,7 @@ type failures struct {
 	bucket
 	hash    string
 	wrong   wrong // as bcrypt found
-	repeats int   // failures with one of those since the last new one; see repeatsMax
+	repeats int   // failures with one of those since a new one met a full bucket; see repeatsMax
 }
 
 // repeatsMax is how many attempts are taken by wrong passwords that are sent again. A client that nobody
@@ -224,9 +224,13 @@ func (v *verifier) settle(c *check, err error) {
 		v.node.take(ofNode, now) // if any is left
 	}
 	if b := v.failed(c); b != nil && isMismatch(err) {
-		if b.repeats++; !b.wrong.has(c.key.mac) {
+		if b.wrong.has(c.key.mac) {
+			b.repeats++
+		} else {
 			b.wrong.add(c.key.mac)
-			b.repeats = 0
+			if c.clean { // else each stale client would renew the repeats of all
+				b.repeats = 0
+			}
 		}
 	}
 	delete(v.inFlight, c.key)

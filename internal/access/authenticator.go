@@ -180,6 +180,10 @@ func (a *Authenticator) verify(ctx context.Context, s *scratch, cred credential)
 		if caller, err := a.recall(from, known, st.caller, m); caller != nil || err != nil {
 			return caller, err
 		}
+	case known != nil && st == nil && known.hash == acct.PasswordHash: // only the former password is known
+		if _, err := a.recall(from, known, callerOf(acct), m); err != nil {
+			return nil, err
+		}
 	}
 	switch {
 	case known != nil && known.hash == acct.PasswordHash && known.was(m):

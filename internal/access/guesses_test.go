@@ -187,3 +187,17 @@ func TestAUTH17RepeatsCountAgainOnceAllAttemptsAreBack(t *testing.T) {
 	}
 	r.throttled429(t, "ada", "another")
 }
+
+// Nobody has sent the new password yet, so the one before it is all that is remembered.
+func TestAUTH16GuessesAtTheFormerPasswordAreBounded(t *testing.T) {
+	r, service := guessed(t)
+	r.users.set(t, "ada", "new")
+	for range 2 * sourceBurst {
+		r.ada(t, service, "right", model.CredentialsInvalid)
+	}
+	r.guess("10.0.0.9", sourceBurst)
+	r.ada(t, from("10.0.0.9"), "wrong", model.ErrAuthThrottled)
+	r.ada(t, from("10.0.0.9"), "right", model.ErrAuthThrottled)
+	r.clock.Advance(userPeriod)
+	r.ada(t, service, "new", nil)
+}

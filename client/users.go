@@ -34,7 +34,7 @@ type User struct {
 	UpdatedAtMS int64   `json:"updated_at_ms"`
 }
 
-// CreateUser makes an account; a password has 1 to 72 bytes. A name that exists is
+// CreateUser makes an account; a password has 1 to 72 bytes, no NUL. A name that exists is
 // ErrExists.
 func (c *Client) CreateUser(ctx context.Context, username, password string, grants ...Grant) (User, error) {
 	in := struct {

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"bytes"
 	"context"
 	"crypto/hmac"
 	"crypto/rand"
@@ -188,7 +189,7 @@ func (a *Authenticator) verify(ctx context.Context, s *scratch, cred credential)
 	switch {
 	case known != nil && known.hash == acct.PasswordHash && known.was(m):
 		return nil, model.CredentialsInvalid // who still sends it locks nobody out
-	case len(cred.password) < 1 || len(cred.password) > PasswordMax:
+	case len(cred.password) < 1 || len(cred.password) > PasswordMax || bytes.IndexByte(cred.password, 0) >= 0:
 		return nil, model.CredentialsInvalid // no password is like that, so nothing is learnt
 	}
 	caller, err := a.check(ctx, acct, version, m, cred.password)

@@ -40,11 +40,14 @@ func ValidateUsername(name string) error {
 	return nil
 }
 
-// ValidatePassword accepts 1 to 72 bytes. what names the field in the text, which
+// ValidatePassword accepts 1 to 72 bytes without NUL. what names the field in the text, which
 // never holds the password.
 func ValidatePassword(what, password string) error {
 	if len(password) < 1 || len(password) > PasswordMax {
 		return invalid("%s of %d bytes, want 1 to %d", what, len(password), PasswordMax)
+	}
+	if strings.Contains(password, "\x00") { // bcrypt takes P, NUL, P for P
+		return invalid("%s has a NUL byte", what)
 	}
 	return nil
 }

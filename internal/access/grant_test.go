@@ -24,12 +24,12 @@ func TestU2Usernames(t *testing.T) {
 }
 
 func TestU2U16PasswordLengthCountsBytes(t *testing.T) {
-	for _, ok := range []string{"x", strings.Repeat("x", 72), strings.Repeat("ä", 36), ":", "\x00"} {
+	for _, ok := range []string{"x", strings.Repeat("x", 72), strings.Repeat("ä", 36), ":", "\x01"} {
 		if err := ValidatePassword("password", ok); err != nil {
 			t.Errorf("%d bytes: %v", len(ok), err)
 		}
 	}
-	for _, bad := range []string{"", strings.Repeat("x", 73), strings.Repeat("ä", 37)} {
+	for _, bad := range []string{"", strings.Repeat("x", 73), strings.Repeat("ä", 37), "\x00", "a\x00a"} {
 		err := ValidatePassword("new_password", bad)
 		if !errors.Is(err, model.ErrInvalid) || !strings.Contains(err.Error(), "new_password") {
 			t.Errorf("%d bytes: %v", len(bad), err)

@@ -201,3 +201,15 @@ func TestAUTH16GuessesAtTheFormerPasswordAreBounded(t *testing.T) {
 	r.clock.Advance(userPeriod)
 	r.ada(t, service, "new", nil)
 }
+
+// bcrypt repeats a password with a NUL in between, so it takes these for the right one.
+func TestAUTH3APasswordWithNULIsWrongWithoutACheck(t *testing.T) {
+	r, service := guessed(t)
+	r.ada(t, service, "right\x00right", model.CredentialsInvalid)
+	if err := r.Verify(t.Context(), "ada", "right\x00right\x00right"); !errors.Is(err, model.CredentialsInvalid) {
+		t.Errorf("as the current password: %v", err)
+	}
+	if n := r.runs.count(); n != 1 {
+		t.Errorf("%d bcrypt runs", n)
+	}
+}

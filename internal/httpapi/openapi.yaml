@@ -3160,7 +3160,7 @@ components:
           type: string
         password:
           type: string
-          description: 1 to 72 bytes
+          description: 1 to 72 bytes without NUL
         grants:
           type: array
           items:
@@ -3179,7 +3179,7 @@ components:
       properties:
         new_password:
           type: string
-          description: 1 to 72 bytes
+          description: 1 to 72 bytes without NUL
         current_password:
           type: string
           description: needed of who is no admin

@@ -455,9 +455,9 @@ func openAPI(p *probe) {
 		here := strings.NewReplacer("{topic}", topic, "{parent}", topic, "{child}", child, "{username}", s.user).Replace(route)
 		if responses["401"] != nil {
 			p.ask(s.anonymous(), here, "").is(401, textAuthRequired)
-			a := p.ask(locked.as(locked.user, "wrong"), here, "")
+			a := p.ask(locked.as(locked.user, unique()), here, "")
 			for tries := 0; a.status == 401 && tries < 5; tries++ { // the budget has filled a little meanwhile
-				a = p.ask(locked.as(locked.user, "wrong"), here, "")
+				a = p.ask(locked.as(locked.user, unique()), here, "")
 			}
 			a.is(429, textThrottled)
 		}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/partition"
 )
 
 // What follows is for readers that keep their own place in a partition's log: fan-out
@@ -83,7 +84,9 @@ func (b *Broker) HighWatermark(name string, id model.Incarnation, p int) (int64,
 	if err != nil || exact {
 		return high, err
 	}
-	return b.OffsetAt(b.ctx, model.PartitionID{Topic: name, Incarnation: id, Partition: p}, model.TimeNewest)
+	return withPartition(b, model.PartitionID{Topic: name, Incarnation: id, Partition: p}, func(pt *partition.Partition) (int64, error) {
+		return pt.OffsetAt(b.ctx, model.TimeNewest) // not b.OffsetAt: nothing would end its wait for the copies
+	})
 }
 
 // Changed returns a channel that is closed when the partition's high watermark moves, whether its log

@@ -44,12 +44,18 @@ func (p *Partition) checkEnd(hwm int64) error {
 	return nil
 }
 
+// ConfirmEmpty waits for the word of a copy where the log is empty: its files may be gone (RS-4c).
+func (p *Partition) ConfirmEmpty(ctx context.Context) error {
+	if l := p.leader.Load(); l != nil && p.log.End() == 0 {
+		return l.AwaitWitness(ctx)
+	}
+	return nil
+}
+
 // Peek looks at unsettled messages and changes nothing. Damaged records are left out.
 func (p *Partition) Peek(ctx context.Context, q model.PeekRequest) (page model.PeekPage, err error) {
-	if l := p.leader.Load(); l != nil && p.log.End() == 0 { // its files may be gone (RS-4c)
-		if err := l.AwaitWitness(ctx); err != nil {
-			return page, err
-		}
+	if err := p.ConfirmEmpty(ctx); err != nil {
+		return page, err
 	}
 	var list []lease.Unsettled // one more than is asked for, where the next page begins
 	limit, end := max(0, min(q.Limit, model.PeekMessagesMax)), p.log.HighWatermark()

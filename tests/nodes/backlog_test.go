@@ -143,3 +143,17 @@ func TestRS4cPeekTakesNoLostDirectoryForEmpty(t *testing.T) {
 		}
 	})
 }
+
+func TestRS4cOffsetsTakeNoLostDirectoryForEmpty(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.rested(2)
+		w.nodes[0].restart(w.nodes[0].loseDirectory)
+		if at, err := w.nodes[0].running().OffsetAt(t.Context(), w.queue(), model.TimeNewest); err == nil && at != 8 {
+			t.Errorf("at once it ends at %d of 8", at)
+		}
+		pass(10 * time.Second)
+		if at, err := w.leader().running().OffsetAt(t.Context(), w.queue(), model.TimeNewest); err != nil || at != 8 {
+			t.Errorf("later it ends at %d of 8, %v", at, err)
+		}
+	})
+}

@@ -14,13 +14,14 @@ type Gauges struct {
 	InFlight    int   // live leases
 	Gaps        int   // what was left behind, see lease.Table.Gaps
 	Loaded      bool  // queue state is known; else all but Stats is zero
-	EndOpen     bool  // more may be committed than the high watermark says, see checkEnd
+	EndOpen     bool  // more may be committed than the high watermark says, see checkEnd, or the log has lost its end
 }
 
 // Gauges reads the state from memory, without I/O.
 func (p *Partition) Gauges() Gauges {
 	g := Gauges{Stats: p.log.Stats()}
-	g.EndOpen = p.checkEnd(g.HighWatermark) != nil
+	l := p.leader.Load()
+	g.EndOpen = p.checkEnd(g.HighWatermark) != nil || l != nil && l.LostEnd()
 	if s := p.queue.Load(); s != nil {
 		s.mu.Lock()
 		s.gauges(&g)

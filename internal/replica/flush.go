@@ -57,3 +57,10 @@ func (l *Leader) Inherited() int64 {
 	defer l.mu.Unlock()
 	return l.lead.Began
 }
+
+// LostEnd reports whether the log is known to have lost its last records, which a copy may have.
+func (l *Leader) LostEnd() bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.lostEnd
+}

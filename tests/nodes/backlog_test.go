@@ -157,3 +157,20 @@ func TestRS4cOffsetsTakeNoLostDirectoryForEmpty(t *testing.T) {
 		}
 	})
 }
+
+func TestQ30LeaderThatKnowsOfItsLossHasNoDepth(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.rested(2)
+		w.nodes[1].stop()
+		w.nodes[2].stop()
+		w.nodes[0].restart(w.nodes[0].loseDirectory)
+		if _, err := w.extent(); err == nil {
+			t.Fatal("it does not know")
+		}
+		pass(time.Minute)
+		v, _ := w.Topic("t")
+		if st, err := w.nodes[0].running().Describe(v, 0); err != nil || st.Messages != nil {
+			t.Errorf("depth %+v of 8, %v", st.Messages, err)
+		}
+	})
+}

@@ -6,7 +6,8 @@
 // Nothing is stopped or locked. Instead, everything is read before the place that it moves to:
 //
 //  1. Consumer positions and cursors. What was copied to a child, or produced by a consumer before
-//     its ack, is then found by a later step.
+//     its ack, is then found by a later step. They come from leaders that are sure to lead, by metadata
+//     that is as far as any member's: an earlier leader has the positions from before a seek.
 //  2. The WAL of each member; first of those that leave, for they hand records to the others.
 //     What is in no WAL by then is in a partition.
 //  3. The metadata, once it is as far as any member's: it has every partition that 1 and 2 speak of.

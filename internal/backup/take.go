@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"time"
 
@@ -18,6 +19,8 @@ const (
 	retryFor    = 30 * time.Second // one read: a takeover or a restart is over by then
 	retryPause  = 200 * time.Millisecond
 	restartsMax = 16 // times that the compaction of a WAL may overtake its reader
+
+	pastAnyWAL = math.MaxUint64 // a page from there has no records
 )
 
 // taker is one backup under way. The package comment says why its steps have this order.
@@ -30,6 +33,9 @@ type taker struct {
 
 func (t *taker) take(ctx context.Context, head Head) error {
 	if err := cmp.Or(t.out.putJSON(kindHead, head), t.out.to.Flush()); err != nil {
+		return err
+	}
+	if err := t.catchUp(ctx, head.Without); err != nil {
 		return err
 	}
 	for _, m := range t.Metadata.Members() {
@@ -72,6 +78,20 @@ func (t *taker) take(ctx context.Context, head Head) error {
 		}
 	}
 	return t.out.put(kindEnd, nil)
+}
+
+// catchUp brings the metadata here as far as any member's: a node that was cut off may take
+// itself for the leader of partitions that others have led since.
+func (t *taker) catchUp(ctx context.Context, without []string) error {
+	for _, m := range t.Metadata.Members() {
+		if slices.Contains(without, m.ID) {
+			continue
+		}
+		if _, err := t.readPage(ctx, m, pastAnyWAL); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // gone names the topics that were deleted between two looks, made again or not.
@@ -156,17 +176,25 @@ func (t *taker) copyBacklogs(ctx context.Context, without []string) error {
 	return nil
 }
 
+// readPage reads from the WAL of a member, and waits until the metadata here is as far as that member's.
+func (t *taker) readPage(ctx context.Context, m model.Member, from uint64) (page peer.Backlog, err error) {
+	if err := t.retry(ctx, func() (err error) {
+		if page, err = t.Source(m).Backlog(ctx, from); err == nil && !t.Metadata.Reach(ctx, page.Index) {
+			return model.ErrBehind
+		}
+		return err
+	}); err != nil {
+		return page, fmt.Errorf("%s: %w", missing(m.ID), err)
+	}
+	return page, nil
+}
+
 func (t *taker) copyBacklog(ctx context.Context, m model.Member) error {
 	var from, end uint64
 	for restarts := 0; restarts <= restartsMax; {
-		var page peer.Backlog
-		if err := t.retry(ctx, func() (err error) {
-			if page, err = t.Source(m).Backlog(ctx, from); err == nil && !t.Metadata.Reach(ctx, page.Index) {
-				return model.ErrBehind
-			}
+		page, err := t.readPage(ctx, m, from)
+		if err != nil {
 			return err
-		}); err != nil {
-			return fmt.Errorf("%s: %w", missing(m.ID), err)
 		}
 		if page.Volume.Differs(t.volumes[m.ID]) {
 			return fmt.Errorf("member %s has another volume than when the backup began: it may have lost messages, so keep the backup before this one", m.ID)

@@ -32,6 +32,9 @@ type stage struct {
 	cursor  int64        // of b
 	history peer.History // of the logs
 	volume  model.ID     // of the WALs
+
+	index   map[string]uint64 // of the members' metadata
+	reaches uint64            // how far that of the sending node can come
 }
 
 func newStage() *stage {
@@ -54,8 +57,8 @@ func (s *stage) read(what string) error {
 	return nil
 }
 
-func (s *stage) Members() []model.Member            { return slices.Clone(s.members) }
-func (s *stage) Reach(context.Context, uint64) bool { return true }
+func (s *stage) Members() []model.Member                    { return slices.Clone(s.members) }
+func (s *stage) Reach(_ context.Context, index uint64) bool { return index <= s.reaches }
 
 func (s *stage) Contents() (catalog.Contents, []string, error) {
 	return catalog.Contents{Topics: slices.Clone(s.all.Topics)}, nil, s.read("metadata")
@@ -71,6 +74,9 @@ type member struct {
 }
 
 func (m member) Backlog(_ context.Context, from uint64) (peer.Backlog, error) {
+	if from == pastAnyWAL {
+		return peer.Backlog{Index: m.index[m.id]}, m.read("index " + m.id)
+	}
 	page := peer.Backlog{Records: [][]byte{[]byte(record)}, Next: from + 1, End: from + 2, Anew: from < m.anew, Volume: m.volume}
 	return page, m.read("wal " + m.id)
 }
@@ -91,11 +97,11 @@ func TestBAK2AllIsReadBeforeThePlaceItMovesTo(t *testing.T) {
 	s := newStage()
 	var archive strings.Builder
 	_, err := s.Take(t.Context(), &archive, nil)
-	const want = "metadata, extent a, extent b, wal n2, wal n2, wal n1, wal n1, metadata, extent b, extent a, frames a, frames b"
+	const want = "index n1, index n2, metadata, extent a, extent b, wal n2, wal n2, wal n1, wal n1, metadata, extent b, extent a, frames a, frames b"
 	if got := strings.Join(s.reads, ", "); err != nil || got != want {
 		t.Errorf("read %s, %v\nwant %s", got, err, want)
 	}
-	if !strings.Contains(archive.String(), "a at read 1.") {
+	if !strings.Contains(archive.String(), "a at read 3.") {
 		t.Error("the position is not the one from before the WALs were read")
 	}
 }
@@ -228,4 +234,18 @@ func TestBAK3NothingIsTakenForTheLogOrWALThatItReplaced(t *testing.T) {
 			t.Errorf("at %s: %v, want %q", c.at, err, c.want)
 		}
 	}
+}
+
+func TestBAK3NoPositionIsReadByOlderMetadataThanAMemberHas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newStage()
+		s.index = map[string]uint64{"n2": 7}
+		if _, err := s.Take(t.Context(), io.Discard, nil); !errors.Is(err, model.ErrBehind) || slices.Contains(s.reads, "metadata") {
+			t.Errorf("while it is behind: %v", err)
+		}
+		s.reaches = 7
+		if _, err := s.Take(t.Context(), io.Discard, nil); err != nil {
+			t.Errorf("once it has caught up: %v", err)
+		}
+	})
 }

@@ -3,8 +3,10 @@ package broker
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
+	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/partition"
@@ -12,7 +14,8 @@ import (
 	"github.com/narad-mq/narad/internal/replica"
 )
 
-// extentWait is how long Extent waits for the copies to confirm what a leader inherited.
+// extentWait is how long Extent waits for the copies to confirm what a leader inherited, and for that to be
+// sure that it leads.
 const extentWait = 2 * time.Second
 
 // Extent is that of an owned partition; see peer.BackupSource. It ends at the high watermark:
@@ -35,6 +38,11 @@ func (b *Broker) Extent(ctx context.Context, r peer.LogRange) (x peer.Extent, er
 	if l := pt.Leader(); l != nil {
 		if err := l.AwaitWitness(ctx); err != nil { // the files may be gone, or those of an earlier day
 			return x, err
+		}
+		for !l.Leads() { // another may have answered a seek since they were written
+			if !clock.Sleep(ctx, b.opts.Clock, currentPoll) {
+				return x, fmt.Errorf("%w: %s may be led by another node by now", model.ErrNotOwner, pt.Key())
+			}
 		}
 	}
 	for {

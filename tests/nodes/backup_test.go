@@ -69,3 +69,23 @@ func TestBAK3AnswersNameTheHistoryOfTheirLog(t *testing.T) {
 		}
 	})
 }
+
+// Its position is the one from before a seek that its successor has answered.
+func TestBAK3LeaderThatIsCutOffGivesNoPosition(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.rested(2)
+		w.consumeFor(5, map[int64]bool{})
+		old := w.nodes[0]
+		old.setDeaf(true)
+		defer old.setDeaf(false)
+		old.adrift.Store(true)
+		w.cut(old, fault{refuse: true})
+		w.nodes[1].succeed()
+		pass(10 * time.Second)
+		_, err := w.nodes[1].running().Seek(t.Context(), w.queue(), model.TimeOldest)
+		must(t, err)
+		if _, err := old.running().Extent(t.Context(), peer.LogRange{Topic: "t", Incarnation: w.queue().Incarnation}); !errors.Is(err, model.ErrNotOwner) {
+			t.Errorf("the old leader: %v", err)
+		}
+	})
+}

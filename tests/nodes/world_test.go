@@ -74,6 +74,7 @@ type node struct {
 	calls    atomic.Int64 // commits that arrived from other nodes
 	wiped    int          // how often its volume was exchanged
 	draining atomic.Bool  // it is being decommissioned
+	adrift   atomic.Bool  // it has not heard from the Raft leader lately (RS-8)
 
 	deaf  bool                        // it hears nothing of them for now; guarded by world.mu
 	known map[string]*model.TopicView // topics with copies, as this node has heard of them; guarded by world.mu
@@ -119,7 +120,7 @@ func (n *node) start() {
 	w := n.w
 	var in *ingress.Ingress
 	r := replica.New(replica.Options{
-		Self: n.volume(), FS: n.fs, Metadata: records{n}, Sender: wire{n}, InTouch: func() bool { return true }, Clock: clock.Real(), Logger: w.log,
+		Self: n.volume(), FS: n.fs, Metadata: records{n}, Sender: wire{n}, InTouch: func() bool { return !n.adrift.Load() }, Clock: clock.Real(), Logger: w.log,
 	})
 	b, err := broker.Open(broker.Options{
 		FS: n.fs, DataDir: dataDir, Node: n.id, Volume: n.volume().Instance, Topics: records{n}, Replicas: r, Clock: clock.Real(), Logger: w.log,

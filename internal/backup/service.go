@@ -51,6 +51,8 @@ type Service struct {
 
 // New makes a Service. It does nothing until it is asked.
 func New(o Options) *Service {
+	source, calls := o.Source, make(chan struct{}, callsMax)
+	o.Source = func(m model.Member) peer.BackupSource { return limited{source(m), calls} }
 	f := promauto.With(o.Registry)
 	return &Service{
 		opts: o,

@@ -8,8 +8,10 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/clock"
@@ -22,6 +24,7 @@ import (
 // parent of b, n1 owns both, and n2 leaves.
 type stage struct {
 	*Service
+	mu      sync.Mutex // orders a read that was given up before the next
 	members []model.Member
 	all     catalog.Contents
 	reads   []string
@@ -51,8 +54,12 @@ func newStage() *stage {
 }
 
 func (s *stage) read(what string) error {
-	if s.reads = append(s.reads, what); s.at[what] != nil {
-		return s.at[what](s)
+	s.mu.Lock()
+	s.reads = append(s.reads, what)
+	do := s.at[what]
+	s.mu.Unlock()
+	if do != nil {
+		return do(s)
 	}
 	return nil
 }
@@ -82,7 +89,9 @@ func (m member) Backlog(_ context.Context, from uint64) (peer.Backlog, error) {
 }
 
 func (m member) Extent(_ context.Context, r peer.LogRange) (peer.Extent, error) {
+	m.mu.Lock()
 	position := peer.CopyFile{Name: "consumer.position", Data: fmt.Appendf(nil, "%s at read %d.", r.Topic, len(m.reads))}
+	m.mu.Unlock()
 	cursor := peer.CopyFile{Name: "fanout-b.offset", Data: fmt.Appendf(nil, `{"epoch":"e","next_offset":%d}`, m.cursor)}
 	x := peer.Extent{Oldest: m.oldest, End: m.end, Files: []peer.CopyFile{position, cursor}, History: m.history}
 	return x, m.read("extent " + r.Topic)
@@ -246,6 +255,49 @@ func TestBAK3NoPositionIsReadByOlderMetadataThanAMemberHas(t *testing.T) {
 		s.reaches = 7
 		if _, err := s.Take(t.Context(), io.Discard, nil); err != nil {
 			t.Errorf("once it has caught up: %v", err)
+		}
+	})
+}
+
+// The disk of the sending node heeds no context.
+func TestBAK3ReadThatHangsEndsTheBackup(t *testing.T) {
+	for _, at := range []string{"wal n1", "extent a", "frames a"} {
+		for leaves, within := range map[time.Duration]time.Duration{time.Second: time.Second, time.Hour: retryFor + 2*peer.BackupCallMax} {
+			synctest.Test(t, func(t *testing.T) {
+				s, hang := newStage(), make(chan struct{})
+				s.at = map[string]func(*stage) error{at: func(*stage) error { <-hang; return nil }}
+				mend := time.AfterFunc(time.Hour, func() { close(hang) })
+				defer func() {
+					if mend.Stop() {
+						close(hang)
+					}
+				}()
+				ctx, cancel := context.WithTimeout(t.Context(), leaves)
+				defer cancel()
+				began := time.Now()
+				if _, err := s.Take(ctx, io.Discard, nil); err == nil || time.Since(began) > within {
+					t.Errorf("at %s, for a client that leaves after %v: %v after %v", at, leaves, err, time.Since(began))
+				}
+			})
+		}
+	}
+}
+
+func TestBAK3ReadsThatHangAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, hang := newStage(), make(chan struct{})
+		s.at = map[string]func(*stage) error{"index n1": func(*stage) error { <-hang; return nil }}
+		for range callsMax {
+			_, _ = s.Take(t.Context(), io.Discard, nil)
+		}
+		synctest.Wait()
+		if len(s.reads) != callsMax {
+			t.Errorf("%d reads hang, want %d", len(s.reads), callsMax)
+		}
+		close(hang)
+		synctest.Wait()
+		if _, err := s.Take(t.Context(), io.Discard, nil); err != nil {
+			t.Errorf("once they have returned: %v", err)
 		}
 	})
 }

@@ -12,6 +12,9 @@ import (
 // BackupBytesMax bounds the records or frames of one answer to a backup; the first always goes.
 const BackupBytesMax = 2 << 20
 
+// BackupCallMax is how long a backup waits for one answer of a BackupSource.
+const BackupCallMax = replayBudget
+
 // BackupSource is what a backup reads of one node. The node remembers nothing between two calls.
 type BackupSource interface {
 	// Backlog reads what the node has accepted and not yet committed, from a seq of its WAL on;
@@ -170,7 +173,7 @@ type backupSource struct {
 }
 
 func askSource[A any](ctx context.Context, s backupSource, op noderpc.Op, body []byte, decode func(*noderpc.Decoder) (A, error)) (a A, err error) {
-	res, err := s.c.call(ctx, s.addr, op, replayBudget, body)
+	res, err := s.c.call(ctx, s.addr, op, BackupCallMax, body)
 	if err != nil {
 		return a, err
 	}

@@ -107,7 +107,7 @@ func scanBatch(body []byte) ([]batchElement, *ingress.Stream, error) {
 func streamField(s *rawjson.Scanner, name []byte, stream *ingress.Stream) error {
 	into := &stream.Origin
 	if string(name) == "topic_id" {
-		into = (*string)(&stream.TopicID)
+		into = &stream.TopicID
 	} else if string(name) != "origin" {
 		return rawjson.UnknownField(name)
 	}

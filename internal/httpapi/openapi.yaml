@@ -2737,7 +2737,7 @@ components:
           minLength: 1
           maxLength: 256
         topic_id:
-          description: with origin, the id that the topic must have
+          description: with origin, the id that the topic must have, and after a dot its restore_id if it has one
           type: string
         messages:
           type: array

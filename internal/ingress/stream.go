@@ -19,8 +19,8 @@ const (
 // another cluster (ORG-1 to ORG-6).
 type Stream struct {
 	Origin    string
-	TopicID   model.Incarnation // the life of the topic that they are meant for; "" = any
-	Positions []SourcePosition  // by message
+	TopicID   string           // the model.TargetID of the topic that they are meant for; "" = any
+	Positions []SourcePosition // by message
 }
 
 // SourcePosition is where and when a message was stored at its source; -1 = not said.
@@ -39,7 +39,7 @@ func (in *Ingress) CommitStream(ctx context.Context, topic string, s Stream, ms 
 	if err != nil {
 		return err
 	}
-	if s.TopicID.Differs(view.ID) {
+	if id := model.TargetID(view.ID, view.RestoreID); s.TopicID != "" && id != "" && s.TopicID != id {
 		return model.ErrTopicChanged
 	}
 	records, err := in.records(ctx, view, ms)

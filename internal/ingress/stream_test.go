@@ -28,3 +28,19 @@ func TestORG6StreamsAreNotRerouted(t *testing.T) {
 		}
 	})
 }
+
+func TestORG2ARestoredTopicWantsItsWholeID(t *testing.T) {
+	w := newWorld()
+	v := w.create("t", idA, 1)
+	v.RestoreID = model.NewID()
+	run(t, w, func(t *testing.T, in *Ingress) {
+		for id, want := range map[string]error{
+			string(idA): model.ErrTopicChanged, model.TargetID(idA, model.NewID()): model.ErrTopicChanged, model.TargetID(idA, v.RestoreID): nil, "": nil,
+		} {
+			s := Stream{Origin: "a", TopicID: id, Positions: []SourcePosition{{}}}
+			if err := in.CommitStream(t.Context(), "t", s, []Message{{Payload: text("m"), Partition: AnyPartition}}); !errors.Is(err, want) {
+				t.Errorf("%q: %v, want %v", id, err, want)
+			}
+		}
+	})
+}

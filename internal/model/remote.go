@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"strings"
 )
 
 // Sentinels of remotes; see errors.go for the rules.
@@ -116,12 +115,6 @@ func TargetID(topic Incarnation, restore ID) string {
 		return string(topic)
 	}
 	return string(topic) + "." + restore.String()
-}
-
-// TopicOfTarget is the topic's id in a TargetID.
-func TopicOfTarget(id string) string {
-	topic, _, _ := strings.Cut(id, ".")
-	return topic
 }
 
 // HeldBackError refuses what some member's release does not know (412). It matches

@@ -8,14 +8,13 @@ import (
 	"unicode/utf8"
 
 	"github.com/narad-mq/narad/internal/commitlog"
-	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/rawjson"
 )
 
 // batch is the body of a batch produce.
 type batch struct {
 	origin  string // needs no escaping; "" = the target knows none
-	topicID string // the life of the target that alone may take it; "" = any
+	topicID string // the model.TargetID of the topic that alone may take it; "" = any
 	opaque  bool   // payloads go in base64 even if they are JSON
 	body    []byte
 }
@@ -28,7 +27,7 @@ func (b *batch) encode(recs []*commitlog.Stored, limit int) (n int) {
 		body = append(body, `"origin":"`+b.origin+`",`...)
 	}
 	if b.topicID != "" {
-		body = append(body, `"topic_id":"`+model.TopicOfTarget(b.topicID)+`",`...)
+		body = append(body, `"topic_id":"`+b.topicID+`",`...)
 	}
 	body = b.appendMessage(append(body, `"messages":[`...), recs[0])
 	for n = 1; n < len(recs) && len(body)+len(recs[n].Payload) < limit; n++ {

@@ -145,3 +145,21 @@ func TestORG5ARecoveredClusterSendsNothingUntilResumed(t *testing.T) {
 		t.Errorf("the target has %d messages, want none", n)
 	}
 }
+
+// The address comes to lead to a restored copy between two checks.
+func TestRC30ARestoredCopyTakesNoBatchOfItsOriginal(t *testing.T) {
+	t.Parallel()
+	p := newPair(t, 1)
+	p.attach(1)
+	p.produce("a")
+	p.await("running", 0)
+	p.restoreTarget(t, p.target.backup(t))
+	p.produce("b")
+	testutil.Eventually(t, patience, func() bool {
+		c := must(p.source.Children(t.Context(), topic))(t).Children[0]
+		return c.State == "target_replaced" || c.LagComplete && c.LagMessages == 0
+	}, "the batch to be answered")
+	if n := p.target.end(t); n != 1 {
+		t.Fatalf("the copy has %d messages, want the one of the backup", n)
+	}
+}

@@ -3,10 +3,12 @@ package httpapi
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 
 	"github.com/narad-mq/narad/internal/access"
 	"github.com/narad-mq/narad/internal/fanout"
+	"github.com/narad-mq/narad/internal/metastore"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
 	"github.com/narad-mq/narad/internal/topics"
@@ -90,7 +92,15 @@ func (a *API) listChildren(c *call, be *Backends) error {
 	if err != nil {
 		return err
 	}
+	names = [...]string{"confirmed"}
+	confirmed, err := queryFlag(c.query, names, false)
+	if err != nil {
+		return err
+	}
 	view, err := readable(c, be)
+	if err == nil && confirmed {
+		err = confirm(c, be, view)
+	}
 	if err != nil {
 		return err
 	}
@@ -104,6 +114,18 @@ func (a *API) listChildren(c *call, be *Backends) error {
 		Restore  model.ID          `json:"parent_restore_id,omitzero"`
 		Children []fanout.Child    `json:"children"`
 	}{view.Name, view.ID, view.RestoreID, children})
+}
+
+// confirm has the leader say that a topic still is this one: a node that is cut off goes by what it knows.
+func confirm(c *call, be *Backends, v *model.TopicView) error {
+	switch is, _ := be.Directory.ConfirmGone(c.req.Context(), v.Name, v.ID); is { // whatever failed, the answer is the same
+	case metastore.Live:
+		return nil
+	case metastore.Gone:
+		return model.ErrTopicNotFound
+	default:
+		return fmt.Errorf("%w: the leader does not confirm topic %q", model.ErrUnavailable, v.Name)
+	}
 }
 
 // detachChild serves DELETE /v1/topics/{parent}/children/{child} (DC-1 to DC-15).

@@ -121,3 +121,15 @@ func TestChildGetsItsCopy(t *testing.T) {
 		return strings.Contains(n.do(t, "GET", "/v1/topics/p/children", "").body, `"lag_messages":0,"lag_complete":true`)
 	}, "lag 0")
 }
+
+func TestRC12AConfirmedListingNeedsTheLeader(t *testing.T) {
+	n := newNode(t, nil)
+	n.create(t, "p")
+	const at = "/v1/topics/p/children"
+	n.do(t, "GET", at+"?confirmed=true", "").expect(t, 200, "parent_id")
+	if err := n.store.Close(); err != nil { // its views stay
+		t.Fatal(err)
+	}
+	n.do(t, "GET", at, "").expect(t, 200, "parent_id")
+	n.do(t, "GET", at+"?confirmed=true", "").expect(t, 503, "control_plane_unavailable")
+}

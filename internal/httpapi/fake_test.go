@@ -21,6 +21,7 @@ import (
 	"github.com/narad-mq/narad/internal/config"
 	"github.com/narad-mq/narad/internal/httpserver"
 	"github.com/narad-mq/narad/internal/ingress"
+	"github.com/narad-mq/narad/internal/metastore"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/router"
 	"github.com/narad-mq/narad/internal/telemetry"
@@ -52,6 +53,10 @@ func (f *fake) view() *model.TopicView {
 }
 
 func (f *fake) Topic(name string) (*model.TopicView, bool) { return f.view(), name == "t" }
+
+func (*fake) ConfirmGone(context.Context, string, model.Incarnation) (metastore.Confirmation, error) {
+	return metastore.Live, nil
+}
 
 func (f *fake) ListTopics(string, int) ([]*model.TopicView, bool) {
 	return []*model.TopicView{f.view()}, false

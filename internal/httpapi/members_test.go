@@ -49,6 +49,10 @@ func (r *roster) OwnedPartitions(member string) (n int) {
 func (r *roster) Topic(string) (*model.TopicView, bool) { return nil, false }
 
 // ListTopics answers one topic at a time, so that a listing has to page.
+func (*roster) ConfirmGone(context.Context, string, model.Incarnation) (metastore.Confirmation, error) {
+	return metastore.Live, nil
+}
+
 func (r *roster) ListTopics(after string, _ int) ([]*model.TopicView, bool) {
 	for i, v := range r.topics {
 		if v.Name > after {

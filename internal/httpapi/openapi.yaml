@@ -435,6 +435,12 @@ paths:
           schema:
             type: boolean
             default: false
+        - name: confirmed
+          in: query
+          description: answer only once the leader has confirmed that the parent is still this one, else 503
+          schema:
+            type: boolean
+            default: false
       responses:
         "200":
           description: The children. Asking opens no log.

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"github.com/narad-mq/narad/internal/access"
+	"github.com/narad-mq/narad/internal/metastore"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
 	"github.com/narad-mq/narad/internal/topics"
@@ -25,6 +26,8 @@ type Directory interface {
 	// ListTopics returns at most limit topics after a name, bytewise ascending,
 	// and whether there are further ones.
 	ListTopics(after string, limit int) (page []*model.TopicView, more bool)
+	// ConfirmGone asks the leader whether this life of a topic is over.
+	ConfirmGone(ctx context.Context, name string, id model.Incarnation) (metastore.Confirmation, error)
 }
 
 // Topics changes topics: package topics, on the leader.

@@ -185,3 +185,18 @@ func TestREM9AProxyThatRefusesCompression(t *testing.T) {
 		t.Errorf("%+v, want a pass without compression", v)
 	}
 }
+
+func TestRC12AStaleNodeDoesNotVouchForATarget(t *testing.T) {
+	g := newRig(t)
+	g.serve(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Query().Get("confirmed") == "true" {
+			say(w, 503, `{"error":"no leader"}`)
+			return
+		}
+		olderRelease{}.ServeHTTP(w, r)
+	})
+	c, err := g.Client("west")
+	must(t, err)
+	must(t, c.Verify(t.Context(), "orders", targetID)) // sending needs no leader
+	wantClass(t, c.Identify(t.Context(), "orders", targetID), Unavailable)
+}

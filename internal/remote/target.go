@@ -155,9 +155,10 @@ func (c *Client) verify(ctx context.Context, topic, targetID string) error {
 	return c.identify(ctx, l, topic, targetID)
 }
 
-// Identify asks only whether the topic is still the one with this id.
+// Identify asks only whether the topic is still the one with this id, by the word of the remote's leader.
 func (c *Client) Identify(ctx context.Context, topic, targetID string) error {
-	l, err := c.children(ctx, topic)
+	var l listing
+	err := c.read(ctx, topicPath(topic)+"/children?confirmed=true", &l, &l.Parent)
 	if err == nil {
 		err = c.identify(ctx, l, topic, targetID)
 	}

@@ -57,6 +57,7 @@ func (a *answer) failure(messages int) *Failure {
 		f.Class = Edge
 	}
 	text, _ := a.refusal()
+	f.Internal = a.status == http.StatusInternalServerError && text != ""
 	var i int
 	if _, err := fmt.Sscanf(text, "message %d:", &i); err == nil && i >= 0 && i < messages {
 		f.Index = i

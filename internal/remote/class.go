@@ -98,6 +98,13 @@ type Failure struct {
 	Index      int           // of the message of a batch that was refused; -1 = none is named
 	RetryAfter time.Duration // that the remote asks for; 0 = none
 	ByProxy    bool          // of a RejectedRecord: it did not get to the remote
+	Internal   bool          // the answer is a 500 of Narad itself
+}
+
+// Cut reports whether something on the way may have ended the request for what it holds: there was no
+// answer, or a 5xx that is not Narad's. A 503 says that the trouble is elsewhere.
+func (f *Failure) Cut() bool {
+	return f.Class == Unavailable && (f.Status == 0 || f.Status >= 500 && f.Status != 503 && !f.Internal)
 }
 
 func failure(c Class) *Failure { return &Failure{Class: c, Index: -1} }

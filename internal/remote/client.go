@@ -122,13 +122,17 @@ func (c *Client) batchFailure(ctx context.Context, topic string, a *answer, mess
 			f.Class = NoBatchProduce
 		}
 	case messages > 0 && (f.Class == Edge || f.Class == Forbidden) && a.status != http.StatusAccepted:
-		// Without a payload: Narad misses it if the request gets there and the user may produce.
-		empty, err := c.do(ctx, request{path: batchPath(topic), body: []byte(`{"messages":[{}]}`)})
-		if err == nil && empty.says("message 0:") {
+		if c.PassesEmpty(ctx, topic) {
 			f.Class, f.ByProxy = RejectedRecord, true
 		}
 	}
 	return f
+}
+
+// PassesEmpty sends a batch without a payload: Narad misses it if the request gets there and the user may produce.
+func (c *Client) PassesEmpty(ctx context.Context, topic string) bool {
+	a, err := c.do(ctx, request{path: batchPath(topic), body: []byte(`{"messages":[{}]}`)})
+	return err == nil && a.says("message 0:")
 }
 
 // note records how an operation ended, and returns err.

@@ -17,6 +17,16 @@ type lane struct {
 	name   string // of which its origin is made
 	next   int64  // its records below this offset are done with
 	size   batchSize
+	cuts   cuts
+}
+
+// cuts is the search for a record on which a proxy hangs up or fails. Such a request may take long, and may be
+// no more than an outage, so the search takes one step a turn.
+type cuts struct {
+	at    int64 // the offset at which batches were cut
+	count int   // how many in a row
+	most  int   // records in a batch that begins before end
+	end   int64 // behind the last batch that was halved
 }
 
 // outcome is what became of the records of a lane, or of all lanes, in one turn.
@@ -78,11 +88,15 @@ func (ln *lane) sendBatch(ctx context.Context, r *route, recs []*commitlog.Store
 	if r.takes.Origins {
 		b.origin, b.topicID = r.client.Origin(ln.name), r.topicID
 	}
+	if recs[0].Offset < ln.cuts.end {
+		recs = recs[:min(len(recs), ln.cuts.most)]
+	}
 	for n := min(len(recs), r.takes.MaxMessages); ; {
 		n = b.encode(recs[:n], ln.size.bytes)
 		err := l.produce(ctx, r, b.body, n)
 		if err == nil {
 			ln.size.accepted()
+			ln.cuts.count = 0
 			return n, nil
 		}
 		f, ok := errors.AsType[*remote.Failure](err)
@@ -95,7 +109,7 @@ func (ln *lane) sendBatch(ctx context.Context, r *route, recs []*commitlog.Store
 		switch state := stateOf(err); {
 		case state == State(remote.Unavailable):
 			l.counts.resent.Add(float64(n))
-			return 0, err
+			return 0, ln.narrowCut(ctx, r, recs[:n], f)
 		case !state.ofRecord():
 			return 0, err
 		case n > 1 && f.Index >= 0 && f.Index < n:
@@ -108,6 +122,28 @@ func (ln *lane) sendBatch(ctx context.Context, r *route, recs []*commitlog.Store
 			return 0, err
 		}
 	}
+}
+
+// narrowCut takes a batch that did not get through, and returns what that counts as. If it keeps being cut while
+// an empty one passes, the next is half of it; a single record is then refused by a proxy (RC-22).
+func (ln *lane) narrowCut(ctx context.Context, r *route, sent []*commitlog.Stored, f *remote.Failure) error {
+	c, first := &ln.cuts, sent[0].Offset
+	if !f.Cut() || c.at != first {
+		c.at, c.count = first, 0
+	}
+	if !f.Cut() {
+		return f
+	}
+	c.count++
+	to, active := ln.stream.link.settings()
+	if c.count < narrowAfter || !active || !r.isOpen() || !r.client.PassesEmpty(ctx, to.Topic) {
+		return f
+	}
+	if len(sent) == 1 {
+		return &remote.Failure{Class: remote.RejectedRecord, Status: f.Status, Index: -1, ByProxy: true}
+	}
+	c.most, c.end = len(sent)/2, sent[len(sent)-1].Offset+1
+	return f
 }
 
 // mayBeItsSize reports whether a smaller batch might have got through. Over a slow link it is seldom this

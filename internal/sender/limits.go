@@ -17,6 +17,7 @@ const (
 	batchBytesMax = 960 << 10 // of a body, unless one record needs more: below the 1 MiB of older targets and many proxies
 	batchBytesMin = 64 << 10  // to which failures halve it
 	growAfter     = 20        // accepted batches in a row double it again
+	narrowAfter   = 3         // batches cut in a row at one offset, from which on a record is suspected
 	keylessRun    = 128       // offsets in a row that share a lane if they have no key: a trickle takes one request
 	lanesPerSlot  = 2         // lanes with records in memory, for each request a remote may have in flight
 	lateMax       = 2         // slabs of a link whose reads outlast their turn, at which it begins no more

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"hash/fnv"
+	"slices"
 	"sync"
 	"time"
 
@@ -153,7 +154,7 @@ func (st *Stream) await(ctx context.Context) (turn, bool) {
 		wait = readTurn
 	case wait <= 0 || now.mended != st.mended:
 		st.mended, st.retryAt = now.mended, time.Time{}
-		t := turn{st, now.route, st.state == State(remote.Unavailable)}
+		t := turn{st, now.route, st.unanswered()}
 		ok := t.begin(ctx)
 		return t, ok
 	}
@@ -165,6 +166,12 @@ func (st *Stream) await(ctx context.Context) (turn, bool) {
 	case <-ctx.Done():
 	}
 	return turn{}, false
+}
+
+// unanswered reports whether the last turn failed in a way that may take long, whether or not a record is blamed.
+func (st *Stream) unanswered() bool {
+	return st.state == State(remote.Unavailable) ||
+		st.state.ofRecord() && slices.ContainsFunc(st.lanes, func(ln lane) bool { return ln.cuts.count > 0 })
 }
 
 // Passed is to be told where the position has moved: a stall ends when its record has aged out.

@@ -97,7 +97,7 @@ type Failure struct {
 	Status     int           // of the answer; 0 = there was none
 	Index      int           // of the message of a batch that was refused; -1 = none is named
 	RetryAfter time.Duration // that the remote asks for; 0 = none
-	ByProxy    bool          // of a RejectedRecord: it did not get to the remote
+	ByProxy    bool          // of a RejectedRecord or a Ping: it did not get to the remote
 	Internal   bool          // the answer is a 500 of Narad itself
 }
 

@@ -131,6 +131,8 @@ func (c *Client) Ping(ctx context.Context) error {
 		return c.note(err)
 	}
 	if f := a.failure(0); f.Class != Forbidden && (a.status != http.StatusOK || !a.decode(new(json.RawMessage))) {
+		text, _ := a.refusal()
+		f.ByProxy = text == ""
 		return c.note(f)
 	}
 	return nil

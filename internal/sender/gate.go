@@ -62,7 +62,8 @@ func (g *gate) reopen(ctx context.Context, asked bool, check func() error) error
 		return cause
 	}
 	err := g.ping(ctx)
-	if g.closeIfDown(ctx, err) {
+	if isDown(err) && !byProxy(err) {
+		g.closeIfDown(ctx, err, err)
 		release()
 		return err
 	}
@@ -73,9 +74,13 @@ func (g *gate) reopen(ctx context.Context, asked bool, check func() error) error
 	}
 	// A proxy has answered, and may let topics through all the same. Only the check can tell, which may hang.
 	held := lend(g.opts.Clock, probeTurn, release)
-	if err = check(); stateOf(err).ofRemote() {
+	probe := err
+	switch err = check(); {
+	case stateOf(err).ofRemote():
 		g.close(err)
-	} else if stateOf(err) != State(remote.Unavailable) {
+	case stateOf(err) == State(remote.Unavailable):
+		g.closeIfDown(ctx, probe, err)
+	default:
 		g.openUnlessClosed(closings)
 	}
 	if held() {
@@ -92,19 +97,32 @@ func (g *gate) judge(ctx context.Context, err error) error {
 	} else if remote.ClassOf(err) == remote.Unavailable && g.probe.TryAcquire(1) { // else another link is finding out
 		defer g.probe.Release(1)
 		if g.isOpen() {
-			g.closeIfDown(ctx, g.ping(ctx))
+			g.closeIfDown(ctx, g.ping(ctx), err)
 		}
 	}
 	return err
 }
 
-// closeIfDown takes the outcome of a probe, and reports whether no request is worth making.
-func (g *gate) closeIfDown(ctx context.Context, err error) bool {
-	down := stateOf(err).ofRemote() || remote.ClassOf(err) == remote.Unavailable
-	if down && ctx.Err() == nil {
-		g.close(err)
+// closeIfDown takes the outcomes of a probe and of a check that failed. What a proxy says to the probe may hold
+// for that path alone, so the check then gives the cause, and with it the backoff.
+func (g *gate) closeIfDown(ctx context.Context, probe, check error) {
+	switch {
+	case !isDown(probe) || ctx.Err() != nil:
+	case byProxy(probe):
+		g.close(check)
+	default:
+		g.close(probe)
 	}
-	return down
+}
+
+// isDown reports whether the outcome of a probe says that no request is worth making.
+func isDown(err error) bool {
+	return stateOf(err).ofRemote() || remote.ClassOf(err) == remote.Unavailable
+}
+
+func byProxy(err error) bool {
+	f, ok := errors.AsType[*remote.Failure](err)
+	return ok && f.ByProxy
 }
 
 // openUnlessClosed opens the gate, unless a failure is newer than the request that got through.

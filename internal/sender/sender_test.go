@@ -152,3 +152,21 @@ func TestRC25AProbeUndoesNoNewerRetryAfter(t *testing.T) {
 		t.Error("the gate is open")
 	}
 }
+
+func TestRC25OneCheckStandsInForEachBackoff(t *testing.T) {
+	down := &remote.Failure{Class: remote.Unavailable}
+	for _, class := range []remote.Class{remote.Unavailable, remote.AuthFailed} {
+		g := &gate{opts: &Options{Clock: clock.NewFake(time.Unix(1e9, 0))}, probe: semaphore.NewWeighted(1)}
+		g.ping = func(context.Context) error { return &remote.Failure{Class: class, ByProxy: true} }
+		for _, g.open = range []bool{false, true} {
+			g.until = time.Time{}
+			checks := 0
+			for range 10 {
+				_ = g.try(t.Context(), false, func() error { checks++; return down })
+			}
+			if _, cause := g.closedFor(); checks != 1 || cause != down {
+				t.Errorf("behind a proxy that says %s: %d checks, closed by %v; want 1, and by that", class, checks, cause)
+			}
+		}
+	}
+}

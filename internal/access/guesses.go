@@ -61,7 +61,7 @@ func connOf(ctx context.Context) *conn {
 type guesses struct {
 	mu      sync.Mutex // guards everything below
 	sources map[netip.Addr]*budget
-	others  bucket // of the sources that found no room
+	others  budget // of the sources that found no room
 }
 
 // budget is that of one source.
@@ -79,23 +79,20 @@ func (g *guesses) admit(source netip.Addr, m mac, free bool, now time.Duration) 
 		maps.DeleteFunc(g.sources, func(_ netip.Addr, b *budget) bool { return b.isFull(now) })
 	}
 	own := g.sources[source]
+	if own == nil && len(g.sources) >= sourcesMax {
+		own = &g.others
+	}
 	var next bucket
-	switch {
-	case own != nil:
+	if own != nil {
 		next = own.bucket
-	case len(g.sources) >= sourcesMax:
-		next = g.others
 	}
 	if _, wait, ok := next.take(ofSource, now); !ok {
 		return wait
 	}
-	switch {
-	case free, own != nil && own.wrong.has(m):
+	if free || own != nil && own.wrong.has(m) {
 		return 0
-	case own == nil && len(g.sources) >= sourcesMax:
-		g.others = next
-		return 0
-	case own == nil:
+	}
+	if own == nil {
 		if g.sources == nil {
 			g.sources = map[netip.Addr]*budget{}
 		}

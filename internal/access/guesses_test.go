@@ -213,3 +213,12 @@ func TestAUTH3APasswordWithNULIsWrongWithoutACheck(t *testing.T) {
 		t.Errorf("%d bcrypt runs", n)
 	}
 }
+
+// More clients than sources are told apart all send the same stale password.
+func TestAUTH17RepeatsDoNotCountForTheSharedBudget(t *testing.T) {
+	r, _ := guessed(t)
+	for i := range sourcesMax + 2*sourceBurst {
+		r.guess(fmt.Sprintf("[2001:db8:%x::1]", i), 1)
+	}
+	r.ada(t, from("10.0.0.3"), "right", nil)
+}

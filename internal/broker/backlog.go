@@ -22,7 +22,7 @@ func (b *Broker) Peek(ctx context.Context, id model.PartitionID, q model.PeekReq
 // OffsetAt finds a time in a log; see partition.Partition.OffsetAt.
 func (b *Broker) OffsetAt(ctx context.Context, id model.PartitionID, at int64) (int64, error) {
 	return withPartition(b, id, func(pt *partition.Partition) (int64, error) {
-		if err := pt.ConfirmEmpty(ctx); err != nil {
+		if err := pt.ConfirmEnd(ctx); err != nil {
 			return 0, err
 		}
 		return pt.OffsetAt(ctx, at)

@@ -44,9 +44,9 @@ func (p *Partition) checkEnd(hwm int64) error {
 	return nil
 }
 
-// ConfirmEmpty waits for the word of a copy where the log is empty: its files may be gone (RS-4c).
-func (p *Partition) ConfirmEmpty(ctx context.Context) error {
-	if l := p.leader.Load(); l != nil && p.log.End() == 0 {
+// ConfirmEnd waits for the word of a copy: the files here may be gone, or those of an earlier day (RS-4c).
+func (p *Partition) ConfirmEnd(ctx context.Context) error {
+	if l := p.leader.Load(); l != nil {
 		return l.AwaitWitness(ctx)
 	}
 	return nil
@@ -54,7 +54,7 @@ func (p *Partition) ConfirmEmpty(ctx context.Context) error {
 
 // Peek looks at unsettled messages and changes nothing. Damaged records are left out.
 func (p *Partition) Peek(ctx context.Context, q model.PeekRequest) (page model.PeekPage, err error) {
-	if err := p.ConfirmEmpty(ctx); err != nil {
+	if err := p.ConfirmEnd(ctx); err != nil {
 		return page, err
 	}
 	var list []lease.Unsettled // one more than is asked for, where the next page begins
@@ -178,8 +178,10 @@ func (p *Partition) rewrite(ctx context.Context, flush func(context.Context) err
 		return err
 	}
 	p.opts.Wake()
-	if err := p.queue.Load().tracked.Flush(ctx); err != nil {
-		return err
+	for range 2 { // both slots: damage to one must not bring back the position from before a seek (POS-2)
+		if err := p.queue.Load().tracked.Flush(ctx); err != nil {
+			return err
+		}
 	}
 	return flush(ctx)
 }

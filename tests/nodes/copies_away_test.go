@@ -135,3 +135,22 @@ func TestRS10PositionThatHangsHoldsUpNoHandOver(t *testing.T) {
 		pass(time.Second)
 	})
 }
+
+func TestPOS2DamageToEitherSlotUndoesNoSeek(t *testing.T) {
+	for _, slot := range []int{0, 4096} {
+		bubble(t, 3, func(t *testing.T, w *world) {
+			w.rested(2)
+			n := w.nodes[0]
+			w.consumeFor(5, map[int64]bool{})
+			_, err := n.running().Seek(t.Context(), w.queue(), model.TimeOldest)
+			must(t, err)
+			n.restart(func() {
+				must(t, n.fs.Corrupt(logDir+"/"+position.FileName, func(b []byte) []byte { b[slot+20] ^= 1; return b }))
+			})
+			got := map[int64]bool{}
+			if w.consumeFor(5, got); len(got) != 8 {
+				t.Errorf("slot at %d: %d of 8 messages", slot, len(got))
+			}
+		})
+	}
+}

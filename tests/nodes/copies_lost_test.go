@@ -189,30 +189,38 @@ func TestRS4cPartitionThatNeverHadAMessageIsEmpty(t *testing.T) {
 }
 
 // The leader's files are whole, and those of an earlier day: nothing in them tells of a loss.
-func TestRS4cBackupTakesNoOlderLogForAll(t *testing.T) {
-	bubble(t, 3, func(t *testing.T, w *world) {
-		w.rested(2)
-		n, older := w.nodes[0], map[string][]byte{}
-		n.harm("", func(name string) (err error) {
-			older[name], err = disk.ReadFile(n.fs, name, 1<<20)
-			return err
-		})
-		must(t, n.store(4))
-		pass(3 * time.Second)
-		n.restart(func() {
-			n.harm("", n.fs.Remove)
-			for name, b := range older {
-				must(t, disk.WriteFileAtomic(n.fs, name, b))
+func TestRS4cNoOlderLogIsTakenForAll(t *testing.T) {
+	ends := map[string]func(w *world) (int64, error){
+		"backup": func(w *world) (int64, error) { x, err := w.extent(); return x.End, err },
+		"offsets": func(w *world) (int64, error) {
+			return w.leader().running().OffsetAt(w.t.Context(), w.queue(), model.TimeNewest)
+		},
+	}
+	for who, end := range ends {
+		bubble(t, 3, func(t *testing.T, w *world) {
+			w.rested(2)
+			n, older := w.nodes[0], map[string][]byte{}
+			n.harm("", func(name string) (err error) {
+				older[name], err = disk.ReadFile(n.fs, name, 1<<20)
+				return err
+			})
+			must(t, n.store(4))
+			pass(3 * time.Second)
+			n.restart(func() {
+				n.harm("", n.fs.Remove)
+				for name, b := range older {
+					must(t, disk.WriteFileAtomic(n.fs, name, b))
+				}
+			})
+			if at, err := end(w); err == nil {
+				t.Errorf("%s: at once it ends at %d of 12", who, at)
+			}
+			pass(10 * time.Second)
+			if at, err := end(w); err != nil || at != 12 {
+				t.Errorf("%s: later it ends at %d of 12, %v", who, at, err)
 			}
 		})
-		if x, err := w.extent(); err == nil {
-			t.Errorf("at once it ends at %d of 12", x.End)
-		}
-		pass(10 * time.Second)
-		if x, err := w.extent(); err != nil || x.End != 12 {
-			t.Errorf("later it ends at %d of 12, %v", x.End, err)
-		}
-	})
+	}
 }
 
 func TestRS4cBackupOutlastsCopiesThatAreDown(t *testing.T) {

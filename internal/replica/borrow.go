@@ -62,6 +62,21 @@ func (l *Leader) Borrow(from, until int64) (best commitlog.Chunk, unheard error)
 	return best, unheard
 }
 
+// overGap is what the copy is sent where this log lacks the records from an offset on, and goes on with next:
+// those of another copy, which may be about to leave. Only what none gives is passed over.
+func (f *follower) overGap(from int64, next commitlog.Chunk) (commitlog.Chunk, error) {
+	l := f.l
+	if until := min(next.First(), l.log.HighWatermark(), l.log.Held()); from < until {
+		if lent, unheard := l.Borrow(from, until); len(lent.Frames) > 0 && (lent.First() == from || lent.First() > from && unheard == nil) {
+			return lent, nil
+		}
+	}
+	if l.withholds(f, from) {
+		return next, errGivesWay
+	}
+	return next, nil
+}
+
 // lend asks the copy for committed records, as far as its log is known to be the leader's. With an error
 // it says for how long the copy has been asked in vain.
 func (f *follower) lend(from, until int64) (c commitlog.Chunk, silent time.Duration, err error) {

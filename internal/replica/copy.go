@@ -8,6 +8,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/model"
@@ -131,16 +133,27 @@ func (c *Copy) keep(files []peer.CopyFile) error {
 			return err
 		}
 	}
+	var group errgroup.Group
+	group.SetLimit(keepsMax)
 	for _, f := range files {
-		if !IsBeside(f.Name) && f.Name != handOverFile {
-			return fmt.Errorf("%w: file %q does not belong beside a log", model.ErrInvalid, f.Name)
-		}
-		if err := disk.WriteFileAtomic(c.fs, path.Join(c.dir, f.Name), f.Data); err != nil {
-			return err
-		}
-		if f.Name == handOverFile {
-			c.handed.Store(true)
-		}
+		group.Go(func() error { return c.keepFile(f) })
+	}
+	return group.Wait()
+}
+
+// keepsMax is how many files are stored side by side, and so share the disk's syncs: there is one for each
+// child, and commits wait behind them.
+const keepsMax = 32
+
+func (c *Copy) keepFile(f peer.CopyFile) error {
+	if !IsBeside(f.Name) && f.Name != handOverFile {
+		return fmt.Errorf("%w: file %q does not belong beside a log", model.ErrInvalid, f.Name)
+	}
+	if err := disk.WriteFileAtomic(c.fs, path.Join(c.dir, f.Name), f.Data); err != nil {
+		return err
+	}
+	if f.Name == handOverFile {
+		c.handed.Store(true)
 	}
 	return nil
 }

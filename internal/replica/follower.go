@@ -74,10 +74,10 @@ func (f *follower) counts() bool { return f.inSync() || slices.Contains(f.l.lead
 // round trip behind would stay so for as long as there are commits. Caller holds the leader's lock.
 func (f *follower) awaited() bool { return f.near && !f.l.silent(f.volume) || f.counts() }
 
-var errSlow = errors.New("the step has files to read")
+var errSlow = errors.New("the step has more to read than what was just written")
 
 // step is the next one towards the copy; false when there is none now. Only the link that has
-// the follower calls it. In a hurry it reads no files beside the log, and is errSlow if it has to.
+// the follower calls it. In a hurry it reads neither files beside the log nor other copies, and is errSlow if it has to.
 func (f *follower) step(hurry bool) (s peer.CopyStep, ok bool, err error) {
 	l := f.l
 	l.mu.Lock()
@@ -127,9 +127,14 @@ func (f *follower) step(hurry bool) (s peer.CopyStep, ok bool, err error) {
 	committed := l.log.HighWatermark()   // no file stands for more
 	if behind && f.place.End >= oldest { // else it has to drop what it has first
 		s.Chunk, err = l.log.Frames(nil, s.At.End, most)
-		if err == nil && s.Chunk.Lost && l.withholds(f, s.At.End) {
-			err = errGivesWay
+		if err == nil && s.Chunk.Lost && hurry {
+			err = errSlow
+		} else if err == nil && s.Chunk.Lost {
+			s.Chunk, err = f.overGap(s.At.End, s.Chunk)
 		}
+	}
+	if errors.Is(err, errSlow) {
+		return s, false, err
 	}
 	if err != nil || max(s.At.End, s.Chunk.Next) < committed {
 		// A position past the end of a copy would hide new records, should that ever lead (RS-15).
@@ -207,6 +212,11 @@ func (f *follower) files() (out []peer.CopyFile, skipped bool, err error) {
 			"topic", l.key.Topic, "partition", l.key.Partition, "err", err)
 		err = nil
 	}
+	return f.changed(files), skipped, err
+}
+
+// changed are those of some files that the copy does not have as they are. It is taken to get them.
+func (f *follower) changed(files []peer.CopyFile) (out []peer.CopyFile) {
 	for _, file := range files {
 		if sum := crc32.ChecksumIEEE(file.Data); f.sums[file.Name] != sum {
 			if f.sums == nil {
@@ -216,7 +226,7 @@ func (f *follower) files() (out []peer.CopyFile, skipped bool, err error) {
 			out = append(out, file)
 		}
 	}
-	return out, skipped, err
+	return out
 }
 
 var errUnread = errors.New("a position or cursor cannot be read")

@@ -207,7 +207,7 @@ func (l *Leader) leaveTo(f *follower, set *model.ReplicaSet, queue *lease.State)
 	}
 	s := peer.CopyStep{
 		Topic: l.key.Topic, Partition: l.key.Partition, Incarnation: l.id, Epoch: set.Epoch, Volume: f.volume.Instance,
-		At: f.place, Committed: l.log.End(), Files: files, Recovered: set.Recovered,
+		At: f.place, Committed: l.log.End(), Files: f.changed(files), Recovered: set.Recovered,
 	}
 	if queue != nil {
 		b, err := json.Marshal(left{Epoch: set.Epoch + 1, Queue: queue})

@@ -217,10 +217,17 @@ func (p *pair) comesBack(b *Copy) {
 	}
 }
 
-// A leader whose disk lost records has the next copy lead, which has them, before it makes another.
-func TestDamagedLeaderGivesWay(t *testing.T) {
+// A leader whose disk lost records makes a new copy of those that another lends. If none does, it has the
+// next copy lead before it makes one.
+func TestDamagedLeaderBorrowsOrGivesWay(t *testing.T) {
+	damagedLeader(t, true)
+	damagedLeader(t, false)
+}
+
+func damagedLeader(t *testing.T, lends bool) {
 	inBubble(t, []string{"a", "b", "c"}, []string{"a", "b"}, func(p *pair) {
-		p.join("b", disktest.NewSim(2), 0)
+		other := disktest.NewSim(2)
+		p.join("b", other, 0)
 		p.lead()
 		p.commit(1)
 		p.commit(1)
@@ -234,12 +241,16 @@ func TestDamagedLeaderGivesWay(t *testing.T) {
 				p.must(p.sim.Corrupt(partDir+"/"+i.Name, func(b []byte) []byte { b[len(b)/2] ^= 1; return b }))
 			}
 		}
+		if !lends {
+			other.Fail(disktest.Rule{Op: disktest.OpRead, Path: "*.log", Err: syscall.EMFILE})
+		}
 		p.open(0)
 		c := p.join("c", disktest.NewSim(3), 0)
 		p.lead()
 		pass(time.Second)
-		if !slices.Equal(p.handed, []string{"b"}) {
-			t.Errorf("handed to %v; the new copy ends at %d", p.handed, c.log.End())
+		_, err = c.log.Read(1)
+		if lends && (len(p.handed) > 0 || err != nil) || !lends && !slices.Equal(p.handed, []string{"b"}) {
+			t.Errorf("lends %v: handed to %v; the new copy ends at %d, %v", lends, p.handed, c.log.End(), err)
 		}
 	})
 }

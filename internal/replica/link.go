@@ -188,7 +188,7 @@ func (k *link) send(batch []*follower, q *queue) int {
 	}
 	well := true
 	for i, f := range whose {
-		if a := &answers[i]; a.Status == peer.CopyElsewhere && a.Place != f.l.log.Place() {
+		if a := &answers[i]; a.Status == peer.CopyElsewhere && !f.l.endsAt(a.Place) {
 			k.n.spawn(func() { k.locate(f, a) })
 		} else if !k.goOn(f, a, nil) {
 			well = false

@@ -18,6 +18,9 @@ const (
 	endFixed                 // somebody relies on it: a commit, or a search for repeats
 )
 
+// endsAt reports whether a copy at a place has just this log. Where its end is lost the place says nothing.
+func (l *Leader) endsAt(p commitlog.Place) bool { return p == l.log.Place() && l.log.Held() == p.End }
+
 // locate holds the log of a copy against this one, and answers where the copy has to go back to: nowhere
 // for what it knows as committed; nil when it can go on where it is, or is found to be ahead. It may wait for
 // the disk and for the copy.

@@ -1,11 +1,14 @@
 package nodes
 
 import (
+	"context"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/narad-mq/narad/internal/broker"
+	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/disktest"
 	"github.com/narad-mq/narad/internal/model"
@@ -153,4 +156,82 @@ func TestPOS2DamageToEitherSlotUndoesNoSeek(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The leader's log is damaged, and the copy that has those records is the one that moves.
+func TestRS4bMoveKeepsWhatOnlyTheLeavingCopyHas(t *testing.T) {
+	for _, wish := range [][]string{{"n0", "n2"}, {"n2", "n0"}} {
+		bubble(t, 3, func(t *testing.T, w *world) {
+			w.twoOfThree()
+			n0 := w.nodes[0]
+			w.commit("t", 0, "first")
+			w.commit("t", 0, payloadAt(1))
+			w.commit("t", 0, "last")
+			n0.restart(func() { n0.damage([]int64{1}) })
+			w.wish(0, wish...)
+			pass(time.Minute)
+			w.nodes[1].stop()
+			got := map[int64]bool{}
+			if w.consumeFor(5, got); len(got) != 3 {
+				t.Errorf("to %v: got %v", wish, got)
+			}
+		})
+	}
+}
+
+// The old leader has one record too many, and its successor loses just one: their places are the same.
+func TestRS4OldLeaderIsCutWhereItsSuccessorLostItsEnd(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.copies()
+		n1 := w.nodes[1]
+		w.commit("t", 0, "a")
+		w.deposedWithOneMore()
+		w.commit("t", 0, "b")
+		pass(3 * time.Second)
+		n1.stop()
+		must(t, n1.fs.Remove(logDir+"/00000000000000000001.log"))
+		w.link("n1", metadata, fault{delay: 5 * time.Millisecond})
+		w.link("n1", "n2", fault{delay: time.Millisecond})
+		w.nodes[0].restart(func() {})
+		n1.restart(func() {})
+		pass(10 * time.Second)
+		if got := w.stored("t", 0); !slices.Equal(got, []string{"a", "b"}) || w.inSync("t") != 3 {
+			t.Errorf("%q, %d in sync", got, w.inSync("t"))
+		}
+	})
+}
+
+// slowSyncs has all syncs that wait end together, every 10 ms, until ctx ends.
+func (n *node) slowSyncs(ctx context.Context) {
+	done := make(chan struct{})
+	defer close(done)
+	n.fs.Fail(disktest.Rule{Op: disktest.OpSync, N: 1 << 30, Hang: done})
+	n.fs.Fail(disktest.Rule{Op: disktest.OpSyncDir, N: 1 << 30, Hang: done})
+	for clock.Sleep(ctx, clock.Real(), 10*time.Millisecond) {
+		for waits := true; waits; {
+			select {
+			case done <- struct{}{}:
+			default:
+				waits = false
+			}
+		}
+	}
+}
+
+func TestRS10ManyCursorsOnASlowDiskStopNoCommits(t *testing.T) {
+	bubble(t, 2, func(t *testing.T, w *world) {
+		w.copies()
+		n := w.nodes[0]
+		must(t, n.store(1))
+		ctx, stop := context.WithCancel(t.Context())
+		defer stop()
+		go w.nodes[1].slowSyncs(ctx)
+		synctest.Wait()
+		for i := range 200 {
+			must(t, disk.WriteFileAtomic(n.fs, text("%s/c%d.offset", logDir, i), []byte{1}))
+		}
+		must(t, n.store(1))
+		pass(10 * time.Second)
+		must(t, n.store(1))
+	})
 }

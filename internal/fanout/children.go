@@ -119,6 +119,9 @@ func (e *Engine) lag(parent, child *model.TopicView, p int) *peer.CursorLag {
 	if u, ok := e.set.notStarted()[k]; ok && u.epoch == child.AttachEpoch && parent.OwnerOf(p) == e.opts.Node {
 		l.Remote = new(u.report(e.opts.Clock.Now()))
 	} else if c != nil && c.link.same(parent, child) {
+		if c.ended() { // its position may be one in a log that was lost
+			return nil
+		}
 		l.Next, l.OldestPendingMS = c.next.Load(), c.head.Load() // before the high watermark: it only grows
 		high = c.high.Load()
 		if c.stream != nil {

@@ -127,14 +127,14 @@ type CursorLag struct {
 }
 
 // TotalLag is how many records the cursors are behind; a lower bound unless complete, which takes that
-// none is nil or inexact.
+// none is nil, inexact, or beyond its log: that was lost, or its new leader does not know its end yet.
 func TotalLag(cursors []*CursorLag) (lag int64, complete bool) {
 	for _, c := range cursors {
 		if c != nil {
 			lag += max(c.HighWatermark-c.Next, 0)
 		}
 	}
-	return lag, !slices.ContainsFunc(cursors, func(c *CursorLag) bool { return c == nil || c.Inexact })
+	return lag, !slices.ContainsFunc(cursors, func(c *CursorLag) bool { return c == nil || c.Inexact || c.Next > c.HighWatermark })
 }
 
 // Cursors reports the cursors that run on this node, of one child or of all ("").

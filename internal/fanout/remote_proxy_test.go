@@ -11,8 +11,15 @@ import (
 	"github.com/narad-mq/narad/internal/sender"
 )
 
+// gatewaySays refuses in JSON, but not as Narad does.
+func gatewaySays(w http.ResponseWriter, status int) {
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(status)
+	_, _ = w.Write([]byte(`{"error":"a gateway says no"}`))
+}
+
 func TestRC22ARecordThatAProxyCutsIsNarrowedDown(t *testing.T) {
-	for name, status := range map[string]int{"hangs up, and is skipped": 0, "answers 502 for a while": 502} {
+	for name, status := range map[string]int{"hangs up, and is skipped": 0, "answers 502 for a while": 502, "redirects": 302, "answers 500 in JSON": 500} {
 		t.Run(name, func(t *testing.T) {
 			var taken atomic.Int64
 			var over atomic.Bool
@@ -23,6 +30,8 @@ func TestRC22ARecordThatAProxyCutsIsNarrowedDown(t *testing.T) {
 					fine(w, q)
 				case status == 0:
 					panic(http.ErrAbortHandler)
+				case status == 500:
+					gatewaySays(w, status)
 				default:
 					http.Error(w, "a page of a proxy", status)
 				}
@@ -56,11 +65,20 @@ func TestRC22AnOutageBlamesNoRecord(t *testing.T) {
 		status int
 		body   string
 		empty  bool // fails too
-	}{"503": {503, "busy", false}, "of Narad": {500, `{"error":"produce failed"}`, false}, "of all batches": {502, "down", true}} {
+		older  bool
+	}{
+		"503": {503, "busy", false, false}, "of all batches": {502, "down", true, false},
+		"of Narad":          {500, `{"error":"produce failed","code":"internal"}`, false, false},
+		"of an older Narad": {500, `{"error":"produce failed"}`, false, true},
+	} {
 		t.Run(name, func(t *testing.T) {
 			var batches atomic.Int64
 			fine := target(func([]string) bool { return false }) // it gets only empty batches
 			r := newRig(t, withRemote(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
+				if c.older && q.Header.Get("Content-Encoding") != "" || c.older && q.ContentLength == int64(len(`{"origin":"probe","messages":[{}]}`)) {
+					w.WriteHeader(http.StatusUnsupportedMediaType)
+					return
+				}
 				if batchOf(q) != nil {
 					batches.Add(1)
 				} else if !c.empty || q.ContentLength != int64(len(`{"messages":[{}]}`)) {

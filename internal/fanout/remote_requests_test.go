@@ -55,7 +55,9 @@ func firstIsLast(t *testing.T, partitions, status int) {
 			}
 			if status != 0 {
 				w.Header().Set("Retry-After", "60")
+				w.Header().Set("Content-Type", "application/json")
 				w.WriteHeader(status)
+				_, _ = w.Write([]byte(`{"error":"no","code":"refused"}`))
 				return
 			}
 		}

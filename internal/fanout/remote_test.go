@@ -49,7 +49,7 @@ func target(takes func(keys []string) bool) http.HandlerFunc {
 			fmt.Fprintf(w, `{"accepted":%d}`, len(keys))
 		default:
 			w.WriteHeader(http.StatusBadRequest)
-			fmt.Fprint(w, `{"error":"message 0: no"}`)
+			fmt.Fprint(w, `{"error":"message 0: no","code":"invalid_argument"}`)
 		}
 	}
 }

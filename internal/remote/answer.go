@@ -17,6 +17,7 @@ type answer struct {
 	status int
 	header http.Header
 	body   []byte
+	older  bool // the remote is known to run a release whose refusals have no code
 }
 
 // decode reports whether the answer is JSON that fits v.
@@ -24,13 +25,22 @@ func (a *answer) decode(v any) bool {
 	return strings.HasPrefix(a.header.Get("Content-Type"), "application/json") && json.Unmarshal(a.body, v) == nil
 }
 
-// refusal is text and code of a refusal by Narad; no text = the answer is none.
+// served reports whether the answer is a document that was asked for.
+func (a *answer) served() bool { return a.status == http.StatusOK && a.decode(new(json.RawMessage)) }
+
+// refusal is text and code of what has the form of a refusal; no text = the answer is none.
 func (a *answer) refusal() (text, code string) {
 	var r struct{ Error, Code string }
 	if !a.decode(&r) {
 		return "", ""
 	}
 	return r.Error, r.Code
+}
+
+// byNarad reports whether a refusal is Narad's own. Gateways have an error field too, but no code with it (BODY-3).
+func (a *answer) byNarad() bool {
+	text, code := a.refusal()
+	return text != "" && (code != "" || a.older)
 }
 
 // says reports whether Narad refuses a request as malformed, by a text that begins so.
@@ -52,12 +62,11 @@ func (a *answer) noRoute() bool {
 // failure is what an answer means that is not the one wanted. messages is how many were sent.
 func (a *answer) failure(messages int) *Failure {
 	f := failure(a.class())
-	f.Status = a.status
+	f.Status, f.ByProxy = a.status, !a.byNarad()
 	if f.Class == RejectedRecord && messages == 0 {
 		f.Class = Edge
 	}
 	text, _ := a.refusal()
-	f.Internal = a.status == http.StatusInternalServerError && text != ""
 	var i int
 	if _, err := fmt.Sscanf(text, "message %d:", &i); err == nil && i >= 0 && i < messages {
 		f.Index = i

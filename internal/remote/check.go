@@ -122,6 +122,10 @@ func (r *Registry) checkHere(ctx context.Context, q peer.RemoteQuestion) (Verdic
 	ctx, cancel := context.WithTimeout(ctx, checkTimeMax)
 	defer cancel()
 	target, can, err := c.inspect(ctx, q.Topic, source)
+	var noAdmin bool
+	if err == nil {
+		noAdmin, err = c.noAdmin(ctx)
+	}
 	conn := c.pool.lastConnection()
 	v := Verdict{Checks: []Report{{Node: r.opts.Node, Class: ClassOf(c.note(err)), CredentialVersion: c.record.CredentialVersion, Connection: conn}}}
 	if err != nil {
@@ -134,6 +138,7 @@ func (r *Registry) checkHere(ctx context.Context, q peer.RemoteQuestion) (Verdic
 		}
 	}
 	warn(target.ID == "", "the target has no id: it would go unnoticed if it were deleted and created again")
+	warn(!noAdmin, "a proxy answers for the remote's users: make sure that the remote's user is no admin there")
 	warn(!can.Origins, "the remote runs an older release: it stores a record twice that is sent again after a failure")
 	warn(q.Source != "" && !source.hasSchema() && target.hasSchema(), "the target has a schema and the source has none: a record that does not fit stops the link")
 	warn(!conn.CertNotAfter.IsZero() && conn.CertNotAfter.Sub(r.opts.Clock.Now()) < certWarnBefore, "the remote's certificate expires within 14 days")

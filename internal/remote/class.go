@@ -97,14 +97,13 @@ type Failure struct {
 	Status     int           // of the answer; 0 = there was none
 	Index      int           // of the message of a batch that was refused; -1 = none is named
 	RetryAfter time.Duration // that the remote asks for; 0 = none
-	ByProxy    bool          // of a RejectedRecord or a Ping: it did not get to the remote
-	Internal   bool          // the answer is a 500 of Narad itself
+	ByProxy    bool          // the answer is not Narad's, or there was none
 }
 
 // Cut reports whether something on the way may have ended the request for what it holds: there was no
 // answer, or a 5xx that is not Narad's. A 503 says that the trouble is elsewhere.
 func (f *Failure) Cut() bool {
-	return f.Class == Unavailable && (f.Status == 0 || f.Status >= 500 && f.Status != 503 && !f.Internal)
+	return f.Class == Unavailable && (f.Status == 0 || f.Status >= 500 && f.Status != 503 && f.ByProxy)
 }
 
 func failure(c Class) *Failure { return &Failure{Class: c, Index: -1} }

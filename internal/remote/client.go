@@ -121,7 +121,7 @@ func (c *Client) batchFailure(ctx context.Context, topic string, a *answer, mess
 		if _, err := c.children(ctx, topic); err == nil {
 			f.Class = NoBatchProduce
 		}
-	case messages > 0 && (f.Class == Edge || f.Class == Forbidden) && a.status != http.StatusAccepted:
+	case messages > 0 && (f.Class == Edge || f.Class == Forbidden || f.Class == RedirectRefused) && a.status != http.StatusAccepted:
 		if c.PassesEmpty(ctx, topic) {
 			f.Class, f.ByProxy = RejectedRecord, true
 		}
@@ -170,6 +170,7 @@ func (c *Client) do(ctx context.Context, r request) (*answer, error) {
 	began := clk.Now()
 	a, err := c.roundTrip(ctx, r)
 	if err == nil {
+		a.older = c.knownOlder()
 		m.requests.WithLabelValues(name, strconv.Itoa(a.status)).Inc()
 		m.took.WithLabelValues(name).Observe(clk.Now().Sub(began).Seconds())
 		if a.status/100 == 3 {
@@ -185,6 +186,7 @@ func (c *Client) do(ctx context.Context, r request) (*answer, error) {
 		m.refused.WithLabelValues(name, refused.reason).Inc()
 		f.Class = DestinationRefused
 	}
+	f.ByProxy = f.Class == Unavailable
 	return nil, f
 }
 

@@ -36,9 +36,14 @@ func TestREM5Certificates(t *testing.T) {
 func TestREM5RedirectsAreNotFollowed(t *testing.T) {
 	g := newRig(t)
 	for _, status := range []int{301, 302, 303, 307, 308} {
-		g.serve(func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, "/elsewhere", status) })
+		g.serve(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/elsewhere" {
+				t.Errorf("%d was followed", status)
+			}
+			http.Redirect(w, r, "/elsewhere", status)
+		})
 		wantClass(t, g.produce(), RedirectRefused)
-		if v, n := g.check(), g.requests.Swap(0); v.Class != RedirectRefused || n != 2 {
+		if v, n := g.check(), g.requests.Swap(0); v.Class != RedirectRefused || n != 3 { // the batch, an empty one, the check
 			t.Errorf("%d: %+v after %d requests", status, v, n)
 		}
 	}
@@ -66,7 +71,7 @@ func TestREM5Answers(t *testing.T) {
 			say(w, c.status, c.body)
 		})
 		f, _ := errors.AsType[*Failure](g.produce())
-		if want := (Failure{Class: c.class, Status: c.status, Index: c.index, RetryAfter: time.Minute}); f == nil || *f != want {
+		if want := (Failure{Class: c.class, Status: c.status, Index: c.index, RetryAfter: time.Minute, ByProxy: !strings.Contains(c.body, `"code"`)}); f == nil || *f != want {
 			t.Errorf("%d %.50s: %#v, want %#v", c.status, c.body, f, want)
 		}
 	}
@@ -199,4 +204,27 @@ func TestRC12AStaleNodeDoesNotVouchForATarget(t *testing.T) {
 	must(t, err)
 	must(t, c.Verify(t.Context(), "orders", targetID)) // sending needs no leader
 	wantClass(t, c.Identify(t.Context(), "orders", targetID), Unavailable)
+}
+
+func TestREM9AProxyThatAnswersForTheUsers(t *testing.T) {
+	g := newRig(t)
+	for _, c := range []struct {
+		status int
+		body   string
+		class  Class
+	}{
+		{200, "a page", ""}, {302, "", ""}, {401, "a page", ""}, {403, "a page", ""}, {404, "a page", ""}, {503, "a page", ""},
+		{200, `{"users":[]}`, AdminCredential}, {503, `{"error":"busy","code":"unavailable"}`, Unavailable},
+	} {
+		g.serve(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == usersPath {
+				say(w, c.status, c.body)
+			} else {
+				olderRelease{}.ServeHTTP(w, r)
+			}
+		})
+		if v := g.check(); v.Class != c.class || strings.Contains(strings.Join(v.Warnings, ""), "admin") != (c.class == "") {
+			t.Errorf("%d %s: %q with %q, want %q, and a warning if it passes", c.status, c.body, v.Class, v.Warnings, c.class)
+		}
+	}
 }

@@ -84,6 +84,13 @@ func (c *Client) remember(can Capabilities, d time.Duration) {
 	c.can, c.canUntil = can, c.registry.opts.Clock.Now().Add(d)
 }
 
+// knownOlder reports whether the remote was of an older release when it was last asked.
+func (c *Client) knownOlder() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return !c.canUntil.IsZero() && !c.can.Origins
+}
+
 // described is a topic with its schema, of this cluster or another.
 type described struct {
 	model.Topic
@@ -130,9 +137,7 @@ func (c *Client) Ping(ctx context.Context) error {
 	if err != nil {
 		return c.note(err)
 	}
-	if f := a.failure(0); f.Class != Forbidden && (a.status != http.StatusOK || !a.decode(new(json.RawMessage))) {
-		text, _ := a.refusal()
-		f.ByProxy = text == ""
+	if f := a.failure(0); f.Class != Forbidden && !a.served() {
 		return c.note(f)
 	}
 	return nil
@@ -181,10 +186,10 @@ func (c *Client) identify(ctx context.Context, l listing, topic, targetID string
 	return nil
 }
 
-// inspect is the whole check of a target (REM-9); it stores nothing there. source may be zero.
+// inspect is the check of a target (REM-9) but for noAdmin; it stores nothing there. source may be zero.
 func (c *Client) inspect(ctx context.Context, topic string, source described) (target described, can Capabilities, err error) {
 	// First, so that the password goes to nothing that does not ask for one.
-	if err := c.refuses(ctx, request{path: topicPath(topic), anonymous: true}, AuthFailed, TargetSecurityOff); err != nil {
+	if err := c.wantsPassword(ctx, topic); err != nil {
 		return target, can, err
 	}
 	if target, err = c.describe(ctx, topic); err != nil {
@@ -196,25 +201,41 @@ func (c *Client) inspect(ctx context.Context, topic string, source described) (t
 	if err := c.verify(ctx, topic, target.targetID()); err != nil {
 		return target, can, err
 	}
-	if can, err = c.probe(ctx, topic); err != nil {
-		return target, can, err
-	}
-	return target, can, c.refuses(ctx, request{path: usersPath}, Forbidden, AdminCredential)
+	can, err = c.probe(ctx, topic)
+	return target, can, err
 }
 
-// refuses makes a request that has to fail as want; served is the failure if it is served.
-func (c *Client) refuses(ctx context.Context, r request, want, served Class) error {
-	a, err := c.do(ctx, r)
+// wantsPassword makes a request without credentials, which has to be refused for that.
+func (c *Client) wantsPassword(ctx context.Context, topic string) error {
+	a, err := c.do(ctx, request{path: topicPath(topic), anonymous: true})
 	if err != nil {
 		return err
 	}
 	switch f := a.failure(0); {
-	case f.Class == want, want == Forbidden && (a.status == http.StatusForbidden || a.status == http.StatusNotFound): // or by a proxy
+	case f.Class == AuthFailed:
 		return nil
-	case f.Class == TargetMissing, a.status == http.StatusOK && a.decode(new(json.RawMessage)):
-		return failure(served)
+	case f.Class == TargetMissing, a.served():
+		return failure(TargetSecurityOff)
 	default:
 		return f
+	}
+}
+
+// noAdmin asks for what only an admin gets. It is not sure if a proxy answers in the remote's place.
+func (c *Client) noAdmin(ctx context.Context) (sure bool, err error) {
+	a, err := c.do(ctx, request{path: usersPath})
+	if err != nil {
+		return false, err
+	}
+	switch f := a.failure(0); {
+	case a.served():
+		return false, failure(AdminCredential)
+	case f.ByProxy, f.Class == TargetMissing:
+		return false, nil
+	case f.Class == Forbidden:
+		return true, nil
+	default:
+		return false, f
 	}
 }
 

@@ -72,13 +72,13 @@ func (g *gate) reopen(ctx context.Context, asked bool, check func() error) error
 		release()
 		return g.judge(ctx, check())
 	}
-	// A proxy has answered, and may let topics through all the same. Only the check can tell, which may hang.
+	// A proxy may have answered or hung up, and let topics through all the same. Only the check can tell, which may hang.
 	held := lend(g.opts.Clock, probeTurn, release)
 	probe := err
 	switch err = check(); {
-	case stateOf(err).ofRemote():
+	case failsAll(err):
 		g.close(err)
-	case stateOf(err) == State(remote.Unavailable):
+	case stateOf(err) == State(remote.Unavailable), remote.ClassOf(err) == remote.AuthFailed:
 		g.closeIfDown(ctx, probe, err)
 	default:
 		g.openUnlessClosed(closings)
@@ -90,11 +90,11 @@ func (g *gate) reopen(ctx context.Context, asked bool, check func() error) error
 }
 
 // judge closes the gate if the failure of a check is the remote's, and returns it. Whether one without an
-// answer is that or its topic's, a probe tells.
+// answer, or with a proxy's 401, is that or its topic's, a probe tells.
 func (g *gate) judge(ctx context.Context, err error) error {
-	if stateOf(err).ofRemote() {
+	if failsAll(err) {
 		g.close(err)
-	} else if remote.ClassOf(err) == remote.Unavailable && g.probe.TryAcquire(1) { // else another link is finding out
+	} else if isDown(err) && g.probe.TryAcquire(1) { // else another link is finding out
 		defer g.probe.Release(1)
 		if g.isOpen() {
 			g.closeIfDown(ctx, g.ping(ctx), err)
@@ -118,6 +118,11 @@ func (g *gate) closeIfDown(ctx context.Context, probe, check error) {
 // isDown reports whether the outcome of a probe says that no request is worth making.
 func isDown(err error) bool {
 	return stateOf(err).ofRemote() || remote.ClassOf(err) == remote.Unavailable
+}
+
+// failsAll reports whether a failure for one topic is one for all. A proxy's 401 may be for that path alone.
+func failsAll(err error) bool {
+	return stateOf(err).ofRemote() && (remote.ClassOf(err) != remote.AuthFailed || !byProxy(err))
 }
 
 func byProxy(err error) bool {

@@ -153,7 +153,7 @@ func mayBeItsSize(f *remote.Failure) bool {
 	if f.Class == remote.RecordTooLarge {
 		return f.Index < 0
 	}
-	return f.ByProxy || stateOf(f) == State(remote.Unavailable) && f.Status != http.StatusServiceUnavailable
+	return f.Class == remote.RejectedRecord && f.ByProxy || stateOf(f) == State(remote.Unavailable) && f.Status != http.StatusServiceUnavailable
 }
 
 // skips reports whether an admin has given up a record that the target refuses, and counts it then.

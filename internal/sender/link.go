@@ -88,7 +88,7 @@ func (l *link) produce(ctx context.Context, r *route, body []byte, n int) error 
 		return errWithdrawn
 	}
 	err = slot.Produce(ctx, l.stub.Remote.Topic, body, n)
-	if stateOf(err).ofRemote() {
+	if failsAll(err) {
 		r.close(err)
 	}
 	return err

@@ -14,6 +14,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/commitlog"
+	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/remote"
 )
 
@@ -170,3 +171,24 @@ func TestRC25OneCheckStandsInForEachBackoff(t *testing.T) {
 		}
 	}
 }
+
+func TestRC25AProxys401ForOneTopicLeavesTheGateOpen(t *testing.T) {
+	foreign, narads := &remote.Failure{Class: remote.AuthFailed, ByProxy: true}, &remote.Failure{Class: remote.AuthFailed}
+	for i, c := range []struct {
+		check, probe error
+		closes       bool
+	}{{foreign, nil, false}, {foreign, &remote.Failure{Class: remote.Edge, ByProxy: true}, false}, {foreign, foreign, true}, {narads, nil, true}} {
+		for _, open := range []bool{true, false} {
+			g := &gate{opts: &Options{Clock: clock.NewFake(time.Unix(1e9, 0)), Replica: noMembers{}}, probe: semaphore.NewWeighted(1), open: open}
+			g.ping = func(context.Context) error { return c.probe }
+			_ = g.try(t.Context(), false, func() error { return c.check })
+			if _, cause := g.closedFor(); (cause != nil) != c.closes {
+				t.Errorf("case %d, open %t: closed by %v", i, open, cause)
+			}
+		}
+	}
+}
+
+type noMembers struct{ Replica }
+
+func (noMembers) Members() []model.Member { return nil }

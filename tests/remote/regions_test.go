@@ -150,6 +150,13 @@ func (x *exchange) pass() {
 func (x *exchange) refuse(status int, text string) {
 	x.Header().Set("Content-Type", "application/json")
 	x.WriteHeader(status)
+	fmt.Fprintf(x, `{"error":%q,"code":"refused"}`, text)
+}
+
+// refuseAsOlder is refuse by a release that gives no codes.
+func (x *exchange) refuseAsOlder(status int, text string) {
+	x.Header().Set("Content-Type", "application/json")
+	x.WriteHeader(status)
 	fmt.Fprintf(x, `{"error":%q}`, text)
 }
 

@@ -212,12 +212,12 @@ func TestRC26OlderTarget(t *testing.T) {
 	p.link(func(x *exchange) {
 		switch {
 		case x.req.Header.Get("Content-Encoding") != "", bytes.Contains(x.body, []byte(`"origin"`)), bytes.Contains(x.body, []byte(`"source_`)):
-			x.refuse(400, "invalid json")
+			x.refuseAsOlder(400, "invalid json")
 		case bytes.Count(x.body, []byte("},{")) >= 100:
 			if x.records() > 0 {
 				t.Errorf("a batch of %d records", x.records())
 			}
-			x.refuse(400, "too many messages: more than 100")
+			x.refuseAsOlder(400, "too many messages: more than 100")
 		default:
 			x.pass()
 		}

@@ -75,7 +75,7 @@ var classes = [...]classRow{
 	{TargetHasRemoteChildren, 409, "the target has a remote child of its own, which could make a loop; detach that first"},
 	{TargetReplaced, 409, "the target was deleted and created again, or restored from a backup; resume with accept_target to send to the new one"},
 	{SchemaMismatch, 409, "source and target have different schemas; make them the same"},
-	{RejectedRecord, 409, "the remote or a proxy before it refuses a record; change them so that it passes, or skip it"},
+	{RejectedRecord, 409, "the remote or a proxy before it refuses a record; change them so that it passes, or skip it, but check the target first: one that is too slow to answer, as with a partition down, looks the same"},
 	{RecordTooLarge, 409, "a record is too large for the remote or a proxy before it; raise the limit there, or skip it"},
 	{Encoding, 409, "the remote does not read compressed requests; set its compression to none"},
 }

@@ -228,3 +228,9 @@ func TestREM9AProxyThatAnswersForTheUsers(t *testing.T) {
 		}
 	}
 }
+
+func TestRC22TheAdviceToSkipWarnsOfAnOutage(t *testing.T) {
+	if advice := RejectedRecord.Advice(); !strings.Contains(advice, "check the target") {
+		t.Error(advice)
+	}
+}

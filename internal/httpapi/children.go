@@ -98,7 +98,9 @@ func (a *API) listChildren(c *call, be *Backends) error {
 		return err
 	}
 	view, err := readable(c, be)
-	if err == nil && confirmed {
+	if confirmed && view == nil {
+		err = confirmMissing(c, be)
+	} else if confirmed && err == nil {
 		err = confirm(c, be, view)
 	}
 	if err != nil {
@@ -126,6 +128,14 @@ func confirm(c *call, be *Backends, v *model.TopicView) error {
 	default:
 		return fmt.Errorf("%w: the leader does not confirm topic %q", model.ErrUnavailable, v.Name)
 	}
+}
+
+// confirmMissing is the refusal for a topic that this node lacks: it may only be behind (RC-12).
+func confirmMissing(c *call, be *Backends) error {
+	if is, _ := be.Directory.ConfirmGone(c.req.Context(), c.topic, ""); is == metastore.Gone {
+		return model.ErrTopicNotFound
+	}
+	return fmt.Errorf("%w: the leader does not confirm that topic %q is missing", model.ErrUnavailable, c.topic)
 }
 
 // detachChild serves DELETE /v1/topics/{parent}/children/{child} (DC-1 to DC-15).

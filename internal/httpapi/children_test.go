@@ -133,3 +133,14 @@ func TestRC12AConfirmedListingNeedsTheLeader(t *testing.T) {
 	n.do(t, "GET", at, "").expect(t, 200, "parent_id")
 	n.do(t, "GET", at+"?confirmed=true", "").expect(t, 503, "control_plane_unavailable")
 }
+
+func TestRC12ATopicIsMissingOnlyByTheLeadersWord(t *testing.T) {
+	n := newNode(t, nil)
+	const at = "/v1/topics/p/children"
+	n.do(t, "GET", at+"?confirmed=true", "").expect(t, 404, "not found")
+	if err := n.store.Close(); err != nil {
+		t.Fatal(err)
+	}
+	n.do(t, "GET", at, "").expect(t, 404, "not found")
+	n.do(t, "GET", at+"?confirmed=true", "").expect(t, 503, "control_plane_unavailable")
+}

@@ -437,7 +437,7 @@ paths:
             default: false
         - name: confirmed
           in: query
-          description: answer only once the leader has confirmed that the parent is still this one, else 503
+          description: answer only once the leader has confirmed that the parent is still this one, or that there is none, else 503
           schema:
             type: boolean
             default: false

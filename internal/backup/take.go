@@ -35,11 +35,12 @@ func (t *taker) take(ctx context.Context, head Head) error {
 	if err := cmp.Or(t.out.putJSON(kindHead, head), t.out.to.Flush()); err != nil {
 		return err
 	}
+	members := t.Metadata.Members() // before any wait: a volume may be lost in that
+	for _, m := range members {
+		t.volumes[m.ID] = m.Instance
+	}
 	if err := t.catchUp(ctx, head.Without); err != nil {
 		return err
-	}
-	for _, m := range t.Metadata.Members() {
-		t.volumes[m.ID] = m.Instance
 	}
 	first, _, err := t.Metadata.Contents()
 	if err != nil {
@@ -48,7 +49,7 @@ func (t *taker) take(ctx context.Context, head Head) error {
 	if err := t.eachExtent(ctx, first.Topics, func(r peer.LogRange, x peer.Extent) { t.extents[r] = x }); err != nil {
 		return err
 	}
-	if err := t.copyBacklogs(ctx, head.Without); err != nil {
+	if err := t.copyBacklogs(ctx, members, head.Without); err != nil {
 		return err
 	}
 	all, remote, err := t.Metadata.Contents()
@@ -160,8 +161,9 @@ func (t *taker) eachExtent(ctx context.Context, topics []catalog.TopicContents, 
 	return nil
 }
 
-func (t *taker) copyBacklogs(ctx context.Context, without []string) error {
-	rounds := model.BacklogRoundsOf(t.Metadata.Members())
+// copyBacklogs fails unless the members are still those that the backup began with.
+func (t *taker) copyBacklogs(ctx context.Context, members []model.Member, without []string) error {
+	rounds := model.BacklogRoundsOf(members)
 	for _, m := range slices.Concat(rounds.Leaving, rounds.Staying) {
 		if slices.Contains(without, m.ID) {
 			continue
@@ -171,7 +173,7 @@ func (t *taker) copyBacklogs(ctx context.Context, without []string) error {
 		}
 	}
 	if !rounds.HoldFor(t.Metadata.Members()) {
-		return errors.New("a member came or went while accepted messages were read: take the backup again")
+		return errors.New("a member came or went before all accepted messages were read: take the backup again")
 	}
 	return nil
 }

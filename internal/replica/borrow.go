@@ -66,16 +66,30 @@ func (l *Leader) Borrow(from, until int64) (best commitlog.Chunk, unheard error)
 // those of another copy, which may be about to leave. Only what none gives is passed over.
 func (f *follower) overGap(from int64, next commitlog.Chunk) (commitlog.Chunk, error) {
 	l := f.l
+	l.mu.Lock()
+	open, canWait := next.First() > max(l.lead.Began, l.lead.Committed), l.lead.enough() && !f.counts()
+	l.mu.Unlock()
+	if open {
+		return next, errOpenGap
+	}
+	var unheard error
 	if until := min(next.First(), l.log.HighWatermark(), l.log.Held()); from < until {
-		if lent, unheard := l.Borrow(from, until); len(lent.Frames) > 0 && (lent.First() == from || lent.First() > from && unheard == nil) {
+		var lent commitlog.Chunk
+		if lent, unheard = l.Borrow(from, until); len(lent.Frames) > 0 && (lent.First() == from || lent.First() > from && unheard == nil) {
 			return lent, nil
 		}
 	}
-	if l.withholds(f, from) {
+	switch {
+	case l.withholds(f, from):
 		return next, errGivesWay
+	case canWait:
+		return next, unheard
 	}
 	return next, nil
 }
+
+// errOpenGap: a copy that passed over them would confirm a commit of which it has nothing (RS-2).
+var errOpenGap = errors.New("records that wait for their commit cannot be read back")
 
 // lend asks the copy for committed records, as far as its log is known to be the leader's. With an error
 // it says for how long the copy has been asked in vain.

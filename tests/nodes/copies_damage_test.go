@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/commitlog"
+	"github.com/narad-mq/narad/internal/disktest"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
 )
@@ -136,5 +137,47 @@ func TestRS4aChildrenDoNotPassOverTheEndThatALeaderLost(t *testing.T) {
 		w.nodes[1].restart(func() {})
 		w.nodes[2].restart(func() {})
 		w.delivered(map[int64]bool{}, 1, 2, 3, 4, 5)
+	})
+}
+
+// The leader's disk takes a commit, and for a moment does not give it back.
+func TestRS2NoCopyConfirmsWhatItPassedOver(t *testing.T) {
+	bubble(t, 2, func(t *testing.T, w *world) {
+		w.copies()
+		n := w.nodes[0]
+		w.commit("t", 0, "first")
+		n.fs.Fail(disktest.Rule{Op: disktest.OpRead, Path: "*.log"})
+		time.AfterFunc(time.Second/2, n.fs.ClearRules)
+		w.commit("t", 0, "second")
+		n.kill(1)
+		defer w.watchKills()()
+		pass(5 * time.Second)
+		n.wipe()
+		n.restart(func() {})
+		got := map[int64]bool{}
+		if w.consumeFor(10, got); len(got) != 2 {
+			t.Errorf("got %v", got)
+		}
+	})
+}
+
+func TestRS4bMoveWaitsForTheCopyThatHasWhatIsDamaged(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.twoOfThree()
+		n0 := w.nodes[0]
+		w.commit("t", 0, "first")
+		w.commit("t", 0, payloadAt(1))
+		w.commit("t", 0, "last")
+		n0.restart(func() { n0.damage([]int64{1}) })
+		w.link("n0", "n1", fault{refuse: true})
+		w.wish(0, "n0", "n2")
+		pass(time.Second / 2)
+		w.link("n0", "n1", fault{})
+		pass(time.Minute)
+		w.nodes[1].stop()
+		got := map[int64]bool{}
+		if w.consumeFor(5, got); len(got) != 3 {
+			t.Errorf("got %v", got)
+		}
 	})
 }

@@ -154,6 +154,9 @@ func (e *Engine) measure(l *peer.CursorLag, parent, child *model.TopicView) bool
 		return false
 	}
 	l.HighWatermark = high
+	if high == 0 { // nothing to copy; a log lost with its directory rewinds no cursor before its next commit
+		l.Next = 0
+	}
 	if l.Remote != nil {
 		if frontier, err := e.opts.Remote.FirstUnsettled(parent, p); err == nil {
 			l.Remote.AckFrontier = &frontier

@@ -207,7 +207,7 @@ func (c *cursor) step(ctx context.Context) (pauseKind, error) {
 	}
 	caughtUp := exact && next >= high
 	if !c.mine && next > 0 {
-		if moved, err := c.rewound(caughtUp); moved || err != nil {
+		if moved, err := c.rewound(exact && next == high); moved || err != nil {
 			return pauseKind{}, err
 		}
 	}

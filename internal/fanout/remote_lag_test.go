@@ -31,3 +31,18 @@ func TestRC12ACursorBeyondItsLogIsNotCaughtUp(t *testing.T) {
 		}
 	}
 }
+
+func TestFO16AnIdleLogThatWasLostHasNoLag(t *testing.T) {
+	for name, left := range map[string][]string{"all of it": nil, "its end": {"old"}} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, withRemote(target(func([]string) bool { return true })))
+			r.topic("p", 1)
+			if left != nil {
+				r.commit("p", 0, left...)
+				r.reopen()
+			}
+			r.attachRemote(2)
+			r.caughtUp("p", "c")
+		})
+	}
+}

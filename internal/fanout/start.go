@@ -113,8 +113,8 @@ func Rewind(fsys disk.FS, dir string, partition int, child *model.Topic, end int
 }
 
 // rewound has a cursor without a file take the one that Rewind has written since it began, if any.
-func (c *cursor) rewound(caughtUp bool) (bool, error) {
-	if !caughtUp { // the log has to be opened first, or the anchor may overwrite what Rewind writes then
+func (c *cursor) rewound(atEnd bool) (bool, error) {
+	if !atEnd { // Rewind runs when the log is opened: an idle one never would be, and an anchor must not come first
 		_, err := c.peek(c.next.Load())
 		_, aged := errors.AsType[*model.AgedOutError](err)
 		if _, unread := errors.AsType[*commitlog.ReadError](err); err != nil && !aged && !unread {

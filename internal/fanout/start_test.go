@@ -13,8 +13,7 @@ import (
 func TestFO16ALogThatBeginsAnewIsCopied(t *testing.T) {
 	for name, meanwhile := range map[string]func(*rig){
 		"its cursor waits at the attach point": func(r *rig) {
-			p, _ := r.rep.Topic("p")
-			r.pump(func() bool { l := r.e.Reports(r.t.Context(), p)["c"][0]; return l != nil && l.Next == 2 }, "the cursor has begun")
+			r.caughtUp("p", "c")
 			r.commit("p", 0, "a", "b", "c")
 		},
 		"it is past the attach point before its cursor begins": func(r *rig) {

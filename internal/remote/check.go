@@ -13,6 +13,7 @@ import (
 
 const (
 	checkTimeMax   = 12 * time.Second // of one node's check
+	usersTimeMax   = 3 * time.Second  // of its question for the users, which a proxy may leave unanswered
 	certWarnBefore = 14 * 24 * time.Hour
 )
 
@@ -138,7 +139,7 @@ func (r *Registry) checkHere(ctx context.Context, q peer.RemoteQuestion) (Verdic
 		}
 	}
 	warn(target.ID == "", "the target has no id: it would go unnoticed if it were deleted and created again")
-	warn(!noAdmin, "a proxy answers for the remote's users: make sure that the remote's user is no admin there")
+	warn(!noAdmin, "the remote itself does not answer for its users, as behind a proxy: make sure that the remote's user is no admin there")
 	warn(!can.Origins, "the remote runs an older release: it stores a record twice that is sent again after a failure")
 	warn(q.Source != "" && !source.hasSchema() && target.hasSchema(), "the target has a schema and the source has none: a record that does not fit stops the link")
 	warn(!conn.CertNotAfter.IsZero() && conn.CertNotAfter.Sub(r.opts.Clock.Now()) < certWarnBefore, "the remote's certificate expires within 14 days")

@@ -234,3 +234,23 @@ func TestRC22TheAdviceToSkipWarnsOfAnOutage(t *testing.T) {
 		t.Error(advice)
 	}
 }
+
+func TestREM9NoAnswerForTheUsersIsAWarning(t *testing.T) {
+	g := newRig(t)
+	for _, hangs := range []bool{false, true} {
+		g.serve(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path != usersPath {
+				olderRelease{}.ServeHTTP(w, r)
+				return
+			}
+			if hangs {
+				g.clk.Advance(checkTimeMax / 4)
+				<-r.Context().Done()
+			}
+			panic(http.ErrAbortHandler)
+		})
+		if v := g.check(); v.Class != "" || !strings.Contains(strings.Join(v.Warnings, ""), "admin") {
+			t.Errorf("hangs %t: %q with %q, want a pass that warns", hangs, v.Class, v.Warnings)
+		}
+	}
+}

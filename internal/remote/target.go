@@ -221,9 +221,24 @@ func (c *Client) wantsPassword(ctx context.Context, topic string) error {
 	}
 }
 
-// noAdmin asks for what only an admin gets. It is not sure if a proxy answers in the remote's place.
+// noAdmin asks for what only an admin gets. It is not sure if a proxy answers in the remote's place, or
+// nothing does.
 func (c *Client) noAdmin(ctx context.Context) (sure bool, err error) {
-	a, err := c.do(ctx, request{path: usersPath})
+	brief, cancel := context.WithCancel(ctx)
+	defer cancel()
+	timer := c.registry.opts.Clock.NewTimer(usersTimeMax)
+	defer timer.Stop()
+	go func() {
+		select {
+		case <-timer.C():
+			cancel()
+		case <-brief.Done():
+		}
+	}()
+	a, err := c.do(brief, request{path: usersPath})
+	if ClassOf(err) == Unavailable && ctx.Err() == nil && c.life.Err() == nil {
+		return false, nil
+	}
 	if err != nil {
 		return false, err
 	}

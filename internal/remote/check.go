@@ -17,6 +17,9 @@ const (
 	certWarnBefore = 14 * 24 * time.Hour
 )
 
+// mayBeAdmin is the one warning that a blind check gives too: it is only of a Narad that took the password.
+const mayBeAdmin = "the remote itself does not answer for its users, as behind a proxy: make sure that the remote's user is no admin there"
+
 // CheckRequest asks whether a topic of a remote can take records.
 type CheckRequest struct {
 	Remote, Topic string
@@ -74,7 +77,10 @@ func (r *Registry) Check(ctx context.Context, req CheckRequest) (Verdict, error)
 	}
 	v.fold(rec)
 	if r.guard.blind() {
-		v.Warnings, v.Capabilities = nil, nil
+		warns := slices.Contains(v.Warnings, mayBeAdmin)
+		if v.Warnings, v.Capabilities = nil, nil; warns {
+			v.Warnings = []string{mayBeAdmin}
+		}
 		for i := range v.Checks {
 			v.Checks[i].TargetID, v.Checks[i].Connection = "", Connection{}
 		}
@@ -139,7 +145,7 @@ func (r *Registry) checkHere(ctx context.Context, q peer.RemoteQuestion) (Verdic
 		}
 	}
 	warn(target.ID == "", "the target has no id: it would go unnoticed if it were deleted and created again")
-	warn(!noAdmin, "the remote itself does not answer for its users, as behind a proxy: make sure that the remote's user is no admin there")
+	warn(!noAdmin, mayBeAdmin)
 	warn(!can.Origins, "the remote runs an older release: it stores a record twice that is sent again after a failure")
 	warn(q.Source != "" && !source.hasSchema() && target.hasSchema(), "the target has a schema and the source has none: a record that does not fit stops the link")
 	warn(!conn.CertNotAfter.IsZero() && conn.CertNotAfter.Sub(r.opts.Clock.Now()) < certWarnBefore, "the remote's certificate expires within 14 days")

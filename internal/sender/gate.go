@@ -30,6 +30,9 @@ type gate struct {
 	until    time.Time // no probe before
 	failures int       // in a row
 	closings atomic.Int64
+
+	// A check has passed after a proxy's 401 to the probe, and no probe since: that proxy goes by the path.
+	byPath atomic.Bool
 }
 
 func newGate(o *Options, c *remote.Client) *gate {
@@ -61,7 +64,7 @@ func (g *gate) reopen(ctx context.Context, asked bool, check func() error) error
 		release()
 		return cause
 	}
-	err := g.ping(ctx)
+	err := g.ask(ctx)
 	if isDown(err) && !byProxy(err) {
 		g.closeIfDown(ctx, err, err)
 		release()
@@ -81,10 +84,22 @@ func (g *gate) reopen(ctx context.Context, asked bool, check func() error) error
 	case stateOf(err) == State(remote.Unavailable), remote.ClassOf(err) == remote.AuthFailed:
 		g.closeIfDown(ctx, probe, err)
 	default:
+		if err == nil && proxys401(probe) {
+			g.byPath.Store(true)
+		}
 		g.openUnlessClosed(closings)
 	}
 	if held() {
 		release()
+	}
+	return err
+}
+
+// ask makes the probe.
+func (g *gate) ask(ctx context.Context) error {
+	err := g.ping(ctx)
+	if err == nil {
+		g.byPath.Store(false)
 	}
 	return err
 }
@@ -97,7 +112,7 @@ func (g *gate) judge(ctx context.Context, err error) error {
 	} else if isDown(err) && g.probe.TryAcquire(1) { // else another link is finding out
 		defer g.probe.Release(1)
 		if g.isOpen() {
-			g.closeIfDown(ctx, g.ping(ctx), err)
+			g.closeIfDown(ctx, g.ask(ctx), err)
 		}
 	}
 	return err
@@ -108,6 +123,7 @@ func (g *gate) judge(ctx context.Context, err error) error {
 func (g *gate) closeIfDown(ctx context.Context, probe, check error) {
 	switch {
 	case !isDown(probe) || ctx.Err() != nil:
+	case g.byPath.Load() && proxys401(probe) && proxys401(check): // the link backs off by itself
 	case byProxy(probe):
 		g.close(check)
 	default:
@@ -122,8 +138,10 @@ func isDown(err error) bool {
 
 // failsAll reports whether a failure for one topic is one for all. A proxy's 401 may be for that path alone.
 func failsAll(err error) bool {
-	return stateOf(err).ofRemote() && (remote.ClassOf(err) != remote.AuthFailed || !byProxy(err))
+	return stateOf(err).ofRemote() && !proxys401(err)
 }
+
+func proxys401(err error) bool { return remote.ClassOf(err) == remote.AuthFailed && byProxy(err) }
 
 func byProxy(err error) bool {
 	f, ok := errors.AsType[*remote.Failure](err)

@@ -192,3 +192,23 @@ func TestRC25AProxys401ForOneTopicLeavesTheGateOpen(t *testing.T) {
 type noMembers struct{ Replica }
 
 func (noMembers) Members() []model.Member { return nil }
+
+func TestRC25AProxyThatListsPathsHoldsUpOnlyTheUnlistedLink(t *testing.T) {
+	foreign := &remote.Failure{Class: remote.AuthFailed, ByProxy: true}
+	clk := clock.NewFake(time.Unix(1e9, 0))
+	g := &gate{opts: &Options{Clock: clk, Replica: noMembers{}}, probe: semaphore.NewWeighted(1)}
+	for i, step := range []struct {
+		probe, check error
+		open         bool
+	}{
+		{foreign, foreign, false}, {foreign, nil, true}, {foreign, foreign, true},
+		{foreign, &remote.Failure{Class: remote.AuthFailed}, false}, // Narad's own
+		{nil, nil, true}, {foreign, foreign, false}, // the probe got through, so its 401 counts again
+	} {
+		clk.Advance(stallRetry)
+		g.ping = func(context.Context) error { return step.probe }
+		if _ = g.try(t.Context(), false, func() error { return step.check }); g.isOpen() != step.open {
+			t.Fatalf("step %d: open %t", i, g.isOpen())
+		}
+	}
+}

@@ -328,7 +328,7 @@ func recoverFromOne(t *testing.T, compacted bool) {
 	}
 	err = old.transport.AppendEntries(raft.ServerID(c.nodes[lead].id), raft.ServerAddress(c.addr(lead)), &raft.AppendEntriesRequest{
 		RPCHeader: raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(c.nodes[b].id), Addr: old.transport.EncodePeer("", raft.ServerAddress(c.addr(b)))},
-		Term:      1000,
+		Term:      1000, LeaderCommitIndex: 1, // no heartbeat: of a node that does not lead, that is not even sent
 	}, &raft.AppendEntriesResponse{})
 	if err == nil || s.raft.CurrentTerm() >= 1000 {
 		t.Errorf("a former member's word reached the raft of the recovered cluster: %v", err)

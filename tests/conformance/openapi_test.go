@@ -377,6 +377,7 @@ var notHere = []unshown{
 	{`^Status\.degraded`, "needs expired Raft TLS"},
 	{`^(PATCH|DELETE) /v1/remotes/\S+ (409|412)$|/reencrypt-remotes 409$|^Reencrypted\.failed\[`, "needs a change under the request, or of the nodes' secrets"},
 	{`^RemoteList\.(lingering|not_answering)`, "needs a member that is cut off"},
+	{`^(Topic\.|Children\.parent_)restore_id$`, "needs a cluster that was restored"},
 	{`\.server_cert_not_after$`, "needs a remote with TLS"},
 }
 

@@ -173,7 +173,7 @@ var remoteChildChecks = map[string]check{
 			p.Errorf("%+v", c)
 		}
 		reader := p.newUser(m.source, grant("consume", "conformance-*"))
-		for _, line := range []string{childrenLine("GET", m.topic), "GET /v1/topics/" + m.child} {
+		for _, line := range []string{childrenLine("GET", m.topic), childrenLine("GET", m.topic) + "?confirmed=true", "GET /v1/topics/" + m.child} {
 			if a := p.ask(reader, line, "").is(200, "…"); strings.Contains(a.body, `_by"`) || strings.Contains(a.body, "start_offset") {
 				a.fatalf("want no user and no partition")
 			}

@@ -113,11 +113,11 @@ type Silence struct{ number uint64 }
 
 // InTouch reports whether this node has heard from the others all the time since it last
 // caught up with them. It is false only where asking them may help: not on a node that never
-// heard from any, nor on one that is cut off, once it knows.
+// heard from any, nor on one that is cut off, once it knows and until it is told of more.
 func (c *Contact) InTouch() (Silence, bool) {
 	last := c.last.Load()
 	number := c.silences.Load()
-	if last == 0 || last == c.cutOff.Load() && !c.StandsStill() {
+	if last == 0 || last == c.cutOff.Load() && c.Behind() == 0 {
 		return Silence{}, true
 	}
 	return Silence{number}, number == c.caughtUp.Load() && c.now()-last <= int64(silenceMax)

@@ -135,3 +135,17 @@ func TestRS8OldMessagesDoNotCount(t *testing.T) {
 	w.recordHeartbeat("b", "b:1", sent, nil)
 	follows(false, "an answer that waited here")
 }
+
+// Heartbeats may be back seconds before the entries that a node has missed.
+func TestIsolationEndsWithWordOfWhatWasMissed(t *testing.T) {
+	clk := clock.NewFake(time.Unix(1000, 0))
+	w := newTransport(Options{Clock: clk, Shows: func(index uint64) bool { return index <= 1 }})
+	w.observe(&raft.AppendEntriesRequest{LeaderCommitIndex: 1})
+	clk.Advance(2 * silenceMax)
+	w.contact.CutOff()
+	w.observe(&raft.AppendEntriesRequest{LeaderCommitIndex: 2})
+	clk.Advance(time.Millisecond)
+	if _, ok := w.contact.InTouch(); ok {
+		t.Error("it goes by what it knows, and so is ready, although it was told of more")
+	}
+}

@@ -107,6 +107,8 @@ func TestParkedConsumersCostNothing(t *testing.T) {
 	}
 	testutil.Eventually(t, patience, func() bool { return inFlight(node) == parked }, "all consumers to be parked")
 	grown := p.rss() - before
+	// A garbage collection that the last of them began is the cost of their coming, not of their waiting.
+	testutil.Eventually(t, patience, func() bool { return p.cpuOver(time.Second/2) < 10*time.Millisecond }, "the node to come to rest")
 	used := p.cpuOver(parkedWindow)
 	share := used.Seconds() / parkedWindow.Seconds()
 	t.Logf("%d parked consumers: %.2f %% of a core over %v, %s of memory (%d bytes each), %d descriptors",

@@ -30,7 +30,9 @@ type Leader struct {
 	soon    atomic.Bool  // there will be news in a moment
 	appends atomic.Int64 // since when a commit is on its way to this node's disk, Unix ms; 0 = none is
 
-	locating sync.Mutex // held while a copy's log is held against this one; taken before mu
+	// locating holds one while a copy's log is held against this one; taken before mu. It is no mutex because
+	// to wait for it is to wait for another node.
+	locating chan struct{}
 
 	marking sync.Mutex    // held while the directory is marked as recovered
 	marked  atomic.Uint64 // with which epoch it was
@@ -57,7 +59,7 @@ type Leader struct {
 // a change may have been proposed that nobody here knows of: by the process before this one, or by
 // an earlier leader of the partition, which raises it at its end.
 func (n *Node) Lead(key model.PartitionKey, id model.Incarnation, since *atomic.Uint64, dir string, log *commitlog.Log, handOver func(l *Leader, to string)) (*Leader, error) {
-	l := &Leader{n: n, key: key, id: id, since: since, dir: dir, log: log, handOver: handOver}
+	l := &Leader{n: n, key: key, id: id, since: since, dir: dir, log: log, handOver: handOver, locating: make(chan struct{}, 1)}
 	l.moved.L = &l.mu
 	l.lead = Lead{Self: n.opts.Self, Confirmed: l.confirmed, Silent: l.silent}
 	l.Update()

@@ -26,8 +26,8 @@ func (l *Leader) endsAt(p commitlog.Place) bool { return p == l.log.Place() && l
 // the disk and for the copy.
 func (f *follower) locate(a *peer.CopyAnswer) (cut *commitlog.Place, err error) {
 	l := f.l
-	l.locating.Lock()
-	defer l.locating.Unlock()
+	l.locating <- struct{}{}
+	defer func() { <-l.locating }()
 	mine, err := l.segmentsTo(a.Segments)
 	if err != nil {
 		return nil, err

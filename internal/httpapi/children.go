@@ -120,13 +120,13 @@ func (a *API) listChildren(c *call, be *Backends) error {
 
 // confirm has the leader say that a topic still is this one: a node that is cut off goes by what it knows.
 func confirm(c *call, be *Backends, v *model.TopicView) error {
-	switch is, _ := be.Directory.ConfirmGone(c.req.Context(), v.Name, v.ID); is { // whatever failed, the answer is the same
+	switch is, err := be.Directory.ConfirmGone(c.req.Context(), v.Name, v.ID); is {
 	case metastore.Live:
 		return nil
 	case metastore.Gone:
 		return model.ErrTopicNotFound
 	default:
-		return fmt.Errorf("%w: the leader does not confirm topic %q", model.ErrUnavailable, v.Name)
+		return fmt.Errorf("%w: the leader does not confirm topic %q: %s", model.ErrUnavailable, v.Name, fmt.Sprint(err)) // not wrapped: whatever failed, the answer is the same
 	}
 }
 

@@ -14,6 +14,9 @@ import (
 // currentPoll is how often a node that never was current asks itself whether it is.
 const currentPoll = 50 * time.Millisecond
 
+// applyWaitMax is how long a question to the leader waits for this replica to apply what it was told of.
+const applyWaitMax = time.Second
+
 // quietScanMax bounds the log entries AppliedCaughtUp looks at in one call. What it
 // has looked at is remembered, so a longer run is passed in several calls.
 const quietScanMax = 4096
@@ -32,24 +35,48 @@ type LeaderReader interface {
 // 5 s, and its state machine holds everything the node knows to be committed. It
 // does not make a new leader's state an authority: only Barrier does.
 func (s *Store) AppliedCaughtUp() error {
-	if err := s.Err(); err != nil {
+	committed, err := s.knownCommitted()
+	if err != nil {
 		return err
+	}
+	return s.holds(committed)
+}
+
+// knownCommitted is the newest index that a leader has lately told this node of.
+func (s *Store) knownCommitted() (uint64, error) {
+	if err := s.Err(); err != nil {
+		return 0, err
 	}
 	leader, _ := s.Leader()
 	committed := s.transport.LeaderCommit()
 	switch {
 	case leader == "":
-		return fmt.Errorf("%w: no raft leader known", ErrNotCurrent)
+		return 0, fmt.Errorf("%w: no raft leader known", ErrNotCurrent)
 	case s.IsLeader():
 		committed = s.raft.CommitIndex()
 	default:
 		last := s.raft.LastContact()
 		if since := s.clock.Now().Sub(last); last.IsZero() || since > contactMax {
-			return fmt.Errorf("%w: last raft leader contact %s ago", ErrNotCurrent, since.Round(time.Millisecond))
+			return 0, fmt.Errorf("%w: last raft leader contact %s ago", ErrNotCurrent, since.Round(time.Millisecond))
 		}
 	}
 	if committed == 0 {
-		return fmt.Errorf("%w: no commit index heard yet", ErrNotCurrent)
+		return 0, fmt.Errorf("%w: no commit index heard yet", ErrNotCurrent)
+	}
+	return committed, nil
+}
+
+// becomeCurrent is AppliedCaughtUp as of the call, with a moment to apply what has just arrived: while
+// the metadata changes, a sound follower is an entry behind much of the time.
+func (s *Store) becomeCurrent(ctx context.Context) error {
+	committed, err := s.knownCommitted()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, applyWaitMax)
+	defer cancel()
+	if s.ReachTold(ctx) == nil {
+		return nil
 	}
 	return s.holds(committed)
 }
@@ -189,8 +216,10 @@ func (s *Store) ConfirmLink(ctx context.Context, parent, child, epoch string) (C
 // confirm compares a topic as the leader has it. A replica that is not current does not ask;
 // a follower asks the leader; the leader passes a barrier and reads its state after it.
 func (s *Store) confirm(ctx context.Context, name string, same func(now model.Topic, exists bool) bool) (Confirmation, error) {
-	if err := s.AppliedCaughtUp(); err != nil && !s.IsLeader() {
-		return Unknown, err
+	if !s.IsLeader() {
+		if err := s.becomeCurrent(ctx); err != nil {
+			return Unknown, err
+		}
 	}
 	if !s.CaughtUp() { // until then it may be the metadata of another cluster
 		return Unknown, fmt.Errorf("%w: not since the start", ErrNotCurrent)

@@ -50,7 +50,7 @@ func TestClusterLaggingReplicaConfirmsNothing(t *testing.T) {
 	s := c.nodes[i].store
 	c.propose(i, linked("gone", idA, nil, nil))
 	c.converge()
-	narad.Eventually(t, clusterWait, func() bool { return s.AppliedCaughtUp() == nil }, "the follower to be current")
+	must(t, s.WaitReady(short(t, clusterWait)))
 	release := c.block(i)
 	c.propose(leader, catalog.RemoveTopic{Name: "gone", ID: idA})
 	narad.Eventually(t, clusterWait, func() bool { return errors.Is(s.AppliedCaughtUp(), ErrNotCurrent) }, "the follower to know that it lags")
@@ -62,13 +62,9 @@ func TestClusterLaggingReplicaConfirmsNothing(t *testing.T) {
 	narad.Eventually(t, clusterWait, func() bool { return s.AppliedCaughtUp() == nil }, "the follower to be current again")
 	confirm := func(id model.Incarnation, want Confirmation) {
 		t.Helper()
-		c.eventually(func() error { // an index heard in between makes it unsure for a moment
-			got, err := s.ConfirmGone(context.Background(), "gone", id)
-			if err == nil && got != want {
-				t.Errorf("%q is %s, want %s", id, got, want)
-			}
-			return err
-		}, "the leader's word")
+		if got, err := s.ConfirmGone(context.Background(), "gone", id); got != want {
+			t.Errorf("%q is %s, want %s: %v", id, got, want, err)
+		}
 	}
 	confirm(idA, Gone)
 	confirm("", Gone)
@@ -77,6 +73,29 @@ func TestClusterLaggingReplicaConfirmsNothing(t *testing.T) {
 	confirm(idA, Gone)
 	confirm(idB, Live)
 	confirm("", Live)
+}
+
+// To be applying what has just arrived is not to lag.
+func TestClusterFollowerConfirmsWhileTheMetadataChanges(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, nil)
+	i, leader := c.follower(), c.waitLeader()
+	s := c.nodes[i].store
+	c.propose(leader, linked("kept", idA, nil, nil))
+	c.converge()
+	must(t, s.WaitReady(short(t, clusterWait)))
+	release := c.block(i)
+	c.propose(leader, linked("other", idB, nil, nil))
+	narad.Eventually(t, clusterWait, func() bool { return errors.Is(s.AppliedCaughtUp(), ErrNotCurrent) }, "the follower to be an entry behind")
+	released := make(chan struct{})
+	time.AfterFunc(applyWaitMax/20, func() {
+		release()
+		close(released)
+	})
+	if got, err := s.ConfirmGone(context.Background(), "kept", idA); got != Live {
+		t.Errorf("it says %s, %v", got, err)
+	}
+	<-released
 }
 
 // Without contact a replica knows nothing, however well its own figures agree; and

@@ -49,6 +49,7 @@ type follower struct {
 	skips     bool              // that step goes without a file that cannot be read
 	unread    int               // how often in a row it was told so
 	sums      map[string]uint32 // of the files it has; the link's while busy
+	overdue   *peer.CopyStep    // made when its request had gone, so it goes with the next; the link's while busy
 	outage    outage            // zero = it answered the last read
 }
 
@@ -141,6 +142,17 @@ func (f *follower) step(hurry bool) (s peer.CopyStep, ok bool, err error) {
 		s.Files, f.sums, f.telling = nil, nil, f.told
 	}
 	return s, err == nil, err
+}
+
+// takeOverdue is the step that missed its request, if the copy still is one of this stint.
+func (f *follower) takeOverdue() (s peer.CopyStep, ok bool) {
+	if f.overdue == nil {
+		return s, false
+	}
+	s, f.overdue = *f.overdue, nil
+	f.l.mu.Lock()
+	defer f.l.mu.Unlock()
+	return s, f.l.ended == nil && !f.gone
 }
 
 // answered takes what became of a step and reports whether the copy is to be left alone for

@@ -110,6 +110,9 @@ const readMax = time.Second
 // step is the next one of a follower. The records that commits wait for were written a moment ago; all else is
 // read from the disk, and if that hangs the follower comes back by itself, and holds up no other.
 func (k *link) step(f *follower, q *queue) (s peer.CopyStep, ok bool, err error) {
+	if s, ok = f.takeOverdue(); ok {
+		return s, true, nil
+	}
 	if q == &k.live {
 		if s, ok, err = f.step(true); !errors.Is(err, errSlow) {
 			return s, ok, err
@@ -127,7 +130,10 @@ func (k *link) step(f *follower, q *queue) (s peer.CopyStep, ok bool, err error)
 		select {
 		case made <- s:
 		case <-late:
-			if f.sums = nil; s.ok || s.err != nil {
+			if s.ok {
+				f.overdue = &s.CopyStep // made anew it would be as late
+			}
+			if s.ok || s.err != nil {
 				k.rest(f)
 			}
 		}

@@ -181,3 +181,23 @@ func TestRS4bMoveWaitsForTheCopyThatHasWhatIsDamaged(t *testing.T) {
 		}
 	})
 }
+
+// What took longer to get than other copies wait for is sent all the same.
+func TestRS4bMoveEndsWithASlowLender(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.twoOfThree()
+		n0 := w.nodes[0]
+		w.commit("t", 0, "first")
+		w.commit("t", 0, payloadAt(1))
+		w.commit("t", 0, "last")
+		n0.restart(func() { n0.damage([]int64{1}) })
+		w.link("n0", "n1", fault{delay: 1200 * time.Millisecond})
+		w.wish(0, "n0", "n2")
+		w.settled(time.Minute)
+		w.nodes[1].stop()
+		got := map[int64]bool{}
+		if w.consumeFor(5, got); len(got) != 3 {
+			t.Errorf("got %v", got)
+		}
+	})
+}

@@ -134,7 +134,7 @@ func memberIDs(members []client.Member) string {
 }
 
 // decommissionAll has the members set out together, so that nothing moves from one of them to the
-// next. If one is refused, those before it stay after all.
+// next. If one is refused or its answer lost, all stay after all.
 func decommissionAll(ctx context.Context, cl *client.Client, members []client.Member) error {
 	var begun []string
 	for _, m := range slices.Backward(members) {
@@ -142,6 +142,9 @@ func decommissionAll(ctx context.Context, cl *client.Client, members []client.Me
 			continue
 		}
 		if err := cl.Decommission(ctx, m.ID, false); err != nil {
+			if client.Uncertain(err) {
+				begun = append(begun, m.ID)
+			}
 			for _, id := range begun {
 				err = errors.Join(err, cl.AbortDecommission(ctx, id))
 			}

@@ -55,6 +55,30 @@ func TestDEP6AMemberThatJoinsMeanwhileLeavesToo(t *testing.T) {
 	}
 }
 
+func TestDEP6AMemberWhoseAnswerWasLostStaysToo(t *testing.T) {
+	var mu sync.Mutex // guards leaving
+	leaving := map[string]bool{}
+	cl, err := client.New(listing(t, func(r *http.Request) string {
+		mu.Lock()
+		defer mu.Unlock()
+		id := strings.Split(r.URL.Path, "/")[4]
+		if leaving[id] = r.Method == http.MethodPost; leaving["narad-3"] && id == "narad-3" {
+			panic(http.ErrAbortHandler)
+		}
+		return ""
+	}))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer cl.Close()
+	err = decommissionAll(t.Context(), cl, []client.Member{{ID: "narad-3"}, {ID: "narad-4"}})
+	mu.Lock()
+	defer mu.Unlock()
+	if err == nil || len(leaving) != 2 || leaving["narad-3"] || leaving["narad-4"] {
+		t.Errorf("%v; leaving: %v", err, leaving)
+	}
+}
+
 func TestDEP7OthersAreAskedAfterAListThatIsNotCurrent(t *testing.T) {
 	const none, three = `{"id":"narad-0","status":"unknown"}`, `{"id":"narad-3","status":"unknown"}`
 	for name, c := range map[string]struct {

@@ -34,22 +34,19 @@ func (l *Log) Append(recs []Record) (first int64, err error) {
 }
 
 // Advance moves the high watermark up to an offset, as far as there are records, and announces
-// it. It never moves back, nor on a closed log.
+// it. It never moves back, nor on a closed log. It waits for no disk, and is not for the time of a Cut.
 func (l *Log) Advance(to int64) {
-	l.write.Lock()
-	defer l.write.Unlock()
 	if !l.closed.Load() {
 		l.advance(min(to, l.next.Load()))
 	}
 }
 
 func (l *Log) advance(to int64) {
-	if to <= l.hwm.Load() {
-		return
+	for was := l.hwm.Load(); was < to; was = l.hwm.Load() {
+		if l.hwm.CompareAndSwap(was, to) {
+			l.opt.Changed()
+		}
 	}
-	l.hwm.Store(to)
-	l.tail.vouched = false
-	l.opt.Changed()
 }
 
 // Begin has new frames carry epoch, or that of the newest frame if it is higher. With fresh the
@@ -259,7 +256,7 @@ func (l *Log) persist(buf []byte) error {
 
 func (l *Log) releaseHWM() error {
 	began := l.opt.Clock.Now()
-	l.tail.vouched = false
+	l.tail.vouched = 0
 	err := releaseHWM(l.opt.FS, l.opt.Dir)
 	l.tail.released = err == nil
 	l.series.hwmPersisted(l.opt.Clock.Now().Sub(began), err)

@@ -66,7 +66,7 @@ type Log struct {
 
 	lender atomic.Pointer[Lender] // nil = there are no other copies
 
-	write sync.Mutex // serialises whatever changes files or the high watermark; held across I/O; guards tail
+	write sync.Mutex // serialises whatever changes files; held across I/O; guards tail
 	tail  tail
 
 	sweep   sync.Mutex // one Sweep or DropBefore at a time; guards what follows
@@ -87,7 +87,7 @@ type tail struct {
 	floor    int64     // newest commit time known, Unix milliseconds
 	taken    bool      // floor does not know the newest records: they came from another node
 	entered  bool      // the active segment's file exists and its directory entry is durable
-	vouched  bool      // the hwm file holds the high watermark
+	vouched  int64     // the high watermark that the hwm file stands for; 0 = none
 	released bool      // the hwm file is known to be durably empty
 	poison   error     // the failed fsync, wrapped: the active segment's file takes nothing more
 	rested   time.Time // when a poisoned log may go on in another file
@@ -220,7 +220,7 @@ func (l *Log) Close() error {
 // nothing: what its last commit left on the disk, only the next open can tell. Nor does one with
 // records behind its high watermark: another node may have committed them.
 func (l *Log) storeHWM() error {
-	if hwm := l.hwm.Load(); l.tail.vouched || l.tail.poison != nil || hwm == 0 || hwm < l.next.Load() {
+	if hwm := l.hwm.Load(); l.tail.vouched == hwm || l.tail.poison != nil || hwm == 0 || hwm < l.next.Load() {
 		return nil
 	}
 	began := l.opt.Clock.Now()

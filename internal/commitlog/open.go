@@ -71,7 +71,7 @@ func (l *Log) recover() error {
 	// A process may have died between its first commit and the release of the file: that was
 	// visible, and the file says where the log ended before.
 	b.vouched = b.vouched && l.view.active().idx.scanned.base <= b.value
-	l.tail.vouched, l.tail.released = b.vouched, b.missing
+	l.tail.released = b.missing
 	visible := b.value
 	if !b.vouched {
 		visible = max(visible, l.opt.Reached())
@@ -83,6 +83,9 @@ func (l *Log) recover() error {
 		l.hwm.Store(max(visible, a.base, a.idx.appended.base))
 	} else {
 		l.hwm.Store(l.next.Load())
+	}
+	if b.vouched {
+		l.tail.vouched = l.hwm.Load()
 	}
 	if ids, err := l.Segments(1); err == nil && len(ids) > 0 {
 		l.view.salt = ids[0].Salt // of an earlier segment when the newest is empty

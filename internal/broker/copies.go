@@ -72,6 +72,9 @@ func (b *Broker) copyStep(s *peer.CopyStep) peer.CopyAnswer {
 	if replica.HandsOver(s) && !b.opts.Replicas.InTouch() {
 		return peer.CopyAnswer{Status: peer.CopyAlone}
 	}
+	if replica.HandsOver(s) && b.opts.Replicas.Ails() {
+		return peer.CopyAnswer{Status: peer.CopyUnable}
+	}
 	return c.Take(s)
 }
 

@@ -26,7 +26,7 @@ func (b *Broker) HaltWith(halt func(topic string, p int) (resume func())) { b.ha
 
 // handOver gives the lead of an open partition to its copy on another node. Consumers and
 // producers wait for a moment; what is leased stays leased (RS-9).
-func (b *Broker) handOver(t *topic, pt *partition.Partition, to string) {
+func (b *Broker) handOver(t *topic, pt *partition.Partition, to string) (moved bool) {
 	began := b.opts.Clock.Now()
 	if halt := b.halt.Load(); halt != nil {
 		defer (*halt)(pt.Key().Topic, pt.Key().Partition)()
@@ -39,12 +39,25 @@ func (b *Broker) handOver(t *topic, pt *partition.Partition, to string) {
 		if !errors.Is(err, model.ErrLogClosed) {
 			b.logger.Info("partition is not handed over yet", "topic", key.Topic, "partition", key.Partition, "to", to, "err", err)
 		}
-		return
+		return false
 	}
 	b.metrics.handedOver.Inc()
 	b.logger.Debug("partition handed over", "topic", key.Topic, "partition", key.Partition, "to", to, "took", b.opts.Clock.Now().Sub(began))
 	if err := b.leave(t, t.slot(key.Partition), pt); err != nil {
 		b.logger.Warn("close the log of a partition that was handed over", "topic", key.Topic, "partition", key.Partition, "err", err)
+	}
+	return true
+}
+
+// handOverToAny tries each able copy in sync once: the first may have died a moment ago.
+func (b *Broker) handOverToAny(ctx context.Context, t *topic, pt *partition.Partition, set *model.ReplicaSet, able func(node string) bool) {
+	defer context.AfterFunc(ctx, func() { pt.Leader().End(model.ErrShuttingDown) })()
+	for tried := map[string]bool{}; ctx.Err() == nil; {
+		to, ok := replica.Successor(set, func(node string) bool { return able(node) && !tried[node] })
+		if !ok || b.handOver(t, pt, to) {
+			return
+		}
+		tried[to] = true
 	}
 }
 
@@ -83,8 +96,7 @@ func (b *Broker) HandOverAll(ctx context.Context, views iter.Seq[*model.TopicVie
 					return
 				}
 				if pt := t.open(p); pt != nil && pt.Leader() != nil {
-					defer context.AfterFunc(ctx, func() { pt.Leader().End(model.ErrShuttingDown) })()
-					b.handOver(t, pt, to)
+					b.handOverToAny(ctx, t, pt, set, able)
 				}
 			})
 		}

@@ -33,11 +33,28 @@ func (b *Broker) get(t *topic, v *model.TopicView, p int, create bool) (*partiti
 	if pt := s.part.Load(); pt != nil {
 		return pt, nil
 	}
-	create = create || hasSuccessors(v.SetOf(p))
+	if hasSuccessors(v.SetOf(p)) {
+		return b.openOrGiveAway(t, s, p)
+	}
 	if !create && s.absent.Load() {
 		return nil, errNotOpened
 	}
 	return b.open(t, s, p, create)
+}
+
+// openOrGiveAway opens a partition that another copy can lead if this disk does not let it (RS-7b).
+func (b *Broker) openOrGiveAway(t *topic, s *slot, p int) (*partition.Partition, error) {
+	s.unopened.Watch(b.opts.Replicas, model.PartitionKey{Topic: t.name, Partition: p}, t.id, &s.seen)
+	pt, err := b.open(t, s, p, true)
+	if err == nil || elsewhere(err) {
+		s.unopened.End(err == nil)
+	}
+	return pt, err
+}
+
+// elsewhere reports whether an error says that a partition is not this node's to serve any more.
+func elsewhere(err error) bool {
+	return errors.Is(err, model.ErrLogClosed) || errors.Is(err, model.ErrShuttingDown) || errors.Is(err, model.ErrNotOwner)
 }
 
 // hasSuccessors reports whether another volume than the leader's has all that is committed.

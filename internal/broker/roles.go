@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -94,7 +93,7 @@ const retryAfter = time.Second
 func (r *roles) visit(t *topic, p int, f func() error) {
 	r.b.visits.Go(func() {
 		err := f()
-		if err != nil && !errors.Is(err, model.ErrLogClosed) && !errors.Is(err, model.ErrShuttingDown) && !errors.Is(err, model.ErrNotOwner) {
+		if err != nil && !elsewhere(err) {
 			r.b.pump.warn.Warn(r.b.logger, fmt.Sprint("part ", t.name, p), "partition does not take up its part yet",
 				"topic", t.name, "partition", p, "again_in", retryAfter, "err", err)
 			if clock.Sleep(r.b.ctx, r.b.opts.Clock, retryAfter) {

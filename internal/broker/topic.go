@@ -47,6 +47,7 @@ type slot struct {
 	absent   atomic.Bool                         // the directory is known not to exist; cleared under opening when a commit makes it
 	led      atomic.Bool                         // it has been open since this process came to lead it
 	snapshot atomic.Pointer[partition.Gauges]    // what is known while closed; nil = not looked at yet
+	unopened replica.Opening
 	ages     ages
 	tail     tailSignal // for readers that keep their own place
 }

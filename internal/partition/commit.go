@@ -138,7 +138,7 @@ func (p *Partition) store(recs []commitlog.Record) (first int64, err error) {
 		return 0, err
 	}
 	if first, err = p.log.Append(recs); err != nil {
-		l.Abandon()
+		l.Abandon(err)
 		return 0, err
 	}
 	return first, l.Confirm(first + int64(len(recs)))

@@ -67,7 +67,7 @@ func (l *Leader) Borrow(from, until int64) (best commitlog.Chunk, unheard error)
 func (f *follower) overGap(from int64, next commitlog.Chunk) (commitlog.Chunk, error) {
 	l := f.l
 	l.mu.Lock()
-	open, canWait := next.First() > max(l.lead.Began, l.lead.Committed), l.lead.enough() && !f.counts()
+	open, canWait := next.First() > max(l.lead.Began, l.lead.Committed), !f.counts()
 	l.mu.Unlock()
 	if open {
 		return next, errOpenGap

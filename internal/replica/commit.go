@@ -2,7 +2,6 @@ package replica
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/narad-mq/narad/internal/model"
 )
@@ -83,35 +82,4 @@ func (l *Leader) Confirm(end int64) error {
 		l.moved.Wait()
 	}
 	return nil
-}
-
-// Abandon ends a commit that Ready began and that failed here: there is nothing to confirm.
-func (l *Leader) Abandon() { l.appends.Store(0) }
-
-// hungAfter is how long a commit may take to get to this node's disk.
-const hungAfter = 10 * time.Second
-
-// YieldIfHung gives the lead to another copy in sync where this node's disk does not answer. It is as
-// if the node had died: nothing is handed over, for nothing here can be waited for.
-func (l *Leader) YieldIfHung() {
-	since := l.appends.Load()
-	if since == 0 || l.now().UnixMilli()-since < hungAfter.Milliseconds() {
-		return
-	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	to, ok := Successor(l.lead.Set, func(string) bool { return true })
-	if l.ended != nil || l.lead.Undecided || !ok {
-		return
-	}
-	l.n.opts.Logger.Error("a disk does not answer; another copy takes the partition over", "topic", l.key.Topic, "partition", l.key.Partition, "to", to)
-	l.yield(to)
-}
-
-// yield proposes another leader, and hands it nothing. Caller holds mu.
-func (l *Leader) yield(to string) {
-	next := *l.lead.Set
-	next.Leader, l.lead.Undecided = to, true
-	l.certain.Store(false)
-	l.propose(&next)
 }

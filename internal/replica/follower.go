@@ -172,14 +172,11 @@ func (f *follower) answered(a *peer.CopyAnswer, cut *commitlog.Place) (rest bool
 			f.placed, f.cut, f.near = false, nil, false
 			return false
 		}
-		stands := f.placed && a.Place == f.place && f.told == f.telling
+		rest = f.placed && a.Place == f.place && f.told == f.telling // it stands, and so it would for ever
 		if f.told != f.telling {
 			f.tookFiles()
 		}
 		f.place, f.placed, f.cut, f.told = a.Place, true, nil, f.telling
-		if stands {
-			return true // and so it would for ever
-		}
 	case peer.CopyElsewhere:
 		f.place, f.placed, f.cut = a.Place, true, cut
 		if cut != nil {
@@ -200,7 +197,7 @@ func (f *follower) answered(a *peer.CopyAnswer, cut *commitlog.Place) (rest bool
 		f.owes = l.now()
 	}
 	f.confirmed = f.place.End // less than before, if its disk lost records
-	return false
+	return rest
 }
 
 // tookFiles notes whether the copy has got all files; if not, they are read again in a moment. Caller holds

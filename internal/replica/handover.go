@@ -129,7 +129,9 @@ func (l *Leader) giveWay(f *follower) bool {
 	for _, id := range set.Replicas[slices.Index(set.Replicas, set.Leader)+1:] {
 		if v, ok := model.VolumeOf(set.InSync, id); ok && v != f.volume && id != set.Leader {
 			if !l.lead.enough() && l.lead.Committed < l.log.End() {
-				l.yield(id) // a hand-over would wait for that commit, and the commit for f
+				next := *set
+				next.Leader = id
+				l.yield(next) // a hand-over would wait for that commit, and the commit for f
 				return true
 			}
 			l.gaveWay = true

@@ -135,8 +135,8 @@ func (l *Leader) begin(set *model.ReplicaSet) {
 	l.copies = nil
 }
 
-// enlist has a follower for each volume that is in sync or meant to hold a copy, or may have what this log
-// has lost. Caller holds mu.
+// enlist has a follower for each volume that is in sync or meant to hold a copy, or may be the only other
+// that has what this log lacks. Caller holds mu.
 func (l *Leader) enlist() {
 	var want []model.Volume
 	for _, v := range l.lead.Set.InSync {
@@ -153,7 +153,7 @@ func (l *Leader) enlist() {
 		}
 	}
 	for _, v := range l.lead.Set.Eligible {
-		if l.lostEnd && !slices.Contains(want, v) {
+		if !slices.Contains(want, v) {
 			want = append(want, v)
 		}
 	}

@@ -196,7 +196,8 @@ func (k *link) send(batch []*follower, q *queue) int {
 	for i, f := range whose {
 		if a := &answers[i]; a.Status == peer.CopyElsewhere && !f.l.endsAt(a.Place) {
 			k.n.spawn(func() { k.locate(f, a) })
-		} else if !k.goOn(f, a, nil) {
+			well = false
+		} else if !k.goOn(f, a, nil) || a.Status != peer.CopyDone { // to say where it is, a disk need take nothing
 			well = false
 		}
 	}

@@ -68,8 +68,9 @@ type Node struct {
 	moved    prometheus.Counter
 	borrowed prometheus.Counter
 
-	worked atomic.Int64  // when Working was called last, Unix ms
-	seq    atomic.Uint64 // of the last request to copies
+	worked  atomic.Int64  // when Working was called last, Unix ms
+	refused atomic.Int64  // when the disk refused a commit last, Unix ms
+	seq     atomic.Uint64 // of the last request to copies
 
 	mu    sync.Mutex // guards what follows
 	links map[string]*link

@@ -201,3 +201,43 @@ func TestRS4bMoveEndsWithASlowLender(t *testing.T) {
 		}
 	})
 }
+
+// The only other copy is away for 20 s, and is replaced at once (RS-13).
+func TestRS4bReplacementWaitsForTheCopyThatHasWhatIsDamaged(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.twoOfThree()
+		n0, n1 := w.nodes[0], w.nodes[1]
+		w.commit("t", 0, "first")
+		w.commit("t", 0, payloadAt(1))
+		w.commit("t", 0, "last")
+		pass(3 * time.Second)
+		n1.kill(1)
+		n0.restart(func() { n0.damage([]int64{1}) })
+		pass(5 * time.Second)
+		w.wish(0, "n0", "n2")
+		pass(15 * time.Second)
+		n1.restart(func() {})
+		w.settled(time.Minute)
+		n1.stop()
+		got := map[int64]bool{}
+		if w.consumeFor(5, got); len(got) != 3 {
+			t.Errorf("got %v", got)
+		}
+	})
+}
+
+func TestRS4bReplacementGetsTheGapInTheEnd(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.twoOfThree()
+		n0 := w.nodes[0]
+		w.commit("t", 0, "first")
+		w.commit("t", 0, payloadAt(1))
+		w.commit("t", 0, "last")
+		w.nodes[1].kill(1)
+		n0.restart(func() { n0.damage([]int64{1}) })
+		pass(5 * time.Second)
+		w.wish(0, "n0", "n2")
+		w.settled(11 * time.Minute)
+		w.commitsWithin(1)
+	})
+}

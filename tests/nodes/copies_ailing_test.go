@@ -1,0 +1,207 @@
+package nodes
+
+import (
+	"context"
+	"slices"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/narad-mq/narad/internal/broker"
+	"github.com/narad-mq/narad/internal/disktest"
+	"github.com/narad-mq/narad/internal/model"
+)
+
+// commitsWithin has a producer try whoever leads each second, until one commit succeeds.
+func (w *world) commitsWithin(seconds int) {
+	w.t.Helper()
+	var err error
+	for range seconds {
+		if err = w.leader().store(1); err == nil {
+			return
+		}
+		pass(time.Second)
+	}
+	w.t.Fatalf("no commit in %d s, and %s leads: %v", seconds, w.leader().id, err)
+}
+
+func TestRS7bLeaderWhoseDiskRefusesHandsOver(t *testing.T) {
+	for name, r := range map[string]disktest.Rule{
+		"full": {Op: disktest.OpWrite, Err: syscall.ENOSPC},
+		"sync": {Op: disktest.OpSync},
+		"log":  {Op: disktest.OpWrite, Path: logDir + "/*.log", Err: syscall.ENOSPC},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, 3, func(t *testing.T, w *world) {
+				w.rested(2)
+				n0 := w.nodes[0]
+				must(t, n0.store(1))
+				leased, err := n0.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
+				must(t, err)
+				n0.fs.Fail(r)
+				w.commitsWithin(5)
+				must(t, w.leader().running().Settle(t.Context(), "t", leased[0].Handle, model.Ack))
+				n0.fs.ClearRules()
+				w.settled(time.Minute)
+			})
+		})
+	}
+}
+
+// To pass the lead around would only cost the leases of those who make room.
+func TestRS7bLeadStaysWhereAllDisksAreFull(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.rested(2)
+		n0 := w.nodes[0]
+		must(t, n0.store(1))
+		leased, err := n0.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
+		must(t, err)
+		pass(3 * time.Second)
+		for _, n := range w.nodes {
+			n.fs.Fail(disktest.Rule{Op: disktest.OpWrite, Err: syscall.ENOSPC})
+		}
+		for range 10 {
+			if n0.store(1) == nil || w.leader() != n0 {
+				t.Fatalf("a commit succeeds, or %s leads", w.leader().id)
+			}
+			pass(time.Second)
+		}
+		must(t, n0.running().Settle(t.Context(), "t", leased[0].Handle, model.Ack))
+		for _, n := range w.nodes {
+			n.fs.ClearRules()
+		}
+		w.commitsWithin(5)
+	})
+}
+
+func TestRS7bLeadComesToRestWhereNoDiskTakesAMessage(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.rested(2)
+		for _, n := range w.nodes {
+			n.fs.Fail(disktest.Rule{Op: disktest.OpWrite, Path: logDir + "/*.log", Err: syscall.ENOSPC})
+		}
+		var led []string
+		for range 90 {
+			led = append(led, w.leader().id)
+			_ = w.leader().store(1)
+			pass(100 * time.Millisecond)
+		}
+		if led = slices.Compact(led); !slices.Equal(led, []string{"n0", "n1"}) {
+			t.Errorf("led by %q", led)
+		}
+		for _, n := range w.nodes {
+			n.fs.ClearRules()
+		}
+		w.settled(time.Minute)
+	})
+}
+
+func TestRS7bPartitionThatDoesNotOpenIsGivenAway(t *testing.T) {
+	for _, hangs := range []bool{false, true} {
+		bubble(t, 3, func(t *testing.T, w *world) {
+			w.rested(2)
+			n0, hang := w.nodes[0], make(chan struct{})
+			rule := disktest.Rule{Op: disktest.OpRead, Path: logDir + "/*.log"}
+			if hangs {
+				rule.Hang = hang
+			}
+			n0.restart(func() { n0.fs.Fail(rule) })
+			go n0.store(1) // one only: a second would wait on a mutex, which stops fake time
+			if pass(9 * time.Second); w.leader() != n0 {
+				t.Error("given away before its time")
+			}
+			pass(2 * time.Second)
+			got := map[int64]bool{}
+			if w.leader() == n0 {
+				t.Errorf("hangs=%t: not given away", hangs)
+			} else if w.consumeFor(1, got); len(got) != 8 {
+				t.Errorf("got %v", got)
+			}
+			n0.fs.ClearRules()
+			close(hang)
+			w.settled(time.Minute)
+		})
+	}
+}
+
+func TestRS7bEachTryToOpenHasTwiceTheTime(t *testing.T) {
+	bubble(t, 2, func(t *testing.T, w *world) {
+		w.rested(2)
+		for _, n := range w.nodes {
+			n.restart(func() { n.fs.Fail(disktest.Rule{Op: disktest.OpRead, Path: logDir + "/*.log"}) })
+		}
+		changes := 0
+		for range 150 { // 10 s for each, then 20, then 40
+			was := w.leader()
+			_ = was.store(1)
+			if pass(time.Second); w.leader() != was {
+				changes++
+			}
+		}
+		if changes != 6 {
+			t.Errorf("the lead changed %d times", changes)
+		}
+		for _, n := range w.nodes {
+			n.fs.ClearRules()
+		}
+		w.commitsWithin(5)
+	})
+}
+
+// The first copy in the wish has just died. The lead must not come back from there to the disk that hangs.
+func TestRS7bHungLeaderLeavesTheSet(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.rested(2)
+		n0, hang := w.nodes[0], make(chan struct{})
+		must(t, n0.store(1))
+		pass(3 * time.Second)
+		w.nodes[1].kill(1)
+		n0.fs.Fail(disktest.Rule{Op: disktest.OpSync, Path: logDir + "/*.log", Hang: hang})
+		go n0.store(1)
+		pass(2 * time.Minute)
+		if v, _ := w.Topic("t"); w.leader() == n0 || w.inSync("t") != 2 {
+			t.Errorf("%+v", v.Sets[0])
+		}
+		close(hang)
+		w.nodes[1].restart(func() {})
+		w.settled(time.Minute)
+	})
+}
+
+// Too few are in sync then, and the Raft leader has one of the others take over (RS-7).
+func TestRS7bCopiesDoNotWaitForAReadThatHangs(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.rested(2)
+		n0, hang := w.nodes[0], make(chan struct{})
+		must(t, n0.store(1))
+		pass(3 * time.Second)
+		n0.fs.Fail(disktest.Rule{Op: disktest.OpRead, Path: logDir + "/*.log", Hang: hang})
+		go n0.store(1)
+		pass(2 * time.Minute)
+		if v, _ := w.Topic("t"); len(v.Sets[0].Eligible) != 2 {
+			t.Errorf("%+v", v.Sets[0])
+		}
+		close(hang)
+		w.settled(time.Minute)
+	})
+}
+
+// The first copy in the wish has just died, and is not known to be dead.
+func TestRS9StopTriesEachSuccessor(t *testing.T) {
+	bubble(t, 5, func(t *testing.T, w *world) {
+		w.copies()
+		n0 := w.nodes[0]
+		must(t, n0.store(10))
+		pass(3 * time.Second)
+		w.nodes[1].kill(1)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		leased, err := n0.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
+		must(t, err)
+		n0.running().HandOverAll(ctx, w.Range, func(string) bool { return true })
+		if pass(time.Second); w.leader() != w.nodes[2] {
+			t.Fatalf("%s leads", w.leader().id)
+		}
+		must(t, w.leader().running().Settle(t.Context(), "t", leased[0].Handle, model.Ack))
+	})
+}

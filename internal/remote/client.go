@@ -79,7 +79,7 @@ func (s Slot) Produce(ctx context.Context, topic string, body []byte, n int) err
 		return c.note(nil)
 	}
 	if a.unread() { // the remote may have gone back to an older release
-		c.remember(Capabilities{}, 0)
+		c.doubt()
 	}
 	return c.note(c.batchFailure(ctx, topic, a, n))
 }

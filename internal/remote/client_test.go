@@ -254,3 +254,45 @@ func TestREM9NoAnswerForTheUsersIsAWarning(t *testing.T) {
 		}
 	}
 }
+
+func TestRC26OnlyNaradSaysThatItKnowsNoOrigins(t *testing.T) {
+	g := newRig(t)
+	for _, c := range []struct {
+		of     string // the probes that are refused have this
+		status int
+		body   string
+	}{
+		{"", 415, "a page"}, {"", 415, `{"error":"no"}`}, {"", 400, `{"error":"invalid json"}`}, {"", 400, `{"error":"too many messages"}`},
+		{"origin", 415, "a page"},
+	} {
+		g.serve(func(w http.ResponseWriter, r *http.Request) {
+			switch body, _ := io.ReadAll(r.Body); {
+			case r.Method == http.MethodGet:
+				olderRelease{}.ServeHTTP(w, r)
+			case r.Header.Get("Content-Encoding") != "", strings.Contains(string(body), c.of):
+				say(w, c.status, c.body)
+			default:
+				say(w, 400, `{"error":"message 0: message required","code":"invalid_argument"}`)
+			}
+		})
+		if v := g.check(); v.Class != Edge {
+			t.Errorf("%+v: %q with %+v, want %s", c, v.Class, v.Capabilities, Edge)
+		}
+	}
+}
+
+func TestRC26AProxys415ToABatchMakesNoRemoteOlder(t *testing.T) {
+	g := newRig(t)
+	g.serve(func(w http.ResponseWriter, _ *http.Request) { say(w, 400, `{"error":"message 0: understood"}`) })
+	c, err := g.Client("west")
+	must(t, err)
+	_, err = c.Capabilities(t.Context(), "orders")
+	must(t, err)
+	g.serve(func(w http.ResponseWriter, _ *http.Request) { say(w, 415, "a page") })
+	wantClass(t, g.produce(), Edge)
+	if c.knownOlder() {
+		t.Error("the refusals of a gateway would count as Narad's")
+	}
+	_, err = c.Capabilities(t.Context(), "orders") // is asked anew
+	wantClass(t, err, Edge)
+}

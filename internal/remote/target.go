@@ -42,7 +42,8 @@ func (c *Client) capabilities(ctx context.Context, topic string) (Capabilities, 
 }
 
 // probe sends messages without payloads: a remote that gets as far as to miss the first payload has
-// understood all else, and its user may produce. This release needs one request.
+// understood all else, and its user may produce. This release needs one request. Only Narad's own word
+// says that it lacks origins or large batches (RC-26): any other refusal is a failure.
 func (c *Client) probe(ctx context.Context, topic string) (can Capabilities, err error) {
 	takes := func(fields string, messages int, zstd bool) bool {
 		if err != nil {
@@ -57,8 +58,9 @@ func (c *Client) probe(ctx context.Context, topic string) (can Capabilities, err
 			return false
 		}
 		understood := a.says("message 0:")
-		filtered := zstd && a.class() == Edge // by a proxy; one that minds more than that refuses the next too
-		if !understood && !filtered && !a.unread() && !a.says("too many messages") {
+		filtered := zstd && (a.unread() || a.class() == Edge) // a proxy that minds more than that refuses the next too
+		lacks := fields != "" && a.says("invalid json") || messages > olderBatchMax && a.says("too many messages")
+		if !understood && !filtered && !lacks {
 			err = c.batchFailure(ctx, topic, a, 0)
 		}
 		return understood
@@ -82,6 +84,15 @@ func (c *Client) remember(can Capabilities, d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.can, c.canUntil = can, c.registry.opts.Clock.Now().Add(d)
+}
+
+// doubt has the remote asked again. Until it answers, its release is taken for what it was.
+func (c *Client) doubt() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if now := c.registry.opts.Clock.Now(); now.Before(c.canUntil) {
+		c.canUntil = now
+	}
 }
 
 // knownOlder reports whether the remote was of an older release when it was last asked.

@@ -214,6 +214,9 @@ func (c *Client) roundTrip(ctx context.Context, r request) (*answer, error) {
 		return nil, err
 	}
 	defer resp.Body.Close()
+	if resp.StatusCode < http.StatusOK { // the body of a 101 is the connection, which heeds no context
+		return &answer{status: resp.StatusCode, header: resp.Header}, nil
+	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, most))
 	return &answer{status: resp.StatusCode, header: resp.Header, body: body}, err
 }

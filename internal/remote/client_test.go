@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -75,6 +76,23 @@ func TestREM5Answers(t *testing.T) {
 			t.Errorf("%d %.50s: %#v, want %#v", c.status, c.body, f, want)
 		}
 	}
+}
+
+// The body of a 101 is the connection itself, and no context ends a read of it.
+func TestREM5ASwitchOfProtocolsIsNotRead(t *testing.T) {
+	g := newRig(t)
+	g.serve(func(w http.ResponseWriter, _ *http.Request) {
+		conn, _, _ := http.NewResponseController(w).Hijack()
+		defer conn.Close()
+		_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n\r\n")
+		_ = conn.SetReadDeadline(time.Now().Add(20 * time.Second))
+		if _, err := io.Copy(io.Discard, conn); errors.Is(err, os.ErrDeadlineExceeded) {
+			t.Error("the client waits for a body")
+		}
+	})
+	c, err := g.Client("west")
+	must(t, err)
+	wantClass(t, c.Ping(t.Context()), Edge)
 }
 
 // Checks pass batches that wait, and a delete ends those.

@@ -125,6 +125,8 @@ func (c *Client) batchFailure(ctx context.Context, topic string, a *answer, mess
 		if c.PassesEmpty(ctx, topic) {
 			f.Class, f.ByProxy = RejectedRecord, true
 		}
+	case f.Class == RejectedRecord && f.ByProxy && !c.PassesEmpty(ctx, topic):
+		f.Class = Edge
 	}
 	return f
 }

@@ -60,7 +60,7 @@ func TestREM5Answers(t *testing.T) {
 	}{
 		{202, `{"accepted":2}`, Edge, -1}, {200, `{"accepted":1}`, Edge, -1}, {202, "", Edge, -1},
 		{202, `{"accepted":1` + strings.Repeat(" ", batchAnswerMax) + "}", Edge, -1},
-		{400, `{"error":"message 0: hush"}`, RejectedRecord, 0}, {400, `{"error":"message 1: hush"}`, RejectedRecord, -1},
+		{400, `{"error":"message 0: hush"}`, RejectedRecord, 0}, {400, `{"error":"message 1: hush","code":"invalid_argument"}`, RejectedRecord, -1},
 		{400, `{"error":"hush","code":"body_unreadable"}`, Unavailable, -1}, {400, "hush", Edge, -1},
 		{401, "", AuthFailed, -1}, {403, `{"error":"hush"}`, Forbidden, -1}, {403, "hush", Edge, -1},
 		{404, `{"error":"hush"}`, TargetMissing, -1}, {404, "404 page not found\n", Edge, -1},
@@ -244,6 +244,20 @@ func TestREM9AProxyThatAnswersForTheUsers(t *testing.T) {
 		if v := g.check(); v.Class != c.class || strings.Contains(strings.Join(v.Warnings, ""), "admin") != (c.class == "") {
 			t.Errorf("%d %s: %q with %q, want %q, and a warning if it passes", c.status, c.body, v.Class, v.Warnings, c.class)
 		}
+	}
+}
+
+func TestRC22AGatewayThatRefusesEveryBatchBlamesNoRecord(t *testing.T) {
+	g := newRig(t)
+	for want, empty := range map[Class]string{Edge: "no route to upstream", RejectedRecord: "message 0: message required"} {
+		g.serve(func(w http.ResponseWriter, r *http.Request) {
+			if r.ContentLength == int64(len(oneMessage)) {
+				say(w, 400, `{"error":"no route to upstream"}`)
+			} else {
+				say(w, 400, `{"error":"`+empty+`"}`)
+			}
+		})
+		wantClass(t, g.produce(), want)
 	}
 }
 

@@ -83,13 +83,25 @@ func (g *guard) checkAddress(l location, a netip.Addr) error {
 // insideRanges are "this network", broadcast, and the metadata services that are not link-local.
 var insideRanges = [...]string{
 	"0.0.0.0/8", "255.255.255.255/32", "100.100.100.200/32", "168.63.129.16/32", "192.0.0.192/32", "fd00:ec2::/32", "fd20:ce::254/128",
+	"fd00:c1::a9fe:a9fe/128", "fd00:a9fe:a9fe::1/128", "fd00:42::42/128",
 }
 
 // embeddings are the IPv6 ranges that stand for an IPv4 address, and the byte at which it begins.
-var embeddings = map[string]int{"::/96": 12, "64:ff9b::/96": 12, "64:ff9b:1::/48": 12, "2002::/16": 2}
+var embeddings = map[string]int{"::/96": 12, "::ffff:0:0:0/96": 12, "64:ff9b::/96": 12, localNAT64: 12, "2002::/16": 2}
+
+// localNAT64 is where a network may choose a prefix of 48, 56 or 64 bits as well as of 96 (RFC 8215).
+const localNAT64 = "64:ff9b:1::/48"
 
 func inside(a netip.Addr) bool {
 	within := func(cidr string) bool { return netip.MustParsePrefix(cidr).Contains(a) }
+	if within(localNAT64) {
+		b := slices.Delete(a.AsSlice(), 8, 9) // the address goes around this byte (RFC 6052, 2.2)
+		for _, at := range [...]int{6, 7, 8} {
+			if b[at] != 0 && inside(netip.AddrFrom4([4]byte(b[at:]))) { // a zero is part of a longer prefix
+				return true
+			}
+		}
+	}
 	for cidr, at := range embeddings {
 		if within(cidr) {
 			return inside(netip.AddrFrom4([4]byte(a.AsSlice()[at:])))

@@ -100,9 +100,12 @@ func TestREM4NarrowerSettingsBindRemotesThatExist(t *testing.T) {
 func TestREM4Addresses(t *testing.T) {
 	var g guard
 	for pass, list := range map[bool]string{
-		true: "10.0.0.1 192.168.1.1 192.0.2.1 fd00::1 2001:db8::1 ::ffff:10.0.0.1 64:ff9b::192.0.2.1 2002:c000:201::",
+		true: `10.0.0.1 192.168.1.1 192.0.2.1 fd00::1 2001:db8::1 ::ffff:10.0.0.1 64:ff9b::192.0.2.1 2002:c000:201::
+			::ffff:0:c000:201 64:ff9b:1::192.0.2.1 64:ff9b:1:1::192.0.2.1 64:ff9b:1:0:c0:2:100:0`,
 		false: `127.9.9.9 ::1 0.0.0.0 0.1.2.3 :: 169.254.169.254 fe80::1%eth0 224.0.0.1 ff02::1 255.255.255.255 fd00:ec2::254%1 100.100.100.200
-			168.63.129.16 192.0.0.192 fd20:ce::254 ::ffff:127.0.0.1 ::ffff:168.63.129.16 ::127.0.0.1 64:ff9b::169.254.169.254 64:ff9b:1::7f00:1 2002:7f00:1::`,
+			168.63.129.16 192.0.0.192 fd20:ce::254 ::ffff:127.0.0.1 ::ffff:168.63.129.16 ::127.0.0.1 64:ff9b::169.254.169.254 64:ff9b:1::7f00:1 2002:7f00:1::
+			::ffff:0:a9fe:a9fe 64:ff9b:1:a9fe:a9:fe00:808:808 64:ff9b:1:1a9:fe:a9fe:808:808 64:ff9b:1:101:a9:fea9:fe08:808 64:ff9b:1::
+			64:ff9b:1:101:64:6464:c808:808 fd00:c1::a9fe:a9fe fd00:a9fe:a9fe::1 fd00:42::42`,
 	} {
 		for text := range strings.FieldsSeq(list) {
 			a := netip.MustParseAddr(text)

@@ -347,6 +347,7 @@ func TestFailedSyncIsNotRetried(t *testing.T) {
 		t.Fatal("a failed sync is not told")
 	}
 	s.ClearRules()
+	must(t, s.Corrupt(f.name, func(b []byte) []byte { return b[:recordSize/2] })) // what failed may have torn it
 	before, err := s.Stat("d/fanout-c.offset")
 	must(t, err)
 	must(t, f.advance(record{epoch: someEpoch, next: 4}))
@@ -379,6 +380,31 @@ func TestForeignFileIsNotOverwritten(t *testing.T) {
 	must(t, s.Remove(f.name))
 	if err := f.advance(record{epoch: someEpoch, next: 2}); !errors.Is(err, errForeign) {
 		t.Errorf("without a file: %v", err)
+	}
+}
+
+// Whichever call has failed, the next try looks whose file it is.
+func TestRC27ARetryOverwritesNoForeignFile(t *testing.T) {
+	for _, op := range []disktest.Op{disktest.OpOpen, disktest.OpWrite} {
+		for name, now := range map[string]*record{"none": nil, "another epoch's": {epoch: "another", next: 50}, "rewound": {epoch: someEpoch, next: 1}} {
+			s := disktest.NewSim(3)
+			must(t, disk.MkdirDurable(s, "d"))
+			f := cursorFile{fs: s, name: "d/fanout-c.offset"}
+			must(t, f.anchor(record{epoch: someEpoch, next: 1}))
+			must(t, f.advance(record{epoch: someEpoch, next: 2}))
+			f.release()
+			s.Fail(disktest.Rule{Op: op, N: 1})
+			if f.advance(record{epoch: someEpoch, next: 3}) == nil {
+				t.Fatalf("a failed %s is not told", op)
+			}
+			must(t, s.Remove(f.name))
+			if now != nil {
+				must(t, (&cursorFile{fs: s, name: f.name}).anchor(*now))
+			}
+			if err := f.advance(record{epoch: someEpoch, next: 3}); !errors.Is(err, errForeign) {
+				t.Errorf("after a failed %s, over %s: %v", op, name, err)
+			}
+		}
 	}
 }
 

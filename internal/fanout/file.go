@@ -44,6 +44,7 @@ type cursorFile struct {
 	// replace makes the next write an atomic one: the record is not of the fixed form,
 	// or a sync failed, after which this file is never synced again.
 	replace bool
+	stands  int64 // the position last read or written; a file behind it lies beside another log
 	buf     []byte
 }
 
@@ -58,7 +59,7 @@ func (f *cursorFile) read() (record, error) {
 	if err != nil {
 		return record{}, fmt.Errorf("%s: %w", f.name, err)
 	}
-	f.replace = !fixed
+	f.replace, f.stands = !fixed, r.next
 	return r, nil
 }
 
@@ -138,7 +139,7 @@ func (f *cursorFile) anchor(r record) error {
 		f.replace = true
 		return fmt.Errorf("write cursor file: %w", err)
 	}
-	f.replace = len(f.buf) != recordSize
+	f.replace, f.stands = len(f.buf) != recordSize, r.next
 	return nil
 }
 
@@ -147,6 +148,9 @@ func (f *cursorFile) anchor(r record) error {
 // less position, never more.
 func (f *cursorFile) advance(r record) error {
 	if f.replace {
+		if err := f.stillOwn(r.epoch); err != nil {
+			return err
+		}
 		return f.anchor(r)
 	}
 	if err := f.open(r.epoch); err != nil {
@@ -165,10 +169,24 @@ func (f *cursorFile) advance(r record) error {
 		f.release()
 		return fmt.Errorf("advance cursor %s: %w", f.name, err)
 	}
+	f.stands = r.next
 	return nil
 }
 
-// open opens the file for writing, once it is seen to be of this epoch.
+// stillOwn is errForeign if the file has gone, gone back, or is of another epoch: the position to be
+// written may be one in a log that was lost (RC-27). A damaged file is what a failed write leaves.
+func (f *cursorFile) stillOwn(epoch string) error {
+	have, err := (&cursorFile{fs: f.fs, name: f.name}).read() // f.read would forget a failed sync
+	switch {
+	case errors.Is(err, fs.ErrNotExist), err == nil && (have.epoch != epoch || have.next < f.stands):
+		return fmt.Errorf("%w: %s", errForeign, f.name)
+	case isCorrupt(err):
+		return nil
+	}
+	return err
+}
+
+// open opens the file for writing, once it is seen to be of this epoch and not to have gone back.
 func (f *cursorFile) open(epoch string) error {
 	if f.held != nil {
 		return nil
@@ -185,7 +203,7 @@ func (f *cursorFile) open(epoch string) error {
 	if err != nil && !errors.Is(err, io.EOF) && !disk.IsMediumError(err) {
 		return errors.Join(err, h.Close())
 	}
-	if r, fixed, err := decodeRecord(b[:n]); err != nil || !fixed || r.epoch != epoch {
+	if r, fixed, err := decodeRecord(b[:n]); err != nil || !fixed || r.epoch != epoch || r.next < f.stands {
 		return errors.Join(fmt.Errorf("%w: %s", errForeign, f.name), h.Close())
 	}
 	f.held = h

@@ -141,6 +141,7 @@ type rig struct {
 	inSlabs atomic.Int64         // records of those reads, unless they asked for one
 	reg     *prometheus.Registry // of the broker
 	opt     Options              // what a test wants different
+	idle    time.Duration        // after which the broker closes a log; 0 = never
 
 	beforeSlab func(topic string) // called before a read of more than one record
 }
@@ -237,7 +238,7 @@ func (r *rig) open() {
 func (r *rig) tryOpen() error {
 	r.reg = prometheus.NewRegistry()
 	b, err := broker.Open(broker.Options{Registry: r.reg, FS: r.fs, DataDir: dataDir, Node: node, Topics: r.rep, Clock: r.clk, Logger: r.log,
-		Cursors: func(dir string) int64 { return Reached(r.fs, dir) }, Rewind: Rewind})
+		Cursors: func(dir string) int64 { return Reached(r.fs, dir) }, Rewind: Rewind, IdleEviction: r.idle})
 	if err != nil {
 		return err
 	}

@@ -324,6 +324,48 @@ func TestRC27ALogThatIsLostUnderItsCursorIsSent(t *testing.T) {
 	}
 }
 
+// A start behind 0 has Rewind put a file of the same epoch beside the new log.
+func TestRC27ALogThatIsLostWhileThePositionIsUnsavedIsSent(t *testing.T) {
+	for start := range int64(2) {
+		t.Run(fmt.Sprint("from ", start), func(t *testing.T) {
+			var taken sync.Map
+			r := newRig(t, func(r *rig) { r.idle = 30 * time.Minute }, withRemote(target(func(keys []string) bool {
+				for _, k := range keys {
+					taken.Store(k, true)
+				}
+				return true
+			})))
+			has := func(k string) bool { _, ok := taken.Load(k); return ok }
+			r.topic("p", 1)
+			r.commit("p", 0, "old", "saved")
+			r.attachRemote(start)
+			r.caughtUp("p", "c")
+			r.fs.Fail(disktest.Rule{Op: disktest.OpWrite, Path: "fanout-c.offset*"})
+			r.commit("p", 0, "unsaved")
+			r.pump(func() bool { return r.fs.Fired() > 0 }, "the position is not written")
+			r.pump(func() bool {
+				r.clk.Advance(time.Minute)
+				all, _ := r.reg.Gather()
+				for _, f := range all {
+					if f.GetName() == "narad_idle_logs_evicted_total" {
+						return f.Metric[0].GetCounter().GetValue() > 0
+					}
+				}
+				return false
+			}, "the idle log is closed")
+			tries := r.fs.Fired()
+			r.pump(func() bool { return r.fs.Fired() > tries }, "the cursor waits for its next try")
+			must(t, r.fs.Rename(dataDir+"/topics/p/p00000", dataDir+"/lost"))
+			r.fs.ClearRules()
+			r.commit("p", 0, "a", "b", "c", "d")
+			r.pump(func() bool { return has("d") }, "the new log is sent")
+			if !has("a") || !has("b") || !has("c") {
+				t.Errorf("sent: a %t, b %t, c %t", has("a"), has("b"), has("c"))
+			}
+		})
+	}
+}
+
 func TestRC28ACursorThatIsNotStartedSaysSo(t *testing.T) {
 	r := newRig(t, withRemote(target(func([]string) bool { return true })))
 	r.rep.set(func() { r.rep.behind = metastore.ErrNotCurrent })

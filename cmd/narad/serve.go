@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"log/slog"
 	"os"
 	"os/signal"
 	"syscall"
@@ -32,7 +31,7 @@ func serve(ctx context.Context, cfg config.Config, io stdio) error {
 	}
 	// What libraries print through package log (quic-go, of small socket buffers) is a line
 	// of the node's log like any other.
-	slog.SetDefault(log)
+	telemetry.SetDefault(log)
 	if unknown := unknownVariables(); len(unknown) > 0 {
 		log.Warn("there are no such settings: these variables have no effect", "variables", unknown)
 	}

@@ -72,6 +72,23 @@ func replaceAttr(groups []string, a slog.Attr) slog.Attr {
 	return a
 }
 
+// SetDefault makes what libraries print through package log lines of l.
+func SetDefault(l *slog.Logger) { slog.SetDefault(slog.New(unquoted{l.Handler()})) }
+
+// unsolicited begins the one line in which net/http's client for HTTP/1.1 quotes a server: whatever that
+// sent behind an answer, which may be the request with its password (REM-5, REM-6). It cannot be turned off.
+const unsolicited = "Unsolicited response received on idle HTTP channel"
+
+// unquoted cuts the quote off that line.
+type unquoted struct{ slog.Handler }
+
+func (h unquoted) Handle(ctx context.Context, r slog.Record) error {
+	if strings.HasPrefix(r.Message, unsolicited) {
+		r.Message = unsolicited
+	}
+	return h.Handler.Handle(ctx, r)
+}
+
 // Discard is a logger that drops everything.
 func Discard() *slog.Logger { return slog.New(slog.DiscardHandler) }
 

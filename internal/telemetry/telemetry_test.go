@@ -3,7 +3,11 @@ package telemetry
 import (
 	"bytes"
 	"encoding/json"
+	"io"
+	"log"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strconv"
 	"strings"
@@ -116,6 +120,33 @@ func TestSourceOfEveryRoot(t *testing.T) {
 		if got := a.Value.Any().(*slog.Source).File; got != want {
 			t.Errorf("%s is shown as %s, want %s", file, got, want)
 		}
+	}
+}
+
+// Against net/http itself, for its wording may change.
+func TestREM5WhatAServerSendsUnaskedIsNotLogged(t *testing.T) {
+	was, out, flags := slog.Default(), log.Writer(), log.Flags()
+	defer func() { slog.SetDefault(was); log.SetOutput(out); log.SetFlags(flags) }()
+	l, b := logger(t, "info", "text")
+	SetDefault(l)
+	closed := make(chan struct{})
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		defer close(closed)
+		conn, _, _ := http.NewResponseController(w).Hijack()
+		defer conn.Close()
+		_, _ = io.WriteString(conn, "HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\n\r\nAuthorization: hush")
+		_, _ = io.Copy(io.Discard, conn) // the client logs, and then hangs up
+	}))
+	defer server.Close()
+	resp, err := server.Client().Get(server.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = resp.Body.Close()
+	<-closed
+	log.Print("a line of a library")
+	if got := b.String(); strings.Contains(got, "hush") || !strings.Contains(got, unsolicited) || !strings.Contains(got, "a line of a library") {
+		t.Errorf("logged: %s", got)
 	}
 }
 

@@ -148,6 +148,7 @@ func (c *checker) certificates() {
 		c.note(Fail, "http.tls_cert_file is not for servers, so clients refuse it: give it the extendedKeyUsage serverAuth")
 	default:
 		c.validity("http.tls_cert_file", pair.Leaf)
+		c.namesListener(pair.Leaf)
 	}
 	var files *raftnet.TLS
 	if sec := cfg.Security; cfg.RaftTLS() {
@@ -161,6 +162,15 @@ func (c *checker) certificates() {
 	for _, cert := range chain {
 		c.validity(key, cert)
 		key = "the CA of " + key
+	}
+}
+
+// namesListener only warns: clients may call the node by another name, or through a balancer.
+func (c *checker) namesListener(cert *x509.Certificate) {
+	host, _, _ := net.SplitHostPort(c.Config.HTTP.Addr)
+	host, _, _ = strings.Cut(host, "%") // a certificate names no zone
+	if host != "" && !net.ParseIP(host).IsUnspecified() && cert.VerifyHostname(host) != nil {
+		c.note(Warn, "http.tls_cert_file does not name %s (http.addr), so clients that call the node by it refuse it: add it to the subjectAltName", host)
 	}
 }
 

@@ -160,6 +160,21 @@ func TestCHK2TheCertificateOfTheAPIIsForServers(t *testing.T) {
 	}
 }
 
+func TestCHK2TheCertificateOfTheAPINamesTheListener(t *testing.T) {
+	end := time.Now().AddDate(0, 0, 60)
+	cert, key, _ := testutil.NewAuthority(t, end).Files(t, "q.test", end)
+	for addr, warned := range map[string]bool{
+		"10.0.0.1:7942": true, "[::1]:7942": true, "other.test:7942": true,
+		"q.test:7942": false, ":7942": false, "0.0.0.0:7942": false, "[::]:7942": false,
+	} {
+		k := checker{Options: sound(t)}
+		k.Config.HTTP.Addr, k.Config.HTTP.TLSCertFile, k.Config.HTTP.TLSKeyFile = addr, cert, key
+		if k.certificates(); has(k.findings, Finding{Warn, "", "does not name"}) != warned {
+			t.Errorf("%s: found %v", addr, k.findings)
+		}
+	}
+}
+
 func TestCHK3SecurityOffBesideASecuredPeer(t *testing.T) {
 	for sec, fails := range map[config.Security]bool{{}: true, {Enabled: true}: false, {AllowDowngrade: true}: false} {
 		k := checker{peers: []answer{{}, {status: peer.NodeStatus{SecurityEnabled: true}}}}

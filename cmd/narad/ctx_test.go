@@ -139,7 +139,7 @@ func TestReportSubAndRaw(t *testing.T) {
 		return out == "hello\nhello\nhello\n"
 	}, "three messages to be replayed raw")
 	out, _ := must(t, "", "server", "report")
-	want(t, "report", out, `TOPIC +PARTS +MESSAGES +SIZE +OWNERS +ROLE\norders +3 +3 +\d+B +n1 +-\ntotal +3 +3 +\d+B +\n`)
+	want(t, "report", out, `TOPIC +PARTS +STORED +SIZE +OWNERS +ROLE\norders +3 +3 +\d+B +n1 +-\ntotal +3 +3 +\d+B +\n`)
 	code, _, errOut := cli(t, "", "sub", "orders", "--from", "3")
 	if code != exitUsage {
 		t.Errorf("sub --from without --peek: exit code %d, want %d: %s", code, exitUsage, errOut)

@@ -13,7 +13,7 @@ import (
 
 func serverReport(r *remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "report", Short: "Sum up every topic: messages, size, owners", Args: cobra.NoArgs,
+		Use: "report", Short: "Sum up every topic: stored messages, size, owners", Args: cobra.NoArgs,
 		RunE: r.ask("report", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
 			sums := []topicSum{}
 			for t, err := range cl.Topics(ctx) {
@@ -44,7 +44,7 @@ type topicSum struct {
 }
 
 func printReport(w io.Writer, sums []topicSum) {
-	fmt.Fprintln(w, "TOPIC\tPARTS\tMESSAGES\tSIZE\tOWNERS\tROLE")
+	fmt.Fprintln(w, "TOPIC\tPARTS\tSTORED\tSIZE\tOWNERS\tROLE")
 	var total topicSum
 	partial := 0
 	for _, s := range sums {

@@ -22,7 +22,7 @@ var (
 	errLeaving      = errors.New("this node is being decommissioned: it takes no messages")
 	// Whoever came now would be refused, with the right password too.
 	errNoUser = errors.New("no user can sign in yet: the leader has not made the first one, or this node has not heard of it. " +
-		"If security is being turned on, this node waits for a leader with security on: restart the other nodes with it now, without waiting for readiness")
+		"In a new cluster this passes by itself. Only if other nodes still run with security off, this node waits for a leader with security on: restart them with it, without waiting for readiness")
 )
 
 // Ready returns nil, or why this node cannot do its part: its startup work first, then whether

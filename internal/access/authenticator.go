@@ -210,7 +210,7 @@ func (a *Authenticator) recall(from *conn, known *verified, caller *Caller, m ma
 	right := known.is(m)
 	if from != nil && from.proved.Load() != known {
 		if wait := known.guesses.admit(from.source, m, known.was(m) || right, a.now()); wait > 0 {
-			return nil, a.refuse(caller.Username(), &throttle{wait: wait})
+			return nil, a.refuse(from, caller.Username(), &throttle{wait: wait})
 		}
 		if right {
 			from.proved.Store(known)
@@ -234,7 +234,7 @@ func (a *Authenticator) check(ctx context.Context, acct model.Account, version u
 		},
 	})
 	if refused != nil {
-		return nil, a.refuse(acct.Username, refused)
+		return nil, a.refuse(connOf(ctx), acct.Username, refused)
 	}
 	err := c.wait(ctx, a.clock)
 	switch {
@@ -254,11 +254,11 @@ func (a *Authenticator) check(ctx context.Context, acct model.Account, version u
 func isMismatch(err error) bool { return errors.Is(err, bcrypt.ErrMismatchedHashAndPassword) }
 
 // refuse logs and answers a check that was not admitted.
-func (a *Authenticator) refuse(username string, t *throttle) error {
+func (a *Authenticator) refuse(from *conn, username string, t *throttle) error {
 	if t.byNode {
 		a.exhausted.Warn(a.log, "", "authentication failure budget exhausted")
 	} else {
-		a.throttled.Warn(a.log, username, "authentication throttled", slog.String("username", username))
+		a.throttled.Warn(a.log, username, "authentication throttled", slog.String("username", username), slog.String("client", from.client()))
 	}
 	return &model.AuthThrottledError{RetryAfter: int((t.wait + time.Second - 1) / time.Second)}
 }

@@ -33,6 +33,7 @@ func (w *wrong) add(m mac) {
 
 // conn is a client's connection.
 type conn struct {
+	addr   string // for the log
 	source netip.Addr
 	proved atomic.Pointer[verified] // the credential it was let in with last
 }
@@ -47,7 +48,15 @@ func WithConn(ctx context.Context, addr string) context.Context {
 	if source.Is6() {
 		source = netip.PrefixFrom(source, sourceBits).Masked().Addr()
 	}
-	return context.WithValue(ctx, connKey{}, &conn{source: source})
+	return context.WithValue(ctx, connKey{}, &conn{addr: addr, source: source})
+}
+
+// client is the address that a request came from; "" = over no connection.
+func (c *conn) client() string {
+	if c == nil {
+		return ""
+	}
+	return c.addr
 }
 
 // connOf is nil for a request that came over none.

@@ -76,6 +76,15 @@ func (r *rig) guess(host string, n int) {
 	}
 }
 
+func TestAThrottledClientIsLoggedWithItsAddress(t *testing.T) {
+	r, _ := guessed(t)
+	r.clock.Advance(throttledPeriod)
+	r.guess("10.0.0.7", sourceBurst)
+	if n := r.log.count(`msg="authentication throttled" username=ada client=10.0.0.7:1`); n != 1 {
+		t.Fatalf("%d log lines", n)
+	}
+}
+
 func TestAUTH16SourceBudget(t *testing.T) {
 	r, checked := guessed(t)
 	cached, other := from("10.0.0.1"), from("10.0.0.1")

@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"net/http"
+	"os"
 	"regexp"
 	"strings"
 	"syscall"
@@ -15,7 +16,7 @@ import (
 
 // advice is the way out of a failure to get through to a node, in terms of this command's flags;
 // "" where the error has said all.
-func advice(err error) string {
+func advice(err error, root *cobra.Command) string {
 	var refused *client.Error
 	switch {
 	case errors.As(err, &x509.UnknownAuthorityError{}):
@@ -28,10 +29,18 @@ func advice(err error) string {
 		return "The node has TLS: begin --server or NARAD_ADDR with https://."
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "No node listens there. Name one, or several with commas, in --server or NARAD_ADDR; 'narad server start --dev' runs one."
+	case errors.Is(err, client.ErrUnauthenticated) && userWithoutPassword(root):
+		return "No password was given with --user: add --password-stdin, or set NARAD_PASS."
 	case errors.Is(err, client.ErrUnauthenticated):
 		return "User and password come from --user and --password-stdin, NARAD_USER and NARAD_PASS, or 'narad ctx add'."
 	}
 	return ""
+}
+
+// userWithoutPassword: what was sent then is no password, or that of the context's user.
+func userWithoutPassword(root *cobra.Command) bool {
+	given := root.PersistentFlags().Changed
+	return given("user") && !given("password") && !given("password-stdin") && os.Getenv("NARAD_PASS") == ""
 }
 
 // clientPrefix is how the errors of package client begin, wherever in a chain they stand.

@@ -62,7 +62,7 @@ func run(ctx context.Context, args []string, io stdio) int {
 		return exitFailure
 	}
 	fmt.Fprintf(io.err, "narad: %v\n", errorText(err))
-	if text := advice(err); text != "" {
+	if text := advice(err, root); text != "" {
 		fmt.Fprintln(io.err, text)
 	}
 	if errors.Is(err, errStuck) {

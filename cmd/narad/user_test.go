@@ -59,6 +59,8 @@ func TestUserAndSchemaCommands(t *testing.T) {
 	must(t, "new-s3cret\n", "user", "password", "svc", "--user-password-stdin")
 	_, _, errOut = cli(t, "", "topic", "list", "-u", "svc", "-p", "svc-s3cret")
 	want(t, "the old password", errOut, `narad: list topics: 401: invalid credentials\nUser and password come from .*\n`)
+	_, _, errOut = cli(t, "", "topic", "list", "-u", "svc")
+	want(t, "no password", errOut, `narad: list topics: 401: invalid credentials\nNo password was given with --user: .*\n`)
 	must(t, "", "topic", "list", "-u", "svc", "-p", "new-s3cret")
 	must(t, "own-s3cret\n", "user", "password", "svc", "-u", "svc", "-p", "new-s3cret", "--user-password-stdin")
 	must(t, "", "user", "rm", "svc")

@@ -23,6 +23,17 @@ func TestAnUnknownVerbIsToldWhatItMayStandFor(t *testing.T) {
 	}
 }
 
+func TestTopicAlterSaysWhatAFlagWants(t *testing.T) {
+	for flags, text := range map[string]string{
+		"--visibility 0s":     `--visibility 0: want a duration above zero, such as 30s`,
+		"--schema order.json": `--schema: "order.json" is not JSON; for a file say @order.json`,
+		"--schema {":          `--schema: the document is not JSON`,
+	} {
+		_, _, said := cli(t, "", strings.Fields("topic alter orders "+flags)...)
+		want(t, flags, said, `narad: `+text+`\nRun .*\n`)
+	}
+}
+
 func TestErrorTextDropsOnlyTheClientsName(t *testing.T) {
 	err := errors.Join(fmt.Errorf("open /var/lib/narad: %w", &client.Error{Status: 404}), client.ErrClosed)
 	want(t, "the text", errorText(err), "open /var/lib/narad: 404 Not Found\nclosed")

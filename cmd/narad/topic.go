@@ -137,6 +137,8 @@ func topicAlter(r *remote) *cobra.Command {
 			}
 			baseGiven := cmd.Flags().Changed("schema-base-version")
 			switch {
+			case cmd.Flags().Changed("visibility") && visibility == 0:
+				return usageError{errors.New("--visibility 0: want a duration above zero, such as 30s")}
 			case in == (client.AlterTopic{}) && document == nil:
 				return usageError{errors.New("nothing to change: give at least one flag")}
 			case baseGiven && document == nil:
@@ -160,7 +162,7 @@ func topicAlter(r *remote) *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("alter topic %q: %w", args[0], err)
 			}
-			return r.print(t)
+			return printAltered(cmd.Context(), r, cl, t, document != nil)
 		},
 	}
 	f := c.Flags()
@@ -174,6 +176,20 @@ func topicAlter(r *remote) *cobra.Command {
 	f.IntVar(&replicas, "replicas", 0, "copies of each partition, up or down (0 = server default)")
 	f.IntVar(&inSync, "min-in-sync", 0, "copies that must have a message before it is visible (0 = most of the replicas)")
 	return c
+}
+
+// printAltered asks for the version of a new schema, which the answer to a change does not have.
+// The change stands if that fails.
+func printAltered(ctx context.Context, r *remote, cl *client.Client, t client.Topic, newSchema bool) error {
+	return r.show(t, func(w io.Writer) {
+		printTopic(w, t)
+		if !newSchema {
+			return
+		}
+		if h, err := cl.Schemas(ctx, t.Name); err == nil && len(h.Versions) > 0 {
+			printSchemaVersion(w, h.Version, h.Versions[len(h.Versions)-1].Schema)
+		}
+	})
 }
 
 // schemaBytesMax bounds a schema document that is read; the server's own limit.
@@ -204,6 +220,9 @@ func schemaText(v string, in io.Reader) (json.RawMessage, error) {
 		return nil, fmt.Errorf("--schema: the document is larger than %d bytes", schemaBytesMax)
 	}
 	if !json.Valid(b) {
+		if v != "-" && v[0] != '@' && !strings.ContainsAny(v, `{["`) {
+			return nil, usageError{fmt.Errorf("--schema: %q is not JSON; for a file say @%s", v, v)}
+		}
 		return nil, usageError{errors.New("--schema: the document is not JSON")}
 	}
 	return b, nil

@@ -20,7 +20,7 @@ func TestQ39BacklogCommandsAcrossKills(t *testing.T) {
 		want(t, args, out, `(?s)`+pattern)
 	}
 	topic("create orders --schema true", `.*`)
-	topic("alter orders --schema null --visibility 5m", `.*Visibility timeout: +5m\n.*`)
+	topic("alter orders --schema null --visibility 5m", `.*Visibility timeout: +5m\n.*Schema: +none \(removed by version 2\)\n`)
 	topic("describe orders", `.*Schema: +none \(removed by version 2\)\n.*`)
 	must(t, "one\ntwo words\n", "produce", "orders", "--lines", "--partition", "1")
 	testutil.Eventually(t, time.Minute, func() bool {

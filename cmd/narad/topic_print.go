@@ -86,11 +86,7 @@ func printTopicDetails(w io.Writer, t client.TopicDetails) {
 	if t.Remote != nil {
 		return
 	}
-	if string(t.Schema) == schema.Removed {
-		fmt.Fprintf(w, "Schema:\tnone (removed by version %d)\n", t.SchemaVersion)
-	} else if t.SchemaVersion > 0 {
-		fmt.Fprintf(w, "Schema:\tversion %d\n", t.SchemaVersion)
-	}
+	printSchemaVersion(w, t.SchemaVersion, t.Schema)
 	if d := t.Messages; d != nil {
 		fmt.Fprintf(w, "Messages:\t%d ready, %d leased%s\n", d.Ready, d.Leased, partialText(t.Topic))
 		fmt.Fprintf(w, "Oldest unsettled:\t%s\n", ageText(d.OldestUnsettledAge))
@@ -105,6 +101,14 @@ func printTopicDetails(w io.Writer, t client.TopicDetails) {
 		} else {
 			fmt.Fprintf(w, "?\t?\t?\t%s (%s)\n", p.Status, p.OwnerLiveness)
 		}
+	}
+}
+
+func printSchemaVersion(w io.Writer, version int, document []byte) {
+	if string(document) == schema.Removed {
+		fmt.Fprintf(w, "Schema:\tnone (removed by version %d)\n", version)
+	} else if version > 0 {
+		fmt.Fprintf(w, "Schema:\tversion %d\n", version)
 	}
 }
 

@@ -50,7 +50,8 @@ func TestUserAndSchemaCommands(t *testing.T) {
 	}
 	_, _, errOut = cli(t, "", "topic", "alter", "orders", "--schema", `{"type":"object"}`, "--schema-base-version", "7")
 	want(t, "a stale base version", errOut, `narad: alter topic "orders": .*schema version conflict: schema_base_version 7 does not match the current version 1 of "orders"\n`)
-	must(t, `{"type":"object"}`, "topic", "alter", "orders", "--schema", "-", "--schema-base-version", "1")
+	out, _ = must(t, `{"type":"object"}`, "topic", "alter", "orders", "--schema", "-", "--schema-base-version", "1")
+	want(t, "topic alter --schema", out, `(?s)Topic: .*\nSchema: +version 2\n`)
 	out, _ = must(t, "", "topic", "schema", "orders", "--current")
 	want(t, "topic schema --current", out, `\{\n  "type": "object"\n\}\n`)
 	out, _ = must(t, "", "topic", "schema", "orders", "--json")

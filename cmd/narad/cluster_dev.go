@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -92,7 +93,9 @@ func checkDevOptions(o devcluster.Options, nodesGiven bool) error {
 // devClusterBanner says that the cluster is ready, and what to type.
 func devClusterBanner(w io.Writer, nodes []devcluster.Running, dir string, scratch bool) {
 	fmt.Fprintf(w, "\nnarad  cluster of %d nodes: auth OFF, bound to loopback only\n\n", len(nodes))
+	var urls []string
 	for _, n := range nodes {
+		urls = append(urls, "http://"+n.Addr)
 		fmt.Fprintf(w, "  %s  http://%s  process %d\n", n.ID, n.Addr, n.PID)
 	}
 	first, last := nodes[0], nodes[len(nodes)-1]
@@ -107,6 +110,7 @@ func devClusterBanner(w io.Writer, nodes []devcluster.Running, dir string, scrat
   narad cluster members%[1]s
 
 `, flag, nodes[1].Addr)
+	fmt.Fprintf(w, "To have commands without -s use whichever node runs:\n\n  export NARAD_ADDR=%s\n\n", strings.Join(urls, ","))
 	fmt.Fprintf(w, "Each message is on three nodes. Kill one, go on with the others, and start it again:\n\n  kill -9 %d\n  %s\n\n",
 		last.PID, devcluster.StartCommand(dir, last.ID))
 	if scratch {

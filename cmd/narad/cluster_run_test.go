@@ -172,6 +172,9 @@ func killAndStartAsTheBannerSays(t *testing.T, p *playground) {
 	if shown == nil || strings.Contains(p.out.String(), "-s "+urls[2]) {
 		t.Fatalf("want a kill and a start of the node that no command talks to: %s", p.out.String())
 	}
+	if !strings.Contains(p.out.String(), "export NARAD_ADDR="+strings.Join(urls, ",")+"\n") {
+		t.Errorf("want NARAD_ADDR with all nodes: %s", p.out.String())
+	}
 	if err := syscall.Kill(pids[2], syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}

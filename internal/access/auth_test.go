@@ -72,7 +72,7 @@ func TestPasswordsNobodyCanHaveCostNothing(t *testing.T) {
 
 func TestAUTH4RealCost(t *testing.T) {
 	users := newReplica()
-	a := New(Options{Users: users, Clock: clock.Real(), Logger: telemetry.Discard()})
+	a := New(Options{Users: users, Clock: clock.NewFake(time.Unix(0, 0)), Logger: telemetry.Discard()})
 	defer a.Close()
 	hash, err := a.Hash(context.Background(), "s3cret")
 	if err != nil {

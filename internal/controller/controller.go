@@ -28,7 +28,8 @@
 // partition any more that another copy may lead (RS-7). The same clock judges it, from the
 // beginning of the term at the earliest, and nobody is silent to a node that hears from
 // fewer than most voters. Whoever is to take over says first which volume it has. All partitions
-// of a member change hands in one entry, or a few.
+// of a member change hands in one entry, or a few. One that answers that its replica stands still
+// serves nothing (RS-8): it is silent too, and to the planner dead in time.
 //
 // # Owners and copies
 //
@@ -71,6 +72,8 @@ type Store interface {
 
 	// LastAnswer is when a server last answered a heartbeat of Raft, zero when it never has.
 	LastAnswer(id string) time.Time
+	// Stands reports whether it said then that its replica has stood still for long.
+	Stands(id string) bool
 	// Predecessor is who led before this node, and for how long neither this node nor any has heard it.
 	Predecessor() (id string, unheard, unheardByAll time.Duration)
 

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -67,6 +68,7 @@ type seam struct {
 
 	clk   *clock.Fake
 	quiet map[string]time.Time // members that fell silent, and when
+	stand []string             // members whose replicas stand still
 
 	former                string // who led before
 	unheard, unheardByAll time.Duration
@@ -121,6 +123,12 @@ func (s *seam) LastAnswer(id string) time.Time {
 		return at
 	}
 	return s.clk.Now()
+}
+
+func (s *seam) Stands(id string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Contains(s.stand, id)
 }
 
 func (s *seam) Predecessor() (string, time.Duration, time.Duration) {

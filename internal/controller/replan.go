@@ -53,11 +53,17 @@ func (c *Controller) hosts() []host {
 		if m.ID != c.self && r.watched.heard[m.ID].at.IsZero() {
 			answers = false // it has not in this term, and has not had the time to be silent
 		}
+		var away time.Duration
+		if m.Status != model.MemberAlive {
+			away = r.ran - r.heartbeats[m.ID].since
+		} else if heard := r.watched.heard[m.ID]; heard.stands { // it goes on saying that it lives
+			away = r.ran - heard.moved
+		}
 		switch {
 		case m.Status == model.MemberAlive && answers:
-		case m.Status == model.MemberAlive:
+		case m.Status == model.MemberAlive && away < deadAfter:
 			h.condition = silent
-		case r.ran-r.heartbeats[m.ID].since < replaceAfter:
+		case away < replaceAfter:
 			h.condition = dead
 		default:
 			h.condition = lost

@@ -311,3 +311,22 @@ func TestRS13SickCopyIsReplaced(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 }
+
+// A member whose replica stands still is never marked dead, and is replaced as if it were.
+func TestRS13MemberWhoseMetadataStandsStillIsReplaced(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1, 1)
+	leader, others := r.leader(), []string{"narad-7", "narad-8", "narad-9"}
+	r.beat(others...)
+	r.copied("t", 1, 2, model.ReplicaSet{Leader: leader.id, Replicas: []string{leader.id, "narad-8", "narad-9"}, InSync: volumes(leader.id, "narad-8")})
+	leader.seam.set(func(s *seam) { s.stand = []string{"narad-9"} })
+	r.govern()
+	r.pass(replaceAfter-5*time.Second, others...)
+	if got := r.set("t", 0).Replicas; got[2] != "narad-9" {
+		t.Fatalf("%v after less than ten minutes", got)
+	}
+	r.pass(10*time.Second, others...)
+	if got := r.set("t", 0).Replicas; got[2] != "narad-7" {
+		t.Errorf("%v after ten minutes", got)
+	}
+}

@@ -144,12 +144,15 @@ func (c *Controller) listen() present {
 		at := c.store.LastAnswer(m.ID)
 		h, ok := r.watched.heard[m.ID]
 		if !ok {
-			h = hearing{at: at, since: r.ran}
+			h = hearing{at: at, since: r.ran, moved: r.ran}
 		} else if !h.at.Equal(at) {
-			h = hearing{at: at, since: r.ran - min(max(r.looked.Sub(at), 0), watchEvery)}
+			h.at, h.since = at, r.ran-min(max(r.looked.Sub(at), 0), watchEvery)
 		}
 		if !ok && at.IsZero() {
 			h.since -= c.silentBefore(m.ID)
+		}
+		if h.stands = c.store.Stands(m.ID); !h.stands {
+			h.moved = r.ran
 		}
 		heard[m.ID] = h
 		// One that is marked dead answers Raft, and nothing that messages need.
@@ -170,6 +173,7 @@ func (c *Controller) listen() present {
 	if answering <= voters/2 {
 		return r.watched.present
 	}
+	maps.DeleteFunc(now, func(id string, _ model.ID) bool { return heard[id].stands }) // they are heard, and serve nothing
 	return now
 }
 
@@ -323,7 +327,8 @@ func (c *Controller) reportTakeovers(done []takeover, waiting map[string]int) {
 	told := c.term.watched.told
 	for _, id := range slices.Sorted(maps.Keys(silent)) {
 		if !told[id] {
-			c.log.Warn("controller: a member fell silent, and others lead its partitions", "member", id, "partitions", silent[id], "waiting", waiting[id])
+			c.log.Warn("controller: a member fell silent, and others lead its partitions", "member", id, "partitions", silent[id], "waiting", waiting[id],
+				"metadata_stands_still", c.term.watched.heard[id].stands)
 		}
 		told[id] = true
 	}

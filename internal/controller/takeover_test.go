@@ -345,3 +345,19 @@ func TestRS7LeadStaysWhereNobodyCouldCommit(t *testing.T) {
 		t.Errorf("%+v", s)
 	}
 }
+
+// Members answer whose replicas stand still. They neither lead nor take
+// over. What has one copy stays.
+func TestRS7MemberWhoseMetadataStandsStillIsSilent(t *testing.T) {
+	t.Parallel()
+	r, leader, a, b := ofThree(t)
+	r.copied("t", 1, 0, model.ReplicaSet{Leader: a, Replicas: []string{a, b, leader.id}, InSync: volumes(a, b, leader.id)})
+	r.propose(catalog.CreateTopic{Topic: topicOf("single", 1), Owners: []string{a}})
+	r.govern()
+	r.pass(time.Second)
+	leader.seam.set(func(s *seam) { s.stand = []string{a, b} })
+	r.pass(watchEvery)
+	if got := r.set("t", 0); got.Leader != leader.id || r.owners("single")[0] != a {
+		t.Fatalf("%+v, and the only copy is led by %v", got, r.owners("single"))
+	}
+}

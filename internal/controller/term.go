@@ -38,8 +38,10 @@ type heartbeat struct {
 
 // hearing is the last answer of a member, and when it came: a look before the loop first saw it at the earliest.
 type hearing struct {
-	at    time.Time
-	since time.Duration
+	at     time.Time
+	since  time.Duration
+	stands bool          // its replica stands still
+	moved  time.Duration // the last look at which that was not so
 }
 
 // look is one turn of the watch; false = there is no term.

@@ -23,10 +23,12 @@ type heartbeats struct {
 	addr     raft.ServerAddress // that the last answer came from
 	sent     time.Time          // when the last request that was answered was sent
 	answered time.Time          // when its answer came; zero = never
+	stands   bool               // the last answer to a heartbeat said that its replica has stood still for hungAfter
 }
 
 // hungAfter is how long a write of metadata may take until this node neither leads nor stands for
-// election. Slow disks take seconds, and those of all members may be slow together.
+// election, and its replica may stand still until others lead its partitions. Slow disks take seconds,
+// and those of all members may be slow together.
 const hungAfter = 10 * time.Second
 
 // ErrHung: the disk does not end a write of Raft's log or of the replica. The node decides nothing,
@@ -78,6 +80,9 @@ func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req
 	if heartbeat && err != nil || err == nil && resp.Term <= req.Term {
 		t.recordHeartbeat(id, addr, sent, err)
 	}
+	if heartbeat && err == nil {
+		t.recordStanding(id, *standsField(resp))
+	}
 	if r := t.stream.raft.Load(); err == nil && r != nil && r.CurrentTerm() > req.Term {
 		return errTermOver // Raft would take a refusal for the answer to a prompt of then, and end the term of now
 	}
@@ -89,6 +94,28 @@ func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req
 func commitField(heartbeat *raft.AppendEntriesRequest) *[]byte {
 	//lint:ignore SA1019 it is free because it is deprecated
 	return &heartbeat.Leader
+}
+
+// standsField is where the answer to a heartbeat says that the replica stands still. Raft neither sets nor reads it
+// there. How far the log has come would not tell: that is another file.
+func standsField(answer *raft.AppendEntriesResponse) *bool { return &answer.NoRetryBackoff }
+
+// answerHeartbeat has Raft answer, which it does before it returns or never, and adds whether the replica stands still.
+func (t *Transport) answerHeartbeat(rpc raft.RPC, handle func(raft.RPC)) {
+	if t.contact.Behind() <= hungAfter {
+		handle(rpc)
+		return
+	}
+	answers := make(chan raft.RPCResponse, 1)
+	handle(raft.RPC{Command: rpc.Command, RespChan: answers})
+	select {
+	case a := <-answers:
+		if answer, ok := a.Response.(*raft.AppendEntriesResponse); ok {
+			*standsField(answer) = true
+		}
+		rpc.Respond(a.Response, a.Error)
+	default: // it shuts down
+	}
 }
 
 // observeHeartbeat notes who leads, and what it says is committed. Contact begins with an append: before
@@ -132,6 +159,14 @@ func (t *Transport) recordHeartbeat(id raft.ServerID, addr raft.ServerAddress, s
 	t.heartbeats[id] = h
 }
 
+func (t *Transport) recordStanding(id raft.ServerID, stands bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	h := t.heartbeats[id]
+	h.stands = stands
+	t.heartbeats[id] = h
+}
+
 func (t *Transport) heartbeatsTo(id string) heartbeats {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -155,6 +190,9 @@ func (t *Transport) AnsweredSince(id, addr string, since time.Time) bool {
 
 // LastAnswer is when a server last answered a heartbeat, zero when it never has.
 func (t *Transport) LastAnswer(id string) time.Time { return t.heartbeatsTo(id).answered }
+
+// Stands reports whether a server said last that its replica has stood still for long.
+func (t *Transport) Stands(id string) bool { return t.heartbeatsTo(id).stands }
 
 // ForgetHeartbeats drops what heartbeats told, for a new term as the leader.
 func (t *Transport) ForgetHeartbeats() {

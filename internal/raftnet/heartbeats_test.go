@@ -2,6 +2,7 @@ package raftnet
 
 import (
 	"errors"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -91,4 +92,29 @@ func TestAnswerOfANewerTermIsNoContact(t *testing.T) {
 			t.Errorf("the leader of term %d was answered in term 2: heard = %v", term, heard)
 		}
 	}
+}
+
+// A follower whose replica has stood still for 10 s says so to its leader, until it moves again.
+func TestRS7AnswerSaysThatTheReplicaStandsStill(t *testing.T) {
+	clk := clock.NewFake(time.Unix(1000, 0))
+	var shown atomic.Uint64
+	leader := listen(t, Options{NodeID: "a"})
+	follower := listen(t, Options{NodeID: "b", Clock: clk, Shows: func(index uint64) bool { return index <= shown.Load() }})
+	follower.SetHeartbeatHandler(func(rpc raft.RPC) { rpc.Respond(&raft.AppendEntriesResponse{Success: true}, nil) })
+	var answer raft.AppendEntriesResponse // Raft has one for all
+	stands := func(want bool, when string) {
+		t.Helper()
+		must(t, leader.AppendEntries("b", follower.LocalAddr(), &raft.AppendEntriesRequest{RPCHeader: leader.header(), Term: 1}, &answer))
+		if got := leader.Stands("b"); got != want || !answer.Success {
+			t.Errorf("%s: stands still %v, %+v", when, got, answer)
+		}
+	}
+	clk.Advance(time.Hour)
+	follower.observe(&raft.AppendEntriesRequest{LeaderCommitIndex: 5})
+	clk.Advance(hungAfter - 1)
+	stands(false, "it is slow")
+	clk.Advance(2)
+	stands(true, "for longer")
+	shown.Store(5)
+	stands(false, "it has caught up")
 }

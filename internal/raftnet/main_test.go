@@ -1,6 +1,7 @@
 package raftnet
 
 import (
+	"cmp"
 	"testing"
 	"time"
 
@@ -26,7 +27,7 @@ func must(t testing.TB, err error) {
 // listen opens a transport on loopback that takes connections and answers nothing.
 func listen(t testing.TB, o Options) *Transport {
 	t.Helper()
-	o.BindAddr, o.Clock, o.Logger, o.RaftLog = "127.0.0.1:0", clock.Real(), telemetry.Discard(), hclog.NewNullLogger()
+	o.BindAddr, o.Clock, o.Logger, o.RaftLog = "127.0.0.1:0", cmp.Or(o.Clock, clock.Real()), telemetry.Discard(), hclog.NewNullLogger()
 	o.Cluster = func() model.ID { return model.ID{} }
 	tr, err := Listen(o)
 	must(t, err)

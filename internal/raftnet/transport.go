@@ -161,7 +161,7 @@ func (t *Transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 		defer t.wg.Done()
 		if !t.refuse(rpc) {
 			t.observeHeartbeat(rpc.Command)
-			handle(rpc)
+			t.answerHeartbeat(rpc, handle)
 		}
 	})
 }

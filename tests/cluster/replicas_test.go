@@ -2,10 +2,12 @@ package cluster
 
 import (
 	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"time"
 
+	"github.com/narad-mq/narad/client"
 	"github.com/narad-mq/narad/internal/testutil"
 )
 
@@ -115,4 +117,21 @@ func TestRS7aTwoOfFiveAreKilledAtOnce(t *testing.T) {
 		c.revive(over, two...)
 		c.whole("orders")
 	})
+}
+
+// A follower's disk holds up its metadata. It answers Raft, and hands out no leases: others lead its partitions.
+func TestRS7OthersLeadForANodeWhoseMetadataStandsStill(t *testing.T) {
+	testutil.NeedStrace(t)
+	c := formCopied(t, 3)
+	stands, cl := c.followers()[0], c.leader().client()
+	if _, err := cl.CreateTopic(t.Context(), client.CreateTopic{Name: "orders", Partitions: 3}); err != nil {
+		t.Fatal(err)
+	}
+	c.whole("orders")
+	hang := stands.Trace("-P", filepath.Join(stands.Dir, "metastore", "fsm.db"), "-e", "trace=fdatasync,fsync", "-e", "inject=fdatasync,fsync:delay_enter=600000000")
+	defer hang.Detach()
+	testutil.Eventually(t, patience, func() bool {
+		d, err := cl.DescribeTopic(t.Context(), "orders")
+		return err == nil && !slices.ContainsFunc(d.PartitionStats, func(p client.PartitionStats) bool { return p.OwnerNode == stands.ID })
+	}, "other copies to take over from "+stands.ID)
 }

@@ -71,7 +71,7 @@ type Move struct {
 	ToStatus   string    `json:"to_status,omitempty"`
 	Reason     string    `json:"reason"` // rebalance, drain, repair or replicas
 	StartedAt  time.Time `json:"started_at,omitzero"`
-	Blocked    string    `json:"blocked,omitempty"` // source_dead, target_dead or target_not_member
+	Blocked    string    `json:"blocked,omitempty"` // source_dead, target_dead, target_not_member; with detail target_stuck
 
 	// With detail, of a copy that is being made: both 0 where its leader does not say.
 	CopiedBytes    int64 `json:"copied_bytes,omitempty"`

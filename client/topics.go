@@ -61,6 +61,7 @@ type PartitionStats struct {
 	Epoch    uint64   `json:"epoch,omitempty"`    // +1 with each change of these
 
 	BehindBytes map[string]int64 `json:"behind_bytes,omitempty"` // what each copy lacks that is being made, by node
+	Stuck       []string         `json:"stuck,omitempty"`        // those of these nodes whose copies get no further
 }
 
 // Answered reports whether the owner described the partition. If not, the numbers are zero.

@@ -33,7 +33,7 @@ func (b *Broker) Describe(v *model.TopicView, p int) (model.PartitionStats, erro
 	}
 	if t := b.entry(v.Name); t != nil && t.id == v.ID {
 		if pt := t.open(p); pt != nil && pt.Leader() != nil {
-			out.BehindBytes = pt.Leader().Behind()
+			out.BehindBytes, out.Stuck = pt.Leader().Behind(), pt.Leader().Stuck()
 		}
 	}
 	return out, nil

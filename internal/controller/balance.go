@@ -15,7 +15,7 @@ func (p *planner) spreadZones() {
 		}
 		for at, from := range c.on {
 			to := p.best(c, c.on, nil)
-			if to < 0 || p.clashes(c.on, to) >= p.clashes(c.on, from) {
+			if to < 0 || p.hosts[to].refuses || p.clashes(c.on, to) >= p.clashes(c.on, from) {
 				continue
 			}
 			if !p.setOut(c, at, to) {
@@ -95,7 +95,7 @@ func (p *planner) unbalanced() (c *part, at, to int) {
 
 // mayReplace reports whether a copy may go from one host to another.
 func (p *planner) mayReplace(c *part, from, to int) bool {
-	if !p.receives(to) || slices.Contains(c.on, to) {
+	if !p.receives(to) || p.hosts[to].refuses || slices.Contains(c.on, to) {
 		return false
 	}
 	same := p.hosts[to].zone != "" && p.hosts[to].zone == p.hosts[from].zone

@@ -38,8 +38,8 @@
 // change of topics or members, once a second at most. It writes wishes; the leaders of the
 // partitions fulfil them, and nobody keeps a list of moves. spread.go has how the copies of a
 // new topic are spread, plan.go has what a partition
-// needs, balance.go what the members need. Messages whose only copy is on a dead member's
-// disk wait for it.
+// needs, balance.go what the members need, stuck.go what becomes of copies that do not come about.
+// Messages whose only copy is on a dead member's disk wait for it.
 package controller
 
 import (
@@ -97,6 +97,8 @@ type Options struct {
 	Registry prometheus.Registerer // nil = unregistered
 	// VolumeOf asks the node at an address which data directory it has.
 	VolumeOf func(ctx context.Context, addr string) (model.ID, error)
+	// StuckOf asks the leader of a partition whose copies get no further; nobody's, if it does not answer.
+	StuckOf func(ctx context.Context, key model.PartitionKey) []string
 	// ManualBalance leaves moves for the sake of balance to Rebalance (RS-14a).
 	ManualBalance bool
 }
@@ -110,6 +112,7 @@ type Controller struct {
 	metrics  *metrics
 	manual   bool // see Options.ManualBalance
 	volumeOf func(ctx context.Context, addr string) (model.ID, error)
+	stuckOf  func(ctx context.Context, key model.PartitionKey) []string
 	assign   *semaphore.Weighted // the assignment lock, see Place
 	turn     *semaphore.Weighted // held by each look, and by who else needs the term
 	term     *leaderTerm         // nil while not leading; of who has the turn
@@ -130,7 +133,7 @@ func New(o Options) *Controller {
 	return &Controller{
 		store: o.Store, self: o.Self, clock: o.Clock, log: o.Logger, metrics: newMetrics(o.Registry), volumeOf: o.VolumeOf,
 		assign: semaphore.NewWeighted(assignWhole), turn: semaphore.NewWeighted(1), pending: map[string]share{}, quit: quit, stop: stop,
-		manual: o.ManualBalance,
+		manual: o.ManualBalance, stuckOf: o.StuckOf,
 	}
 }
 

@@ -42,6 +42,7 @@ type rig struct {
 	volumes map[string]model.ID // of members that have another than the zero one
 	// exchanged are the volumes of nodes that have not said so on record yet, by address.
 	exchanged sync.Map
+	stuck     sync.Map // what leaders say of copies, by model.PartitionKey
 	log       lines
 }
 
@@ -244,7 +245,7 @@ func (r *rig) govern() {
 		if n.store == nil || n.duties != nil {
 			continue
 		}
-		duties := New(Options{Store: n.seam, Self: n.id, Clock: r.clk, Logger: slog.New(slog.NewTextHandler(&r.log, nil)), VolumeOf: r.volumeOf, ManualBalance: r.manual})
+		duties := New(Options{Store: n.seam, Self: n.id, Clock: r.clk, Logger: slog.New(slog.NewTextHandler(&r.log, nil)), VolumeOf: r.volumeOf, StuckOf: r.stuckOf, ManualBalance: r.manual})
 		n.duties = duties
 		duties.Start()
 		r.t.Cleanup(func() { duties.Close() })
@@ -268,6 +269,12 @@ func (r *rig) volumeOf(_ context.Context, addr string) (model.ID, error) {
 		}
 	}
 	return model.ID{}, model.ErrUnavailable
+}
+
+func (r *rig) stuckOf(_ context.Context, key model.PartitionKey) []string {
+	said, _ := r.stuck.Load(key)
+	ids, _ := said.([]string)
+	return ids
 }
 
 // kill takes a node down.

@@ -23,6 +23,9 @@ const (
 
 	sickAfter = time.Minute // until members that get no copy for no known reason are passed over
 
+	stuckTimeout = time.Second      // for the leaders of partitions to say which copies get no further
+	refusesFor   = 10 * time.Minute // a member gets copies only as the last choice after one of them did not
+
 	settleWait  = time.Second           // the sweep waits this long after the last arrival
 	formingWait = 2 * time.Second       // creates wait this long for a forming cluster
 	formingPoll = 25 * time.Millisecond // how often such a create looks again
@@ -36,6 +39,7 @@ const (
 	inFlight    = 16              // entries proposed at once, so that they share syncs
 
 	movesMax     = 8                              // partitions on their way at once
+	stuckAsked   = 64                             // partitions whose leaders are asked at a tick
 	dryRunMax    = 1000                           // partitions that a dry run of the planner names
 	takeoversMax = 16 * catalog.ReplicaChangesMax // partitions that get another leader; the next look goes on
 )

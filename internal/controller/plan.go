@@ -7,26 +7,6 @@ import (
 	"github.com/narad-mq/narad/internal/model"
 )
 
-// condition is how a member is, from well to lost.
-type condition uint8
-
-const (
-	well   condition = iota
-	silent           // perhaps it restarts: it keeps what it has, and gets nothing new
-	dead             // on record; replaced where a partition waits for it
-	lost             // dead for replaceAfter: replaced wherever there is another copy
-)
-
-// host is a member as the planner sees it.
-type host struct {
-	id, zone  string
-	volume    model.ID
-	condition condition
-	draining  bool
-}
-
-func (h *host) receives() bool { return h.condition == well && !h.draining }
-
 // wish is a partition's new Replicas, and why.
 type wish struct {
 	view     *model.TopicView
@@ -169,7 +149,7 @@ func (p *planner) answering(hosts []int) (n int) {
 	return n
 }
 
-// moves reports whether a partition is on its way: not when all that is missing is dead.
+// moves reports whether a partition is on its way: not when all that is missing is dead, leaves, or refuses copies.
 func (p *planner) moves(c *part) bool {
 	if c.set == nil || c.set.Settled() || !c.led {
 		return false
@@ -177,7 +157,7 @@ func (p *planner) moves(c *part) bool {
 	missing := 0
 	for _, h := range c.on {
 		if _, ok := model.VolumeOf(c.set.InSync, p.hosts[h].id); !ok {
-			if p.answers(h) {
+			if p.receives(h) && !p.hosts[h].refuses {
 				return true
 			}
 			missing++
@@ -244,7 +224,7 @@ func (p *planner) mend(short bool) {
 // all at nearly all times.
 func (p *planner) asWanted(c *part) bool {
 	for _, h := range c.on {
-		if !p.receives(h) {
+		if !p.receives(h) || p.isStuck(c, h) {
 			return false
 		}
 	}
@@ -274,6 +254,9 @@ func (p *planner) mended(c *part) (on []int, reason model.MoveReason) {
 				reason = model.MoveDrain
 			}
 		}
+	}
+	if p.unstick(c, on, holders) {
+		reason = cmp.Or(reason, model.MoveRepair)
 	}
 	for len(on) < want {
 		to := p.best(c, on, holders)
@@ -329,16 +312,16 @@ func (p *planner) stays(h int, urgent bool) bool {
 }
 
 // best is the member that should get a copy next, -1 when there is none: one that has it already,
-// in a zone of its own, with the fewest copies, the fewest of the topic, and not the parent's
-// leader.
+// that refuses none, in a zone of its own, with the fewest copies, the fewest of the topic, and not
+// the parent's leader.
 func (p *planner) best(c *part, on, holders []int) (best int) {
-	var least [5]int
+	var least [6]int
 	best = -1
 	for h := range p.hosts {
 		if !p.receives(h) || slices.Contains(on, h) {
 			continue
 		}
-		cost := [...]int{one(!slices.Contains(holders, h)), p.clashes(on, h), p.held[h], *p.of(c, h), one(p.withParent(c, h))}
+		cost := [...]int{one(!slices.Contains(holders, h)), one(p.hosts[h].refuses), p.clashes(on, h), p.held[h], *p.of(c, h), one(p.withParent(c, h))}
 		if best < 0 || slices.Compare(cost[:], least[:]) < 0 {
 			best, least = h, cost
 		}

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"slices"
+	"reflect"
 	"sync"
 	"time"
 
@@ -30,7 +30,7 @@ func (c *Controller) replan(ctx context.Context) {
 		return
 	}
 	version, hosts := c.store.Version(catalog.DomainTopics), c.hosts()
-	if r.planned.done && version == r.planned.version && slices.Equal(hosts, r.planned.hosts) {
+	if r.planned.done && version == r.planned.version && reflect.DeepEqual(hosts, r.planned.hosts) {
 		return
 	}
 	r.planned = planned{done: true, at: r.ran, version: version, hosts: hosts}
@@ -48,7 +48,7 @@ func (c *Controller) hosts() []host {
 	members := c.store.Members()
 	hosts := make([]host, 0, len(members))
 	for _, m := range members {
-		h := host{id: m.ID, zone: m.Zone, volume: m.Instance, draining: m.Draining}
+		h := host{id: m.ID, zone: m.Zone, volume: m.Instance, draining: m.Draining, stuck: r.stuck.of[m.ID], refuses: r.stuck.refuses(m.ID, r.ran)}
 		_, answers := r.watched.present[m.ID]
 		if m.ID != c.self && r.watched.heard[m.ID].at.IsZero() {
 			answers = false // it has not in this term, and has not had the time to be silent

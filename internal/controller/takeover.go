@@ -64,6 +64,7 @@ type watched struct {
 	heard   map[string]hearing // by member id
 	present present            // as of the last scan
 	version uint64             // of the records that were scanned
+	moving  int                // how many of them were not settled
 	again   bool               // the last scan left something undone
 	due     time.Duration      // when a shortage has lasted long enough; 0 = there is none
 	short   map[model.PartitionKey]shortage
@@ -233,6 +234,7 @@ func (c *Controller) findLost(mayLead func(model.Volume) bool) (found []takeover
 	})
 	maps.DeleteFunc(w.sick, func(key model.PartitionKey, _ bool) bool { _, lasts := w.lacks[key]; return !lasts })
 	c.metrics.set(n)
+	w.moving = n.moving
 	return found[:min(len(found), takeoversMax)], waiting
 }
 

@@ -27,6 +27,7 @@ type leaderTerm struct {
 	orphans  map[model.PartitionKey]bool
 	watched  watched
 	planned  planned
+	stuck    stuckCopies
 }
 
 // heartbeat is the last heartbeat of a member and when the loop first saw it.
@@ -68,6 +69,7 @@ func (c *Controller) look(ctx context.Context) bool {
 	case r.ran >= time.Duration(r.ticks+1)*tickEvery:
 		r.ticks++
 		c.markSilent(ctx)
+		c.findStuck(ctx)
 		c.sweep(ctx)
 		if r.ticks%pruneTicks == 0 {
 			c.prune(ctx)
@@ -88,6 +90,7 @@ func (c *Controller) beginTerm(ctx context.Context, term uint64) bool {
 	c.term = &leaderTerm{
 		term: term, looked: c.clock.Now(), heartbeats: map[string]heartbeat{}, orphans: map[model.PartitionKey]bool{},
 		watched: watched{told: map[string]bool{}, sick: map[model.PartitionKey]bool{}},
+		stuck:   stuckCopies{last: map[string]time.Duration{}, away: map[string]time.Duration{}},
 	}
 	c.log.Info("controller: leadership gained", "node", c.self, "term", term)
 	c.observe()

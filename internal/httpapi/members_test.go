@@ -228,11 +228,11 @@ func TestMV1ListMoves(t *testing.T) {
 		t.Errorf("%d %s\nwant %s", got.status, got.body, want)
 	}
 	s := serveRoster(t, nil)
-	be := (&fake{stats: []model.PartitionStats{{SizeBytes: 10, BehindBytes: map[string]int64{"n1": 4}}}}).backends()
+	be := (&fake{stats: []model.PartitionStats{{SizeBytes: 10, BehindBytes: map[string]int64{"n1": 4}, Stuck: []string{"n1"}}}}).backends()
 	be.Directory, be.Members, be.Duties = newRoster(), newRoster(), &duties{}
 	s.api.Begin(be)
-	if got := s.do(t, "GET", "/v1/cluster/moves?detail=true", ""); strings.Count(got.body, `"copied_bytes":6,"remaining_bytes":4}`) != 1 {
-		t.Errorf("%s, want the progress of the one to n1 that is not blocked", got.body)
+	if got := s.do(t, "GET", "/v1/cluster/moves?detail=true", ""); strings.Count(got.body, `"blocked":"target_stuck","copied_bytes":6,"remaining_bytes":4}`) != 1 {
+		t.Errorf("%s, want the progress of the one to n1 whose members live, and that it is stuck", got.body)
 	}
 	n := newNode(t, nil)
 	n.create(t, "t")

@@ -2039,7 +2039,8 @@ components:
           format: date-time
         blocked:
           type: string
-          enum: [source_dead, target_dead, target_not_member]
+          enum: [source_dead, target_dead, target_not_member, target_stuck]
+          description: target_stuck with detail alone
         copied_bytes:
           type: integer
           description: with detail, of a copy that is being made
@@ -2654,6 +2655,11 @@ components:
           description: what each copy lacks that is being made, by node
           additionalProperties:
             type: integer
+        stuck:
+          type: array
+          description: those of these nodes whose copies have got no further for a minute
+          items:
+            type: string
     CreateTopic:
       type: object
       required: [name]

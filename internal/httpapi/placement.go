@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -67,7 +68,7 @@ func (a *API) listMoves(c *call, be *Backends) error {
 // there may be very many, most of which wait for their turn.
 const progressMax = 64
 
-// askProgress fills in how far copies are, as their partitions' leaders say.
+// askProgress fills in how far copies are, and which get no further, as their partitions' leaders say.
 func askProgress(ctx context.Context, r Router, moves []moveView) {
 	ctx, cancel := context.WithTimeout(ctx, statusWait)
 	defer cancel()
@@ -86,6 +87,9 @@ func askProgress(ctx context.Context, r Router, moves []moveView) {
 			if left, ok := d.Stats[0].BehindBytes[m.To]; ok {
 				copied := max(d.Stats[0].SizeBytes-left, 0)
 				m.Copied, m.Remaining = &copied, &left
+			}
+			if slices.Contains(d.Stats[0].Stuck, m.To) {
+				m.Blocked = "target_stuck"
 			}
 			return nil
 		})

@@ -82,6 +82,7 @@ func (n *Node) openRoutes(context.Context) error {
 			s, err := n.peers.NodeStatus(ctx, addr)
 			return s.Instance, err
 		},
+		StuckOf: n.stuckOf,
 	})
 	n.controller.Start()
 	n.purges = reclaim.NewBroadcast(reclaim.BroadcastOptions{

@@ -56,6 +56,15 @@ func (r replicaSets) ChangeReplicas(ctx context.Context, changes []catalog.Repli
 	return r.n.peers.ChangeReplicas(ctx, addr, changes)
 }
 
+// stuckOf is controller.Options.StuckOf.
+func (n *Node) stuckOf(ctx context.Context, key model.PartitionKey) []string {
+	d, err := n.router.Describe(ctx, key.Topic, key.Partition)
+	if err != nil || len(d.Stats) != 1 {
+		return nil
+	}
+	return d.Stats[0].Stuck
+}
+
 // heldCopies are the copies that this node holds: reclaim.Copies.
 type heldCopies struct{ n *Node }
 

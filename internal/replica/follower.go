@@ -51,6 +51,7 @@ type follower struct {
 	sums      map[string]uint32 // of the files it has; the link's while busy
 	overdue   *peer.CopyStep    // made when its request had gone, so it goes with the next; the link's while busy
 	outage    outage            // zero = it answered the last read
+	failures  failures
 }
 
 // kick has the follower sent what it lacks. Caller holds the leader's lock.
@@ -85,7 +86,7 @@ func (f *follower) step(hurry bool) (s peer.CopyStep, ok bool, err error) {
 	end, oldest, news := l.log.End(), l.log.OldestOffset(), l.news
 	behind := f.place.End < end
 	if l.ended != nil || f.gone || f.placed && f.cut == nil && f.told == news && !behind {
-		f.busy, f.owes = false, time.Time{}
+		f.busy, f.owes, f.failures = false, time.Time{}, failures{}
 		if !f.inSync() {
 			l.decide() // it owes nothing any more
 		}
@@ -191,10 +192,11 @@ func (f *follower) answered(a *peer.CopyAnswer, cut *commitlog.Place) (rest bool
 		return true
 	default:
 		f.placed = false
+		f.failures.add(l.now())
 		return true
 	}
 	if f.place.End > f.confirmed {
-		f.owes = l.now()
+		f.owes, f.failures = l.now(), failures{}
 	}
 	f.confirmed = f.place.End // less than before, if its disk lost records
 	return rest

@@ -262,6 +262,7 @@ func (k *link) failed(fs []*follower, err error) {
 	for _, f := range fs {
 		f.l.mu.Lock()
 		f.placed, f.near, f.sums = false, false, nil // what it has now, only it knows
+		f.failures.add(f.l.now())
 		f.l.mu.Unlock()
 		k.rest(f)
 	}

@@ -368,7 +368,7 @@ var notHere = []unshown{
 	{` 500$`, "needs a fault"},
 	{` 503$`, "needs a stop, a full budget or a node that is not ready"},
 	{`/recover 204$`, "needs a partition that has lost its copies"},
-	{` 421$|/abort 204$|^Move\.|^PartitionStats\.behind_bytes`, "needs partitions that move"},
+	{` 421$|/abort 204$|^Move\.|^PartitionStats\.(behind_bytes|stuck)`, "needs partitions that move"},
 	{`/(forget|decommission|rebalance|abort|recover) 501$`, "needs a leader of an older release"},
 	{`^POST \S+/decommission 204$|^Member\.decommission_blocked`, "takes a node out of the cluster"},
 	{`/backup 409$`, "needs a dead member, or a backup that lasts"},

@@ -5,11 +5,13 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/narad-mq/narad/internal/broker"
 	"github.com/narad-mq/narad/internal/catalog"
+	"github.com/narad-mq/narad/internal/disktest"
 	"github.com/narad-mq/narad/internal/model"
 )
 
@@ -236,6 +238,39 @@ func TestMV1HowFarACopyIs(t *testing.T) {
 		if all, missing := behind(); missing != 0 {
 			t.Errorf("%d of %d bytes are missing in a copy in sync", missing, all)
 		}
+	})
+}
+
+// A copy is stuck when its steps have failed for a minute, and not while it gets further now and then.
+func TestRS13aLeaderSaysWhichCopyIsStuck(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.copies()
+		n0, n2 := w.nodes[0], w.nodes[2]
+		want := func(when string, nodes ...string) {
+			t.Helper()
+			v, _ := w.Topic("t")
+			s, err := n0.running().Describe(v, 0)
+			must(t, err)
+			if !slices.Equal(s.Stuck, nodes) {
+				t.Errorf("%s: %v are stuck, want %v", when, s.Stuck, nodes)
+			}
+		}
+		full := disktest.Rule{Op: disktest.OpWrite, Err: syscall.ENOSPC}
+		n2.fs.Fail(full)
+		must(t, n0.store(4))
+		pass(50 * time.Second)
+		want("for less than a minute")
+		pass(20 * time.Second)
+		want("its disk is full", "n2")
+		n2.fs.ClearRules()
+		pass(5 * time.Second)
+		want("it has room")
+		w.reach("n2", fault{refuse: true})
+		must(t, n0.store(4))
+		pass(50 * time.Second)
+		want("earlier failures do not count")
+		pass(20 * time.Second)
+		want("its leader does not reach it", "n2")
 	})
 }
 

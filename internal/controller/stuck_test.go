@@ -1,0 +1,110 @@
+package controller
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/narad-mq/narad/internal/model"
+)
+
+// lacking is five members, and partitions on a, b and d that commit without d.
+func lacking(partitions int) *world {
+	w := &world{hosts: hostsOf("a", "b", "c", "d", "e")}
+	for range partitions {
+		w.partition([]string{"a", "b", "d"}, "a", "b")
+	}
+	return w
+}
+
+// partition adds a topic of one, which the first in sync leads.
+func (w *world) partition(replicas []string, inSync ...string) *model.TopicView {
+	v, set := w.topic(len(replicas), inSync[0]), model.ReplicaSet{Leader: inSync[0], Replicas: replicas}
+	for _, id := range inSync {
+		set.InSync = append(set.InSync, model.Volume{Node: id, Instance: w.host(id).volume})
+	}
+	w.put(v, 0, set)
+	return v
+}
+
+func (w *world) stick(id string, v *model.TopicView) {
+	w.host(id).refuses, w.host(id).stuck = true, map[model.PartitionKey]bool{{Topic: v.Name}: true}
+}
+
+func TestRS13aCopiesThatDoNotComeAboutHoldUpNoOtherMove(t *testing.T) {
+	for _, n := range []int{movesMax, movesMax + 1} {
+		w := lacking(n)
+		other := w.partition([]string{"a", "b", "e"}, "a", "b")
+		w.host("e").condition, w.host("d").refuses = lost, true
+		wishes := planMending(w.hosts, w.topics, nil, movesMax).out
+		if len(wishes) != 1 || wishes[0].view != other || wishes[0].replicas[2] != "c" {
+			t.Errorf("%d sets lack d: %+v, want c in the place of e, which is lost", n, wishes)
+		}
+		w = lacking(n)
+		w.host("d").draining = true
+		if wishes := plan(w.hosts, w.topics, nil, movesMax); len(wishes) != movesMax {
+			t.Errorf("%d sets lack d, which is to leave: %d set out", n, len(wishes))
+		}
+	}
+}
+
+// a is to give its copy up, and d has it. c, a bystander, takes none.
+func TestRS13aMoveEndsBesideAStuckCopy(t *testing.T) {
+	for name, c := range map[string]struct {
+		members []string
+		want    []string // nil = the wish stays
+	}{
+		"another member":             {[]string{"a", "b", "c", "d", "e"}, []string{"d", "b", "e"}},
+		"nobody else":                {[]string{"a", "b", "c", "d"}, nil},
+		"only one that refuses, too": {[]string{"a", "b", "c", "d", "refuses"}, nil},
+	} {
+		w := &world{hosts: hostsOf(c.members...)}
+		v := w.partition([]string{"d", "b", "c"}, "a", "b", "d")
+		w.host("a").draining, w.host("refuses").refuses = true, true
+		w.stick("c", v)
+		var got []string
+		for _, wish := range plan(w.hosts, w.topics, nil, movesMax) {
+			got = wish.replicas
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestRS13aWhoRefusesGetsCopiesAsTheLastChoice(t *testing.T) {
+	w := &world{hosts: hostsOf("a", "b")}
+	w.topic(1, "a", "a", "a", "a")
+	w.host("b").refuses = true
+	if wishes := plan(w.hosts, w.topics, nil, movesMax); len(wishes) != 0 {
+		t.Errorf("for balance: %+v", wishes)
+	}
+	w.host("a").draining = true
+	if wishes := plan(w.hosts, w.topics, nil, movesMax); len(wishes) != 4 {
+		t.Errorf("off a member that leaves: %+v", wishes)
+	}
+}
+
+// Of more partitions than are asked about at once, the one whose leader says so gets another member. The other
+// copies are merely large. A member that was away has a minute first.
+func TestRS13aStuckCopyIsReplacedAndNoOther(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1, 1)
+	r.manual = true
+	leader, others := r.leader(), []string{"narad-7", "narad-8", "narad-9"}
+	r.beat(others...)
+	r.copied("t", stuckAsked+1, 2, model.ReplicaSet{Leader: leader.id, Replicas: []string{leader.id, "narad-8", "narad-9"}, InSync: volumes(leader.id, "narad-8")})
+	r.stuck.Store(model.PartitionKey{Topic: "t", Partition: stuckAsked}, []string{"narad-9"})
+	r.govern()
+	r.hush("narad-9")
+	r.pass(2*tickEvery, others...)
+	r.wake()
+	r.pass(sickAfter-5*time.Second, others...)
+	r.wantLines(0, "a member takes no copy")
+	r.pass(2*tickEvery, others...)
+	r.wantLines(1, "a member takes no copy")
+	r.wantLines(1, "a partition sets out")
+	if s := r.set("t", stuckAsked); s.Replicas[2] != "narad-7" || s.Reason != model.MoveRepair {
+		t.Errorf("%+v", s)
+	}
+}

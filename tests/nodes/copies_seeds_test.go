@@ -10,6 +10,9 @@ import (
 	"github.com/narad-mq/narad/internal/testutil"
 )
 
+// busyPause is the longest between two commits of a busy producer.
+const busyPause = 5 * time.Millisecond
+
 // TestRS2CommittedMessagesSurviveRandomFaults with few messages and very many orders of faults.
 // Under the race detector that would take a quarter of an hour.
 func TestRS2AThousandSeeds(t *testing.T) {

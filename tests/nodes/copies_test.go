@@ -309,7 +309,7 @@ func TestRS2CommittedMessagesSurviveRandomFaults(t *testing.T) {
 		seeds = testutil.Rounds(6)
 	}
 	for seed := range seeds {
-		t.Run(fmt.Sprint(seed), func(t *testing.T) { copiesUnderFaults(t, uint64(seed), 5*time.Millisecond) })
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { copiesUnderFaults(t, uint64(seed), busyPause) })
 	}
 }
 

@@ -72,7 +72,7 @@ func (b *Broker) copyStep(s *peer.CopyStep) peer.CopyAnswer {
 	if replica.HandsOver(s) && !b.opts.Replicas.InTouch() {
 		return peer.CopyAnswer{Status: peer.CopyAlone}
 	}
-	if replica.HandsOver(s) && b.opts.Replicas.Ails() {
+	if replica.HandsOver(s) && b.opts.Replicas.Ails(model.PartitionKey{Topic: s.Topic, Partition: s.Partition}) {
 		return peer.CopyAnswer{Status: peer.CopyUnable}
 	}
 	return c.Take(s)

@@ -52,23 +52,10 @@ func (k *maintenance) run() {
 		if n := k.hung(now); n > 0 {
 			k.b.logger.Error("partitions wait for a disk that does not answer; retention passes them over", "partitions", n)
 		}
-		k.b.yieldHung()
 		k.round(now)
 		if k.b.opts.ColdWalk > 0 && now.Sub(lastWalk) >= k.b.opts.ColdWalk {
 			lastWalk = now
 			k.coldWalk(now)
-		}
-	}
-}
-
-// yieldHung gives partitions to other copies whose disk does not answer. It comes before a round, which
-// may end early on such a disk.
-func (b *Broker) yieldHung() {
-	for _, e := range b.names.Range {
-		for _, s := range e.(*topic).all() {
-			if pt := s.part.Load(); pt != nil && pt.Leader() != nil {
-				pt.Leader().YieldIfHung()
-			}
 		}
 	}
 }

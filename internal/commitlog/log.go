@@ -56,9 +56,10 @@ type Options struct {
 // Lock order: sweep, write, then mu, then the cache's locks. Readers never take write.
 type Log struct {
 	opt    Options
+	fs     disk.Watched // what opt.FS is
 	series *series
 
-	hwm    atomic.Int64 // exclusive bound of what may be read, at most next; moved under write
+	hwm    atomic.Int64 // exclusive bound of what may be read, at most next
 	next   atomic.Int64 // offset of the next record; moved under write and mu
 	oldest atomic.Int64
 	unread atomic.Int32 // commits since the last read, see unreadCommitsMax
@@ -193,6 +194,9 @@ func (l *Log) SizeFrom(offset int64) (bytes int64) {
 	}
 	return bytes
 }
+
+// Hung reports whether the disk has left a call of this log unanswered since before it was asked last.
+func (l *Log) Hung() bool { return l.fs.Hung() }
 
 // Close makes the log unusable and stores the high watermark. Reads in flight finish.
 // Nothing needs an fsync here: every byte below the high watermark had one when it got

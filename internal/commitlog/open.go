@@ -18,7 +18,8 @@ func Open(opt Options) (*Log, error) {
 	if opt.SegmentBytes == 0 {
 		opt.SegmentBytes = SegmentBytesDefault
 	}
-	l := &Log{opt: opt}
+	l := &Log{opt: opt, fs: disk.Watched{FS: opt.FS}}
+	l.opt.FS = &l.fs
 	l.unread.Store(unreadCommitsMax)
 	if err := l.recover(); err != nil {
 		return nil, fmt.Errorf("open partition log %s: %w", l.opt.Dir, err)

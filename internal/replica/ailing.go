@@ -3,7 +3,9 @@ package replica
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -16,7 +18,7 @@ import (
 // give them away itself (RS-7b).
 
 const (
-	// hungAfter is how long a commit may take to get to this node's disk, and a partition to be opened.
+	// hungAfter is how long a call to this node's disk may take, and a partition to be opened.
 	hungAfter = 10 * time.Second
 	// patienceMax is how often that doubles for a partition that was given away unopened: where
 	// every copy is slow to open, one has to keep it.
@@ -25,51 +27,121 @@ const (
 	ailsFor = 10 * time.Second
 )
 
-// Abandon ends a commit that Ready began and that failed here. Where the disk refused it, a copy is
+// ailments is what a node knows of how the disk treats the partitions that it leads.
+type ailments struct {
+	mu       sync.Mutex                       // guards what follows; taken after a leader's
+	leaders  map[*Leader]struct{}             // those that have not ended
+	watching bool                             // a goroutine looks after them
+	refused  map[model.PartitionKey]time.Time // when the disk refused a commit last; forgotten after ailsFor
+}
+
+// refusal is a leader's disk that refused the last commit.
+type refusal struct {
+	at     time.Time
+	offers int // how often the lead was offered since a commit succeeded
+}
+
+// Abandon ends a commit that Ready began and that failed here. Where the disk refused it, the copies are
 // offered the lead by a hand-over, so that no lease is lost.
 func (l *Leader) Abandon(err error) {
-	l.appends.Store(0)
 	if errors.Is(err, model.ErrInvalid) || errors.Is(err, model.ErrLogClosed) {
 		return
 	}
-	l.n.refused.Store(l.now().UnixMilli())
+	now, a := l.now(), &l.n.ailments
+	a.mu.Lock()
+	a.refused[l.key] = now
+	a.mu.Unlock()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	to, ok := Successor(l.lead.Set, l.answers)
-	if !ok || l.leaving || l.ended != nil {
+	l.refusal.at = now
+	l.decide()
+}
+
+// offer begins a hand-over while the disk refuses. The copies take turns, from the one behind this node in
+// the wish on: some may be as full. Caller holds mu.
+func (l *Leader) offer() {
+	if l.refusal.at.IsZero() || l.leaving || l.now().Sub(l.refusal.at) >= ailsFor {
 		return
 	}
-	l.n.warn.Warn(l.n.opts.Logger, "refused "+l.key.String(), "a disk refuses a commit; another copy is offered the partition",
-		"topic", l.key.Topic, "partition", l.key.Partition, "to", to, "err", err)
+	set := l.lead.Set
+	behind := slices.Index(set.Replicas, set.Leader) + 1
+	able := slices.DeleteFunc(slices.Concat(set.Replicas[behind:], set.Replicas[:behind]), func(id string) bool {
+		v, in := model.VolumeOf(set.InSync, id)
+		return !in || id == set.Leader || l.silent(v)
+	})
+	if len(able) == 0 {
+		return
+	}
+	to := able[l.refusal.offers%len(able)]
+	l.refusal.offers++
+	l.n.warn.Warn(l.n.opts.Logger, "refused "+l.key.String(), "a disk refuses commits; another copy is offered the partition",
+		"topic", l.key.Topic, "partition", l.key.Partition, "to", to)
 	l.leaving = l.n.spawn(func() { l.handOver(l, to) })
 }
 
-// Ails reports whether this node's disk has just refused a commit. It takes no hand-over then: a disk
+// Ails reports whether this node's disk has just refused a commit to a partition. It is not handed back then: a disk
 // may have room for that and for no message, and the lead would go back and forth without a rest.
-func (n *Node) Ails() bool {
-	return n.opts.Clock.Now().UnixMilli()-n.refused.Load() < ailsFor.Milliseconds()
+func (n *Node) Ails(key model.PartitionKey) bool {
+	n.ailments.mu.Lock()
+	defer n.ailments.mu.Unlock()
+	return n.opts.Clock.Now().Sub(n.ailments.refused[key]) < ailsFor
 }
 
-// answers reports whether the copy in sync on a node owes no answer for too long. Caller holds mu.
-func (l *Leader) answers(node string) bool {
-	v, _ := model.VolumeOf(l.lead.Set.InSync, node)
-	return !l.silent(v)
+// watch has a leader's disk looked at until unwatch. One goroutine does it for all, while there are any.
+func (n *Node) watch(l *Leader) {
+	a := &n.ailments
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.leaders[l] = struct{}{}
+	if !a.watching {
+		a.watching = n.spawn(n.watchDisk)
+	}
 }
 
-// YieldIfHung gives the lead to another copy where this node's disk does not answer. It is as if
+func (n *Node) unwatch(l *Leader) {
+	n.ailments.mu.Lock()
+	defer n.ailments.mu.Unlock()
+	delete(n.ailments.leaders, l)
+}
+
+func (n *Node) watchDisk() {
+	a := &n.ailments
+	for more := true; more && clock.Sleep(n.ctx, n.opts.Clock, hungAfter); {
+		now := n.opts.Clock.Now()
+		a.mu.Lock()
+		maps.DeleteFunc(a.refused, func(_ model.PartitionKey, at time.Time) bool { return now.Sub(at) >= ailsFor })
+		leaders := slices.Collect(maps.Keys(a.leaders))
+		more = len(leaders) > 0
+		a.watching = more
+		a.mu.Unlock()
+		for _, l := range leaders {
+			l.yieldIfHung()
+		}
+	}
+}
+
+// yieldIfHung gives the lead to another copy where this node's disk does not answer. It is as if
 // the node had died: nothing is handed over, for nothing here can be waited for.
-func (l *Leader) YieldIfHung() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.decide() // copies that wait for a read which hangs are taken out, and one of them takes over
-	since := l.appends.Load()
-	if since == 0 || l.now().UnixMilli()-since < hungAfter.Milliseconds() || l.ended != nil || l.lead.Undecided {
+func (l *Leader) yieldIfHung() {
+	if !l.log.Hung() {
 		return
 	}
-	if next, ok := TakeOver(*l.lead.Set, l.lead.MinInSync, func(v model.Volume) bool { return !l.silent(v) }); ok {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.ended != nil || l.lead.Undecided {
+		return
+	}
+	if next, ok := TakeOver(*l.lead.Set, l.lead.MinInSync, l.n.lives); ok {
 		l.n.opts.Logger.Error("a disk does not answer; another copy takes the partition over", "topic", l.key.Topic, "partition", l.key.Partition, "to", next.Leader)
 		l.yield(next)
 	}
+}
+
+// lives reports whether a volume is that of a member which is not known to be dead. If it is all the same, the Raft
+// leader has the next one take over.
+func (n *Node) lives(v model.Volume) bool {
+	m, ok := n.member(v.Node)
+	return ok && m.Instance == v.Instance && m.Status != model.MemberDead
 }
 
 // yield proposes another leader, and hands it nothing. Caller holds mu.
@@ -122,12 +194,7 @@ func (n *Node) giveUp(ctx context.Context, key model.PartitionKey, id model.Inca
 	if set == nil || !set.LedBy(n.opts.Self) {
 		return false
 	}
-	members := n.opts.Metadata.Members()
-	next, ok := TakeOver(*set, v.MinCopiesOf(set), func(c model.Volume) bool {
-		return slices.ContainsFunc(members, func(m model.Member) bool {
-			return m.ID == c.Node && m.Instance == c.Instance && m.Status != model.MemberDead
-		})
-	})
+	next, ok := TakeOver(*set, v.MinCopiesOf(set), n.lives)
 	if !ok {
 		return false
 	}

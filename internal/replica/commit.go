@@ -25,7 +25,6 @@ func (l *Leader) short() error {
 func (l *Leader) Ready() error {
 	epoch, fresh, err := l.ready()
 	if err == nil {
-		l.appends.Store(l.now().UnixMilli())
 		l.log.Begin(epoch, fresh)
 	}
 	return err
@@ -67,10 +66,9 @@ func (l *Leader) settled() error {
 // Confirm has what was appended sent, and waits until it is committed. An error leaves open
 // whether it ever will be.
 func (l *Leader) Confirm(end int64) error {
-	l.appends.Store(0)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.lead.End = l.log.End()
+	l.lead.End, l.refusal = l.log.End(), refusal{}
 	for _, f := range l.copies {
 		f.kick()
 	}

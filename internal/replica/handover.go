@@ -203,13 +203,9 @@ var errAlone = errors.New("the successor hears nothing from the Raft leader")
 
 // leaveTo has the successor store what lies beside the log, the queue among it.
 func (l *Leader) leaveTo(f *follower, set *model.ReplicaSet, queue *lease.State) error {
-	files, err := l.filesInTime()
-	if err != nil {
-		return err
-	}
 	s := peer.CopyStep{
 		Topic: l.key.Topic, Partition: l.key.Partition, Incarnation: l.id, Epoch: set.Epoch, Volume: f.volume.Instance,
-		At: f.place, Committed: l.log.End(), Files: f.changed(files), Recovered: set.Recovered,
+		At: f.place, Committed: l.log.End(), Files: f.changed(l.filesInTime()), Recovered: set.Recovered,
 	}
 	if queue != nil {
 		b, err := json.Marshal(left{Epoch: set.Epoch + 1, Queue: queue})
@@ -236,16 +232,13 @@ func (l *Leader) leaveTo(f *follower, set *model.ReplicaSet, queue *lease.State)
 }
 
 // filesInTime is what lies beside the log, as far as the disk gives it within readMax: the partition stands still meanwhile.
-func (l *Leader) filesInTime() ([]peer.CopyFile, error) {
+func (l *Leader) filesInTime() []peer.CopyFile {
 	var files []peer.CopyFile
-	var err error
-	if !clock.Within(l.n.opts.Clock, readMax, func() { files, err = ReadBeside(l.n.opts.FS, l.dir) }) {
-		return nil, nil
+	read := func() { files, _ = ReadBeside(l.n.opts.FS, l.dir) } // a disk that fails is a reason to hand over
+	if !clock.Within(l.n.opts.Clock, readMax, read) {
+		return nil
 	}
-	if errors.Is(err, errUnread) {
-		return files, nil
-	}
-	return files, err
+	return files
 }
 
 // outdate has the epoch pass by which a successor would take up a queue that it may have stored:

@@ -26,9 +26,8 @@ type Leader struct {
 	// handOver is told, on a goroutine of its own, that the lead is to go to another node.
 	handOver func(l *Leader, to string)
 
-	certain atomic.Bool  // nobody else may lead by a change under way; set under mu
-	soon    atomic.Bool  // there will be news in a moment
-	appends atomic.Int64 // since when a commit is on its way to this node's disk, Unix ms; 0 = none is
+	certain atomic.Bool // nobody else may lead by a change under way; set under mu
+	soon    atomic.Bool // there will be news in a moment
 
 	// locating holds one while a copy's log is held against this one; taken before mu. It is no mutex because
 	// to wait for it is to wait for another node.
@@ -48,6 +47,7 @@ type Leader struct {
 	leaving   bool              // the lead is about to be handed over
 	gaveWay   bool              // it was to be, for this node's log is damaged
 	lostEnd   bool              // the log has lost its last records, and another copy may have them
+	refusal   refusal
 	ended     error
 	news      int  // counts what else copies are to know: files beside the log, and what is gone
 	flushed   int  // the news without which no copy comes into sync
@@ -62,6 +62,7 @@ func (n *Node) Lead(key model.PartitionKey, id model.Incarnation, since *atomic.
 	l := &Leader{n: n, key: key, id: id, since: since, dir: dir, log: log, handOver: handOver, locating: make(chan struct{}, 1)}
 	l.moved.L = &l.mu
 	l.lead = Lead{Self: n.opts.Self, Confirmed: l.confirmed, Silent: l.silent}
+	n.watch(l)
 	l.Update()
 	log.BorrowFrom(l.Borrow)
 	l.mu.Lock()
@@ -82,6 +83,7 @@ func (l *Leader) end(err error) {
 			l.since.Store(max(l.since.Load(), l.lead.Set.Epoch))
 		}
 		l.ended = err
+		l.n.unwatch(l)
 		l.certain.Store(false)
 		l.moved.Broadcast()
 	}
@@ -228,6 +230,7 @@ func (l *Leader) decide() {
 	if l.asked != nil {
 		return
 	}
+	l.offer()
 	known := make([]model.Volume, 0, len(l.copies))
 	l.lead.Lacking = l.lead.Lacking[:0]
 	for _, f := range l.copies {

@@ -65,12 +65,12 @@ type Node struct {
 	opts     Options
 	warn     *telemetry.Limiter
 	changes  changes
+	ailments ailments
 	moved    prometheus.Counter
 	borrowed prometheus.Counter
 
-	worked  atomic.Int64  // when Working was called last, Unix ms
-	refused atomic.Int64  // when the disk refused a commit last, Unix ms
-	seq     atomic.Uint64 // of the last request to copies
+	worked atomic.Int64  // when Working was called last, Unix ms
+	seq    atomic.Uint64 // of the last request to copies
 
 	mu    sync.Mutex // guards what follows
 	links map[string]*link
@@ -81,9 +81,10 @@ type Node struct {
 	workers sync.WaitGroup
 }
 
-// New makes a node. It starts nothing: what runs, runs while there is something to send.
+// New makes a node. It starts nothing: what runs, runs while there is something to send or to lead.
 func New(o Options) *Node {
 	n := &Node{opts: o, warn: telemetry.NewLimiter(o.Clock, time.Minute), links: map[string]*link{}}
+	n.ailments.leaders, n.ailments.refused = map[*Leader]struct{}{}, map[model.PartitionKey]time.Time{}
 	// Above those of the process before. If the clock went back, steps are refused until the change that follows a start (RS-3a).
 	n.seq.Store(uint64(o.Clock.Now().UnixNano()))
 	n.moved = telemetry.Register(o.Registry, prometheus.NewCounter(prometheus.CounterOpts{

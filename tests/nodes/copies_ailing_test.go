@@ -28,6 +28,7 @@ func (w *world) commitsWithin(seconds int) {
 func TestRS7bLeaderWhoseDiskRefusesHandsOver(t *testing.T) {
 	for name, r := range map[string]disktest.Rule{
 		"full": {Op: disktest.OpWrite, Err: syscall.ENOSPC},
+		"all":  {},
 		"sync": {Op: disktest.OpSync},
 		"log":  {Op: disktest.OpWrite, Path: logDir + "/*.log", Err: syscall.ENOSPC},
 	} {
@@ -74,7 +75,7 @@ func TestRS7bLeadStaysWhereAllDisksAreFull(t *testing.T) {
 	})
 }
 
-func TestRS7bLeadComesToRestWhereNoDiskTakesAMessage(t *testing.T) {
+func TestRS7bLeadGoesRoundSlowlyWhereNoDiskTakesAMessage(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {
 		w.rested(2)
 		for _, n := range w.nodes {
@@ -86,7 +87,7 @@ func TestRS7bLeadComesToRestWhereNoDiskTakesAMessage(t *testing.T) {
 			_ = w.leader().store(1)
 			pass(100 * time.Millisecond)
 		}
-		if led = slices.Compact(led); !slices.Equal(led, []string{"n0", "n1"}) {
+		if led = slices.Compact(led); !slices.Equal(led, []string{"n0", "n1", "n2"}) {
 			t.Errorf("led by %q", led)
 		}
 		for _, n := range w.nodes {
@@ -168,21 +169,70 @@ func TestRS7bHungLeaderLeavesTheSet(t *testing.T) {
 	})
 }
 
-// Too few are in sync then, and the Raft leader has one of the others take over (RS-7).
-func TestRS7bCopiesDoNotWaitForAReadThatHangs(t *testing.T) {
+func TestRS7bAnyReadThatHangsCounts(t *testing.T) {
+	for name, use := range map[string]func(*node){
+		"for the copies": func(n *node) { _ = n.store(1) },
+		"for a consumer": func(n *node) {
+			_, _ = n.running().Consume(context.Background(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
+		},
+		"for repeats": func(n *node) {
+			_, _ = n.running().Find(context.Background(), "t", 0, []model.Source{{Origin: 1, Seq: 1}}, 0)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, 3, func(t *testing.T, w *world) {
+				w.rested(2)
+				n0, hang := w.nodes[0], make(chan struct{})
+				must(t, n0.store(1))
+				pass(3 * time.Second)
+				n0.fs.Fail(disktest.Rule{Op: disktest.OpRead, Path: logDir + "/*.log", Hang: hang})
+				go use(n0)
+				if pass(10 * time.Second); w.leader() != n0 {
+					t.Error("given away before its time")
+				}
+				if pass(10 * time.Second); w.leader() == n0 {
+					t.Error("not given away")
+				}
+				close(hang)
+				w.settled(time.Minute)
+			})
+		})
+	}
+}
+
+func TestRS7bEachCopyIsOfferedTheLead(t *testing.T) {
+	for _, path := range []string{"", logDir + "/*.log"} {
+		bubble(t, 5, func(t *testing.T, w *world) {
+			w.rested(3)
+			must(t, w.nodes[0].store(1))
+			pass(3 * time.Second)
+			for _, n := range w.nodes[:2] {
+				n.fs.Fail(disktest.Rule{Op: disktest.OpWrite, Path: path, Err: syscall.ENOSPC})
+			}
+			w.commitsWithin(5)
+			for _, n := range w.nodes[:2] {
+				n.fs.ClearRules()
+			}
+		})
+	}
+}
+
+func TestRS7bOnePartitionThatAilsKeepsNoOtherAway(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {
 		w.rested(2)
-		n0, hang := w.nodes[0], make(chan struct{})
-		must(t, n0.store(1))
-		pass(3 * time.Second)
-		n0.fs.Fail(disktest.Rule{Op: disktest.OpRead, Path: logDir + "/*.log", Hang: hang})
-		go n0.store(1)
-		pass(2 * time.Minute)
-		if v, _ := w.Topic("t"); len(v.Sets[0].Eligible) != 2 {
-			t.Errorf("%+v", v.Sets[0])
+		n0 := w.nodes[0]
+		w.wish(0, "n1", "n0", "n2")
+		pass(time.Second)
+		must(t, w.nodes[1].store(1))
+		n0.fs.Fail(disktest.Rule{Op: disktest.OpWrite, Path: "data/topics/bad/p00000/*"})
+		if n0.storeIn(t.Context(), "bad") == nil {
+			t.Fatal("the commit succeeds")
 		}
-		close(hang)
-		w.settled(time.Minute)
+		w.wish(0, "n0", "n1", "n2")
+		if pass(time.Second); w.leader() != n0 {
+			t.Errorf("%s leads", w.leader().id)
+		}
+		n0.fs.ClearRules()
 	})
 }
 

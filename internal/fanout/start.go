@@ -60,8 +60,8 @@ func (c *cursor) begin(ctx context.Context) error {
 		return err
 	}
 	b := decide(have, c.link, c.at.partition)
-	c.mine, c.copied = b.from == resumed, ""
-	if c.mine {
+	c.forget()
+	if c.mine = b.from == resumed; c.mine {
 		c.copied = have.copied
 	}
 	if b.from != observed {
@@ -82,6 +82,17 @@ func (c *cursor) begin(ctx context.Context) error {
 	}
 	c.next.Store(high)
 	return nil
+}
+
+// forget ends what the cursor and its stream know of offsets from an earlier run: the log may be another
+// by now, and a file that could not be read does not tell (RC-27). head stays: it is a time, and the lag of a
+// cursor that keeps failing.
+func (c *cursor) forget() {
+	c.copied, c.unsaved, c.asked = "", false, false
+	c.high.Store(0)
+	if c.stream != nil {
+		c.stream.Forget()
+	}
 }
 
 // Rewind gives a child the position end if the log in dir ends there, before the attach point. That log was

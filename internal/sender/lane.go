@@ -15,9 +15,26 @@ import (
 type lane struct {
 	stream *Stream
 	name   string // of which its origin is made
-	next   int64  // its records below this offset are done with
+	done   progress
 	size   batchSize
 	cuts   cuts
+}
+
+// progress is which records of a lane are done with. An offset alone names no record, for a log that was lost
+// gives it out again: what was committed later than all of them is none of them (RC-27).
+type progress struct {
+	next   int64 // behind the last one
+	latest int64 // of their commit times
+}
+
+func (p *progress) has(r *commitlog.Stored) bool {
+	return r.Offset < p.next && r.CommittedAt <= p.latest
+}
+
+func (p *progress) add(recs []*commitlog.Stored) {
+	for _, r := range recs {
+		p.next, p.latest = r.Offset+1, max(p.latest, r.CommittedAt)
+	}
 }
 
 // cuts is the search for a record on which a proxy hangs up or fails. Such a request may take long, and may be
@@ -73,7 +90,8 @@ func (ln *lane) send(ctx context.Context, r *route, recs []*commitlog.Stored) (o
 			o.stoppedAt, o.failedAt, o.err = recs[0], recs[0].Offset, err
 			return o
 		}
-		ln.next, recs = recs[n-1].Offset+1, recs[n:]
+		ln.done.add(recs[:n])
+		recs = recs[n:]
 	}
 	return o
 }

@@ -184,17 +184,31 @@ func (st *Stream) Passed(next int64) {
 	}
 }
 
+// Forget is to be told when the cursor begins again: its log may be another by now, so all ends that stands
+// for an offset (RC-27). What tells of the target, and how long the cursor has failed, stays.
+func (st *Stream) Forget() {
+	for i := range st.lanes {
+		st.lanes[i].done, st.lanes[i].cuts = progress{}, cuts{}
+	}
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	st.failedAt, st.blocked = -1, nil // any position is past it
+	if st.state.ofRecord() {
+		st.state, st.retryAt = Running, time.Time{}
+	}
+}
+
 func (t *turn) send(ctx context.Context, recs []commitlog.Stored) (done, accepted int) {
 	st := t.stream
 	if st.topicID != t.route.topicID { // a target that was made again has nothing of what the old one took
 		st.topicID = t.route.topicID
 		for i := range st.lanes {
-			st.lanes[i].next = 0
+			st.lanes[i].done = progress{}
 		}
 	}
 	queues := make([][]*commitlog.Stored, len(st.lanes))
 	for i := range recs {
-		if n := laneOf(&recs[i], len(st.lanes)); recs[i].Offset >= st.lanes[n].next {
+		if n := laneOf(&recs[i], len(st.lanes)); !st.lanes[n].done.has(&recs[i]) {
 			queues[n] = append(queues[n], &recs[i])
 		}
 	}

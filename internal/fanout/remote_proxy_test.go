@@ -75,7 +75,7 @@ func TestRC22AnOutageBlamesNoRecord(t *testing.T) {
 			var batches atomic.Int64
 			fine := target(func([]string) bool { return false }) // it gets only empty batches
 			r := newRig(t, withRemote(http.HandlerFunc(func(w http.ResponseWriter, q *http.Request) {
-				if c.older && q.Header.Get("Content-Encoding") != "" || c.older && q.ContentLength == int64(len(`{"origin":"probe","messages":[{}]}`)) {
+				if c.older && bytes.Contains(bodyOf(q), []byte(`"origin"`)) {
 					w.Header().Set("Content-Type", "application/json")
 					w.WriteHeader(http.StatusBadRequest)
 					_, _ = w.Write([]byte(`{"error":"invalid json: unknown"}`))

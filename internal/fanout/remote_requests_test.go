@@ -16,11 +16,17 @@ import (
 
 // batchOf is the body of a request if it has records, and leaves it to be read again.
 func batchOf(q *http.Request) []byte {
-	body, _ := io.ReadAll(q.Body)
-	q.Body = io.NopCloser(bytes.NewReader(body))
+	body := bodyOf(q)
 	if !bytes.Contains(body, []byte(`"payload":`)) {
 		return nil
 	}
+	return body
+}
+
+// bodyOf leaves the body to be read again.
+func bodyOf(q *http.Request) []byte {
+	body, _ := io.ReadAll(q.Body)
+	q.Body = io.NopCloser(bytes.NewReader(body))
 	return body
 }
 

@@ -36,7 +36,7 @@ func target(takes func(keys []string) bool) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		var batch struct{ Messages []struct{ Key string } }
-		_ = json.NewDecoder(r.Body).Decode(&batch) // a probe has no message then
+		_ = json.Unmarshal(batchOf(r), &batch) // a probe has no message then
 		var keys []string
 		for _, m := range batch.Messages {
 			keys = append(keys, m.Key)

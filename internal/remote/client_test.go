@@ -328,3 +328,39 @@ func TestRC26AProxys415ToABatchMakesNoRemoteOlder(t *testing.T) {
 	_, err = c.Capabilities(t.Context(), "orders") // is asked anew
 	wantClass(t, err, Edge)
 }
+
+func TestRC26AGatewayThatMindsOnlyCompression(t *testing.T) {
+	g := newRig(t)
+	for _, c := range []struct {
+		status int // 0 = it hangs up
+		body   string
+		class  Class // where the remote compresses
+	}{
+		{415, `{"error":"no"}`, ""}, {400, `{"error":"no"}`, ""}, {403, `{"error":"no"}`, ""}, {501, "no", ""}, {0, "", ""},
+		{401, "no", ""}, {429, `{"error":"no"}`, ""},
+		{401, `{"error":"no","code":"unauthenticated"}`, AuthFailed}, {429, `{"error":"no","code":"rate_limited"}`, Throttled},
+	} {
+		for compression, want := range map[string]Class{"none": "", "zstd": c.class} {
+			g.clk.Advance(time.Minute) // writes of remotes are limited
+			must(t, g.update(Fields{Limits: []byte(`{"compression":"` + compression + `"}`)}))
+			g.serve(func(w http.ResponseWriter, r *http.Request) {
+				switch {
+				case r.Header.Get("Content-Encoding") == "":
+					say(w, 400, `{"error":"message 0: message required","code":"invalid_argument"}`)
+				case compression == "none":
+					t.Error("a compressed request for a link that does not compress")
+				case c.status == 0:
+					panic(http.ErrAbortHandler)
+				default:
+					say(w, c.status, c.body)
+				}
+			})
+			client, err := g.Client("west")
+			must(t, err)
+			can, err := client.Capabilities(t.Context(), "orders")
+			if ClassOf(err) != want || err == nil && can != (Capabilities{MaxMessages: model.BatchMessagesMax, Origins: true}) {
+				t.Errorf("%s, %d %s: %+v, %v; want class %q", compression, c.status, c.body, can, err, want)
+			}
+		}
+	}
+}

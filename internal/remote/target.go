@@ -38,46 +38,65 @@ func (c *Client) capabilities(ctx context.Context, topic string) (Capabilities, 
 	if c.registry.opts.Clock.Now().Before(until) {
 		return can, nil
 	}
-	return c.probe(ctx, topic)
+	return c.probe(ctx, topic, c.record.Limits.Compression == "zstd")
 }
 
 // probe sends messages without payloads: a remote that gets as far as to miss the first payload has
-// understood all else, and its user may produce. This release needs one request. Only Narad's own word
-// says that it lacks origins or large batches (RC-26): any other refusal is a failure.
-func (c *Client) probe(ctx context.Context, topic string) (can Capabilities, err error) {
-	takes := func(fields string, messages int, zstd bool) bool {
+// understood all else, and its user may produce. This release needs one request, and one more if zstd is
+// asked about. Only Narad's own word says that it lacks origins or large batches (RC-26): any other refusal
+// is a failure.
+func (c *Client) probe(ctx context.Context, topic string, zstd bool) (can Capabilities, err error) {
+	takes := func(fields string, messages int) bool {
 		if err != nil {
 			return false
 		}
-		body := []byte("{" + fields + `"messages":[{}` + strings.Repeat(",{}", messages-1) + "]}")
-		if zstd {
-			body = c.registry.zstd.EncodeAll(body, nil)
-		}
 		var a *answer
-		if a, err = c.do(ctx, request{path: batchPath(topic), body: body, zstd: zstd}); err != nil {
+		if a, err = c.do(ctx, request{path: batchPath(topic), body: emptyBatch(fields, messages)}); err != nil {
 			return false
 		}
 		understood := a.says("message 0:")
-		filtered := zstd && (a.unread() || a.class() == Edge) // a proxy that minds more than that refuses the next too
 		lacks := fields != "" && a.says("invalid json") || messages > olderBatchMax && a.says("too many messages")
-		if !understood && !filtered && !lacks {
+		if !understood && !lacks {
 			err = c.batchFailure(ctx, topic, a, 0)
 		}
 		return understood
 	}
 	const origin = `"origin":"probe",`
-	can = Capabilities{MaxMessages: model.BatchMessagesMax, Zstd: true, Origins: true}
-	if !takes(origin, olderBatchMax+1, true) {
-		can.Zstd, can.Origins = takes("", 1, true), takes(origin, 1, false)
-		if !takes("", olderBatchMax+1, false) {
+	can = Capabilities{MaxMessages: model.BatchMessagesMax, Origins: true}
+	if !takes(origin, olderBatchMax+1) {
+		can.Origins = takes(origin, 1)
+		if !takes("", olderBatchMax+1) {
 			can.MaxMessages = olderBatchMax
 		}
+	}
+	if err == nil && zstd {
+		can.Zstd, err = c.readsZstd(ctx, topic)
 	}
 	if err != nil {
 		return Capabilities{}, err
 	}
 	c.remember(can, millis(c.record.Limits.CheckIntervalMS))
 	return can, nil
+}
+
+// readsZstd is asked once plain batches have got through, so whatever stops this one minds its encoding, unless
+// Narad itself wants no more requests.
+func (c *Client) readsZstd(ctx context.Context, topic string) (bool, error) {
+	a, err := c.do(ctx, request{path: batchPath(topic), body: c.registry.zstd.EncodeAll(emptyBatch("", 1), nil), zstd: true})
+	if err != nil {
+		if ctx.Err() != nil {
+			return false, err
+		}
+		return false, nil
+	}
+	if f := a.failure(0); !f.ByProxy && (f.Class == AuthFailed || f.Class == Throttled) {
+		return false, f
+	}
+	return a.says("message 0:"), nil
+}
+
+func emptyBatch(fields string, messages int) []byte {
+	return []byte("{" + fields + `"messages":[{}` + strings.Repeat(",{}", messages-1) + "]}")
 }
 
 func (c *Client) remember(can Capabilities, d time.Duration) {
@@ -212,7 +231,7 @@ func (c *Client) inspect(ctx context.Context, topic string, source described) (t
 	if err := c.verify(ctx, topic, target.targetID()); err != nil {
 		return target, can, err
 	}
-	can, err = c.probe(ctx, topic)
+	can, err = c.probe(ctx, topic, true) // a person is told whether compression would work
 	return target, can, err
 }
 

@@ -62,7 +62,7 @@ func (p *Partition) cycle(run []*batch) {
 	recs := p.scratch[:0]
 	now := p.clk.Now().UnixMilli()
 	var withKey map[model.Source]bool // names of what this run commits; nil = none has one
-	streams := p.streams
+	streams := p.streams.unlessExpired(p.clk.Now())
 	p.streams = nil // until the run is stored: after a failure only the log knows
 	for _, b := range run {
 		b.err = err

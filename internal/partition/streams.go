@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/model"
@@ -18,6 +19,10 @@ const (
 	streamSearchCharge = 128     // bytes that a record counts for besides key and payload
 )
 
+// streamGapKeep is how long after its last step a search holds that has passed over something. The disk may give
+// that again; if it never does, commits wait for one search in this time at most.
+const streamGapKeep = time.Minute
+
 var errStreamUnread = errors.New("the last record of a stream has to be read from the log")
 
 // streams has the last record of each stream (model.StreamSource) that has one from an offset on. The log
@@ -29,6 +34,9 @@ type streams struct {
 	from     int64
 	searched int64 // bytes
 	complete bool  // the search has ended: a stream that is not known is new
+
+	gap     bool      // the search has passed over records, which may be the last of their streams
+	expires time.Time // if so
 
 	search *streamSearch // guarded by Partition.reading; nil = none is under way
 }
@@ -59,6 +67,14 @@ func (s *streams) knows(origin uint64) bool {
 	}
 	_, ok := s.last[origin]
 	return ok || s.complete
+}
+
+// unlessExpired is s, or nil if the log has to be asked anew.
+func (s *streams) unlessExpired(now time.Time) *streams {
+	if s != nil && s.gap && !now.Before(s.expires) {
+		return nil
+	}
+	return s
 }
 
 // admit answers those records of one stream that follow its last one, and notes them as stored.
@@ -95,6 +111,7 @@ func (p *Partition) readStream(ctx context.Context, origin uint64) error {
 				s.search = nil
 			}
 			s, known = p.streams, p.streams.knows(origin)
+			s.expires = p.clk.Now().Add(streamGapKeep) // not under a search that goes on
 			return nil
 		})
 		if err != nil || known {
@@ -115,6 +132,7 @@ func (p *Partition) searchBefore(ctx context.Context, s *streams, origin uint64)
 	}
 	for h := s.search; !h.read.knows(origin) && h.read.searched < streamSearchMax/32; h.stepBack() {
 		err := p.log.Walk(ctx, h.next, h.read.from, func(r *commitlog.Stored) bool {
+			p.noteGap(h, r.Offset)
 			if r.Source.InStream() {
 				h.step.last[r.Source.Origin] = r.Source
 			}
@@ -125,10 +143,18 @@ func (p *Partition) searchBefore(ctx context.Context, s *streams, origin uint64)
 		if err != nil {
 			return err
 		}
+		p.noteGap(h, h.read.from)
 		h.step.complete = h.step.from <= p.log.OldestOffset()
 		h.read.prepend(h.step)
 	}
 	return nil
+}
+
+// noteGap is told the offset that a search has come to. What has aged out before it is no gap.
+func (p *Partition) noteGap(h *streamSearch, offset int64) {
+	if offset > h.next && offset > p.log.OldestOffset() {
+		h.step.gap = true
+	}
 }
 
 // prepend adds what stands in the log right before s.
@@ -138,6 +164,6 @@ func (s *streams) prepend(earlier *streams) {
 			s.last[origin] = last
 		}
 	}
-	s.from, s.searched = earlier.from, s.searched+earlier.searched
+	s.from, s.searched, s.gap = earlier.from, s.searched+earlier.searched, s.gap || earlier.gap
 	s.complete = earlier.complete || s.searched >= streamSearchMax || len(s.last) >= streamsMax/4
 }

@@ -144,3 +144,27 @@ func TestORG4ReadThatFailsForNowHidesNoStream(t *testing.T) {
 	wantErr(t, r.send(1, 5, 20), nil)
 	r.hasStream(1, 0, 20)
 }
+
+func TestORG4SearchThatPassedOverSomethingIsNotKept(t *testing.T) {
+	r := newRig(t)
+	wantErr(t, r.send(1, 0, 10), nil)
+	wantErr(t, r.Partition.Close(), nil)
+	r.open()
+	r.sim.Fail(disktest.Rule{Op: disktest.OpRead, Path: "*.log"})
+	wantErr(t, r.send(2, 0, 1), nil)
+	reads := r.sim.Fired()
+	wantErr(t, r.send(3, 0, 1), nil)
+	if n := r.sim.Fired(); reads == 0 || n != reads {
+		t.Errorf("%d reads failed for the first commit and %d for the next, want some and none", reads, n-reads)
+	}
+	r.sim.ClearRules()
+	r.clk.Advance(streamGapKeep)
+	wantErr(t, r.send(1, 5, 20), nil)
+	r.hasStream(1, 0, 20)
+	whole := r.streams
+	r.clk.Advance(time.Hour)
+	wantErr(t, r.send(1, 5, 20), nil)
+	if r.streams != whole {
+		t.Error("a search that read everything was made again")
+	}
+}

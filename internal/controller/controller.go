@@ -98,6 +98,7 @@ type Options struct {
 	// VolumeOf asks the node at an address which data directory it has.
 	VolumeOf func(ctx context.Context, addr string) (model.ID, error)
 	// StuckOf asks the leader of a partition whose copies get no further; nobody's, if it does not answer.
+	// It may outlast its context, and Close: nobody waits for it.
 	StuckOf func(ctx context.Context, key model.PartitionKey) []string
 	// ManualBalance leaves moves for the sake of balance to Rebalance (RS-14a).
 	ManualBalance bool
@@ -112,7 +113,7 @@ type Controller struct {
 	metrics  *metrics
 	manual   bool // see Options.ManualBalance
 	volumeOf func(ctx context.Context, addr string) (model.ID, error)
-	stuckOf  func(ctx context.Context, key model.PartitionKey) []string
+	askers   *askers
 	assign   *semaphore.Weighted // the assignment lock, see Place
 	turn     *semaphore.Weighted // held by each look, and by who else needs the term
 	term     *leaderTerm         // nil while not leading; of who has the turn
@@ -133,7 +134,7 @@ func New(o Options) *Controller {
 	return &Controller{
 		store: o.Store, self: o.Self, clock: o.Clock, log: o.Logger, metrics: newMetrics(o.Registry), volumeOf: o.VolumeOf,
 		assign: semaphore.NewWeighted(assignWhole), turn: semaphore.NewWeighted(1), pending: map[string]share{}, quit: quit, stop: stop,
-		manual: o.ManualBalance, stuckOf: o.StuckOf,
+		manual: o.ManualBalance, askers: &askers{stuckOf: o.StuckOf, waiting: map[model.PartitionKey]string{}},
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -42,7 +43,8 @@ type rig struct {
 	volumes map[string]model.ID // of members that have another than the zero one
 	// exchanged are the volumes of nodes that have not said so on record yet, by address.
 	exchanged sync.Map
-	stuck     sync.Map // what leaders say of copies, by model.PartitionKey
+	stuck     sync.Map     // what leaders say of copies, by model.PartitionKey; a channel = they hang on it
+	hung      atomic.Int32 // how many do
 	log       lines
 }
 
@@ -273,6 +275,11 @@ func (r *rig) volumeOf(_ context.Context, addr string) (model.ID, error) {
 
 func (r *rig) stuckOf(_ context.Context, key model.PartitionKey) []string {
 	said, _ := r.stuck.Load(key)
+	if hang, ok := said.(chan struct{}); ok {
+		r.hung.Add(1)
+		defer r.hung.Add(-1)
+		<-hang
+	}
 	ids, _ := said.([]string)
 	return ids
 }
@@ -377,6 +384,19 @@ func (r *rig) loops() (n int) {
 func (r *rig) idle() {
 	r.t.Helper()
 	narad.Eventually(r.t, clusterWait, func() bool { return r.clk.Timers() >= r.loops() }, "the controllers to look")
+	narad.Eventually(r.t, clusterWait, func() bool { return r.asking() == int(r.hung.Load()) }, "leaders to say which copies are stuck")
+}
+
+// asking is how many questions about stuck copies are under way.
+func (r *rig) asking() (n int) {
+	for _, node := range r.nodes {
+		if node.duties != nil {
+			node.duties.askers.mu.Lock()
+			n += len(node.duties.askers.waiting)
+			node.duties.askers.mu.Unlock()
+		}
+	}
+	return n
 }
 
 // pass moves the controllers' clock by d, one look after the other, and has the members

@@ -39,7 +39,7 @@ const (
 	inFlight    = 16              // entries proposed at once, so that they share syncs
 
 	movesMax     = 8                              // partitions on their way at once
-	stuckAsked   = 64                             // partitions whose leaders are asked at a tick
+	stuckAsked   = 64                             // partitions whose leaders are asked at a tick; and questions under way to one leader
 	dryRunMax    = 1000                           // partitions that a dry run of the planner names
 	takeoversMax = 16 * catalog.ReplicaChangesMax // partitions that get another leader; the next look goes on
 )

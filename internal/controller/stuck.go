@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/narad-mq/narad/internal/model"
@@ -27,11 +26,13 @@ func (s *stuckCopies) refuses(id string, now time.Duration) bool {
 
 // waiting is a partition that commits, and lacks the copies of members that have been answering for a while.
 type waiting struct {
-	key   model.PartitionKey
-	lacks []string
+	key    model.PartitionKey
+	leader string
+	lacks  []string
 }
 
-// findStuck asks the leaders of up to stuckAsked such partitions, in turn, which copies get nowhere.
+// findStuck asks the leaders of up to stuckAsked such partitions, in turn, which copies get nowhere. What they
+// say counts at the next tick.
 func (c *Controller) findStuck(ctx context.Context) {
 	r := c.term
 	s := &r.stuck
@@ -41,24 +42,20 @@ func (c *Controller) findStuck(ctx context.Context) {
 		}
 	}
 	s.of = nil
+	said := c.askers.take()
 	if r.watched.moving == 0 {
 		return
 	}
 	all := c.waitingForCopies()
-	ctx, cancel := context.WithTimeout(ctx, stuckTimeout)
-	defer cancel()
-	stuck := make([][]string, len(all))
-	var asked sync.WaitGroup
 	for range min(len(all), stuckAsked) {
 		i := s.next % len(all)
 		s.next = i + 1
-		asked.Go(func() { stuck[i] = c.stuckOf(ctx, all[i].key) })
+		c.askers.ask(ctx, all[i].key, all[i].leader)
 	}
-	asked.Wait()
 	s.of = map[string]map[model.PartitionKey]bool{}
-	for i, w := range all {
+	for _, w := range all {
 		for _, id := range w.lacks {
-			if !slices.Contains(stuck[i], id) {
+			if !slices.Contains(said[w.key], id) {
 				continue
 			}
 			if !s.refuses(id, r.ran) {
@@ -85,7 +82,7 @@ func (c *Controller) waitingForCopies() (all []waiting) {
 				return has || r.ran-r.stuck.away[id] < sickAfter // what it missed while it was away is not held against it
 			})
 			if len(lacks) > 0 {
-				all = append(all, waiting{model.PartitionKey{Topic: v.Name, Partition: p}, lacks})
+				all = append(all, waiting{model.PartitionKey{Topic: v.Name, Partition: p}, s.Leader, lacks})
 			}
 		}
 		return true

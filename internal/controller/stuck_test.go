@@ -101,10 +101,39 @@ func TestRS13aStuckCopyIsReplacedAndNoOther(t *testing.T) {
 	r.wake()
 	r.pass(sickAfter-5*time.Second, others...)
 	r.wantLines(0, "a member takes no copy")
-	r.pass(2*tickEvery, others...)
+	r.pass(3*tickEvery, others...)
 	r.wantLines(1, "a member takes no copy")
 	r.wantLines(1, "a partition sets out")
 	if s := r.set("t", stuckAsked); s.Replicas[2] != "narad-7" || s.Reason != model.MoveRepair {
 		t.Errorf("%+v", s)
+	}
+}
+
+// The disk of the Raft leader's own node hangs, and with it whoever asks about its partitions.
+func TestRS13aLeaderThatNeverSaysHoldsUpNothing(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1, 1)
+	r.manual = true
+	leader, others := r.leader(), []string{"narad-7", "narad-8", "narad-9"}
+	r.beat(others...)
+	r.copied("hung", stuckAsked+1, 2, model.ReplicaSet{Leader: leader.id, Replicas: []string{leader.id, "narad-8", "narad-9"}, InSync: volumes(leader.id, "narad-8")})
+	r.copied("stuck", 1, 2, model.ReplicaSet{Leader: "narad-8", Replicas: []string{"narad-8", leader.id, "narad-9"}, InSync: volumes(leader.id, "narad-8")})
+	r.copied("taken", 1, 2, model.ReplicaSet{Leader: "narad-7", Replicas: others, InSync: volumes(others...)})
+	r.govern()
+	hang := make(chan struct{})
+	defer close(hang)
+	for p := range stuckAsked + 1 {
+		r.stuck.Store(model.PartitionKey{Topic: "hung", Partition: p}, hang)
+	}
+	r.stuck.Store(model.PartitionKey{Topic: "stuck"}, []string{"narad-9"})
+	r.pass(sickAfter+3*tickEvery, others...)
+	r.wantLines(1, "a member takes no copy")
+	if n := r.hung.Load(); n != stuckAsked {
+		t.Errorf("%d questions hang, want %d", n, stuckAsked)
+	}
+	r.hush("narad-7")
+	r.pass(failoverAfter+time.Second, others...)
+	if s := r.set("taken", 0); s.Leader == "narad-7" {
+		t.Errorf("nobody took over: %+v", s)
 	}
 }

@@ -192,11 +192,14 @@ func (f *follower) answered(a *peer.CopyAnswer, cut *commitlog.Place) (rest bool
 		return true
 	default:
 		f.placed = false
-		f.failures.add(l.now())
+		f.failures.add(l.now(), f.link.backAt())
 		return true
 	}
 	if f.place.End > f.confirmed {
-		f.owes, f.failures = l.now(), failures{}
+		f.owes = l.now()
+	}
+	if f.place.End > max(f.confirmed, l.log.OldestOffset()) { // to get to the oldest, it need take no record
+		f.failures = failures{}
 	}
 	f.confirmed = f.place.End // less than before, if its disk lost records
 	return rest

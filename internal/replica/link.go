@@ -30,6 +30,8 @@ type link struct {
 	late    queue      // of the others
 	resting []*follower
 	pause   time.Duration // after the last failure; 0 = the last request did all it was for
+	away    bool          // the node did not answer a request without records, and none since
+	back    time.Time     // when that ended last
 }
 
 // queue are followers whose step is due.
@@ -215,7 +217,12 @@ func (k *link) locate(f *follower, a *peer.CopyAnswer) {
 	if err != nil {
 		k.n.warn.Warn(k.n.opts.Logger, "locate "+f.l.key.String(), "a copy is not brought up to date: its log cannot be held against the leader's",
 			"topic", f.l.key.Topic, "partition", f.l.key.Partition, "copy", k.node, "err", err)
-		a.Status, cut = peer.CopyUnable, nil
+		f.l.mu.Lock()
+		f.placed, f.near, f.sums = false, false, nil // no failure of the copy: it answered
+		f.l.decide()
+		f.l.mu.Unlock()
+		k.rest(f)
+		return
 	}
 	k.goOn(f, a, cut)
 }
@@ -241,7 +248,9 @@ func (k *link) ask(steps []peer.CopyStep) ([]peer.CopyAnswer, error) {
 	for i := range steps {
 		steps[i].Seq = seq
 	}
-	return k.n.opts.Sender.Copy(k.n.ctx, m.Addr, steps)
+	answers, err := k.n.opts.Sender.Copy(k.n.ctx, m.Addr, steps)
+	k.noteAbsence(steps, err == nil)
+	return answers, err
 }
 
 // again queues followers that may have more to send.
@@ -262,7 +271,7 @@ func (k *link) failed(fs []*follower, err error) {
 	for _, f := range fs {
 		f.l.mu.Lock()
 		f.placed, f.near, f.sums = false, false, nil // what it has now, only it knows
-		f.failures.add(f.l.now())
+		f.failures.add(f.l.now(), k.backAt())
 		f.l.mu.Unlock()
 		k.rest(f)
 	}

@@ -42,6 +42,8 @@ type world struct {
 	log   *slog.Logger
 	nodes []*node
 
+	catchUpRate int64 // of the nodes that start from now on
+
 	mu      sync.Mutex // guards what follows
 	views   map[string]*model.TopicView
 	version uint64
@@ -121,6 +123,7 @@ func (n *node) start() {
 	var in *ingress.Ingress
 	r := replica.New(replica.Options{
 		Self: n.volume(), FS: n.fs, Metadata: records{n}, Sender: wire{n}, InTouch: func() bool { return !n.adrift.Load() }, Clock: clock.Real(), Logger: w.log,
+		CatchUpRate: w.catchUpRate,
 	})
 	b, err := broker.Open(broker.Options{
 		FS: n.fs, DataDir: dataDir, Node: n.id, Volume: n.volume().Instance, Topics: records{n}, Replicas: r, Clock: clock.Real(), Logger: w.log,

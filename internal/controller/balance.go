@@ -146,7 +146,7 @@ func (p *planner) leadPath() []handOver {
 	for i := range p.parts {
 		c := &p.parts[i]
 		for _, h := range c.on[1:] {
-			if s := &steps[c.on[0]*n+h]; *s == nil && p.receives(h) && p.free(c) {
+			if s := &steps[c.on[0]*n+h]; *s == nil && p.receives(h) && !p.hosts[h].refuses && p.free(c) {
 				*s = c
 			}
 		}

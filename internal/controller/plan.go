@@ -149,7 +149,7 @@ func (p *planner) answering(hosts []int) (n int) {
 	return n
 }
 
-// moves reports whether a partition is on its way: not when all that is missing is dead, leaves, or refuses copies.
+// moves reports whether a partition is on its way: not when all that is missing is dead, leaves, or refuses copies or the lead.
 func (p *planner) moves(c *part) bool {
 	if c.set == nil || c.set.Settled() || !c.led {
 		return false
@@ -163,7 +163,7 @@ func (p *planner) moves(c *part) bool {
 			missing++
 		}
 	}
-	return missing == 0
+	return missing == 0 && (c.on[0] == c.leader || !p.hosts[c.on[0]].refuses)
 }
 
 // free reports whether a partition may move for the sake of balance.
@@ -357,9 +357,9 @@ func (p *planner) without(c *part, on, holders []int) []int {
 	return slices.Delete(on, out, out+1)
 }
 
-// leadsLess orders members by how many partitions they are to lead; who gets none comes last.
+// leadsLess orders members by how many partitions they are to lead; who refuses comes late, who gets none last.
 func (p *planner) leadsLess(a, b int) int {
-	return cmp.Or(one(!p.receives(a))-one(!p.receives(b)), p.led[a]-p.led[b])
+	return cmp.Or(one(!p.receives(a))-one(!p.receives(b)), one(p.hosts[a].refuses)-one(p.hosts[b].refuses), p.led[a]-p.led[b])
 }
 
 // preferred puts a member first, and leaves the others in their order.

@@ -24,7 +24,8 @@ func (s *stuckCopies) refuses(id string, now time.Duration) bool {
 	return ok && now-at < refusesFor
 }
 
-// waiting is a partition that commits, and lacks the copies of members that have been answering for a while.
+// waiting is a partition that commits, and lacks the copies of members that have been answering for a while,
+// or the lead of one.
 type waiting struct {
 	key    model.PartitionKey
 	leader string
@@ -79,6 +80,7 @@ func (c *Controller) waitingForCopies() (all []waiting) {
 			}
 			lacks := slices.DeleteFunc(slices.Clone(s.Replicas), func(id string) bool {
 				_, has := model.VolumeOf(s.InSync, id)
+				has = has && (id != s.Replicas[0] || id == s.Leader)
 				return has || r.ran-r.stuck.away[id] < sickAfter // what it missed while it was away is not held against it
 			})
 			if len(lacks) > 0 {
@@ -91,17 +93,27 @@ func (c *Controller) waitingForCopies() (all []waiting) {
 	return all
 }
 
-// isStuck reports whether a partition commits, and its copy on a host does not come about.
+// isStuck reports whether a partition commits, and its copy on a host does not come about, or does not
+// take the lead that it is meant to.
 func (p *planner) isStuck(c *part, h int) bool {
 	host := &p.hosts[h]
-	return host.stuck[model.PartitionKey{Topic: c.view.Name, Partition: c.index}] && c.lacks(host.id) && !c.short()
+	return host.stuck[model.PartitionKey{Topic: c.view.Name, Partition: c.index}] && (c.lacks(host.id) || h == c.on[0] && h != c.leader) && !c.short()
 }
 
 // unstick gives such copies to other members: to one that has the messages, or of which nothing bad is known.
+// A successor keeps its copy where another of the set can lead.
 func (p *planner) unstick(c *part, on, holders []int) (changed bool) {
 	for i, h := range on {
 		if !p.isStuck(c, h) {
 			continue
+		}
+		if !c.lacks(p.hosts[h].id) {
+			if to := slices.MinFunc(on, p.leadsLess); p.receives(to) && !p.hosts[to].refuses {
+				preferred(on, to)
+				return true
+			}
+			// To have the messages is not enough: the lead would go back and forth between two that refuse it.
+			holders = slices.DeleteFunc(slices.Clone(holders), func(h int) bool { return p.hosts[h].refuses && h != c.leader })
 		}
 		if to := p.best(c, on, holders); to >= 0 && (!p.hosts[to].refuses || slices.Contains(holders, to)) {
 			on[i], changed = to, true

@@ -2,6 +2,7 @@ package controller
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -135,5 +136,65 @@ func TestRS13aLeaderThatNeverSaysHoldsUpNothing(t *testing.T) {
 	r.pass(failoverAfter+time.Second, others...)
 	if s := r.set("taken", 0); s.Leader == "narad-7" {
 		t.Errorf("nobody took over: %+v", s)
+	}
+}
+
+// All are in sync, and d, who is to lead in the place of a, takes no hand-over.
+func TestRS13aAnotherLeadsInThePlaceOfAStuckSuccessor(t *testing.T) {
+	for name, c := range map[string]struct {
+		members, replicas, inSync, refuse, want string // a letter each; no want = the wish stays
+	}{
+		"another of the set":   {"abcde", "dbc", "abcd", "", "bdc"},
+		"not one that refuses": {"abcde", "dbc", "abcd", "b", "cdb"},
+		"another member":       {"ade", "d", "ad", "", "e"},
+		"not back to the last": {"abde", "d", "abd", "b", "e"},
+		"nobody else":          {"ad", "d", "ad", "", ""},
+	} {
+		w := &world{hosts: hostsOf(strings.Split(c.members, "")...)}
+		v := w.partition(strings.Split(c.replicas, ""), strings.Split(c.inSync, "")...)
+		w.host("a").draining, w.host(c.refuse).refuses = true, true
+		w.stick("d", v)
+		got := ""
+		for _, wish := range plan(w.hosts, w.topics, nil, movesMax) {
+			got = strings.Join(wish.replicas, "")
+		}
+		if got != c.want {
+			t.Errorf("%s: %q, want %q", name, got, c.want)
+		}
+	}
+}
+
+func TestRS13aWhoRefusesGetsNoLeadForBalanceAndHoldsUpNoMove(t *testing.T) {
+	w := &world{hosts: hostsOf("a", "b")}
+	for range 4 {
+		w.partition([]string{"a", "b"}, "a", "b")
+	}
+	w.host("b").refuses = true
+	if wishes := plan(w.hosts, w.topics, nil, movesMax); len(wishes) != 0 {
+		t.Errorf("for balance: %+v", wishes)
+	}
+	w = &world{hosts: hostsOf("a", "b", "c")}
+	for range movesMax {
+		w.partition([]string{"b", "a"}, "a", "b")
+	}
+	w.partition([]string{"c"}, "c")
+	w.host("b").refuses, w.host("c").draining = true, true
+	if wishes := plan(w.hosts, w.topics, nil, movesMax); len(wishes) != 1 {
+		t.Errorf("off a member that leaves: %+v", wishes)
+	}
+}
+
+func TestRS13aLeaderIsAskedAboutItsSuccessor(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, 1, 1)
+	r.manual = true
+	leader, others := r.leader(), []string{"narad-8", "narad-9"}
+	r.beat(others...)
+	r.copied("t", 1, 2, model.ReplicaSet{Leader: leader.id, Replicas: []string{"narad-9", "narad-8", leader.id}, InSync: volumes(leader.id, "narad-8", "narad-9")})
+	r.stuck.Store(model.PartitionKey{Topic: "t"}, []string{"narad-9"})
+	r.govern()
+	r.pass(sickAfter+2*tickEvery, others...)
+	if s := r.set("t", 0); s.Replicas[0] == "narad-9" {
+		t.Errorf("%+v", s)
 	}
 }

@@ -2657,7 +2657,7 @@ components:
             type: integer
         stuck:
           type: array
-          description: those of these nodes whose copies have got no further for a minute
+          description: those of these nodes whose copies have got no further for a minute, and the one that has refused the lead for as long
           items:
             type: string
     CreateTopic:

@@ -155,6 +155,7 @@ type PartitionStats struct {
 
 	// BehindBytes is what each copy lacks that is being made, by node.
 	BehindBytes map[string]int64 `json:"behind_bytes,omitempty"`
-	// Stuck are those of these nodes whose copies have got no further for a minute (RS-13a).
+	// Stuck are those of these nodes whose copies have got no further for a minute, and the one that has
+	// refused the lead for as long (RS-13a).
 	Stuck []string `json:"stuck,omitempty"`
 }

@@ -52,6 +52,7 @@ type follower struct {
 	overdue   *peer.CopyStep    // made when its request had gone, so it goes with the next; the link's while busy
 	outage    outage            // zero = it answered the last read
 	failures  failures
+	refusals  failures // of hand-overs, as the one who is meant to lead
 }
 
 // kick has the follower sent what it lacks. Caller holds the leader's lock.

@@ -220,6 +220,9 @@ func (l *Leader) leaveTo(f *follower, set *model.ReplicaSet, queue *lease.State)
 	for try := 1; err == nil && answers[0].Status == peer.CopyAlone && try < aloneTries && clock.Sleep(l.n.ctx, l.n.opts.Clock, alonePause); try++ {
 		answers, err = f.link.ask([]peer.CopyStep{s})
 	}
+	if err != nil || answers[0].Status == peer.CopyUnable {
+		f.refused()
+	}
 	switch {
 	case err != nil:
 		return err

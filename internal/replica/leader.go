@@ -245,6 +245,9 @@ func (l *Leader) decide() {
 		known = nil
 	}
 	next, ok := l.lead.Next(known)
+	if next.Leader != l.lead.Set.Leader && l.spares(next.Leader) {
+		next, ok = *l.lead.Set, false
+	}
 	switch {
 	case !ok && !l.hidesUse():
 	case next.Leader != l.lead.Set.Leader:

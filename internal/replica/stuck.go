@@ -4,11 +4,16 @@ import (
 	"slices"
 	"time"
 
+	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/peer"
 )
 
 // stuckAfter is for how long the steps to a copy fail until it is told of as stuck (RS-13a).
 const stuckAfter = time.Minute
+
+// stuckRetry is how often a successor that is stuck is offered the lead: each try stops the partition, and
+// costs a change of its record.
+const stuckRetry = time.Minute
 
 // failures are the steps that a copy refused or did not answer since it last got any further. One that is
 // large, or waits for its turn, has none.
@@ -47,12 +52,47 @@ func (k *link) backAt() time.Time {
 	return k.back
 }
 
-// Stuck are the nodes whose copies are being made and get no further.
+// refused notes a hand-over that the copy did not take.
+func (f *follower) refused() {
+	l := f.l
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if f.volume.Node != l.lead.Set.Replicas[0] {
+		return
+	}
+	if !f.offered() {
+		f.refusals = failures{}
+	}
+	if f.refusals.add(l.now(), f.link.backAt()); f.takesNoLead() {
+		l.n.spawn(func() {
+			if clock.Sleep(l.n.ctx, l.n.opts.Clock, stuckRetry) {
+				l.look()
+			}
+		})
+	}
+}
+
+// offered reports whether the tries to hand over to it still go on. Caller holds the leader's lock.
+func (f *follower) offered() bool {
+	return f.volume.Node == f.l.lead.Set.Replicas[0] && f.l.now().Sub(f.refusals.last) < 2*stuckRetry
+}
+
+// takesNoLead reports whether it is stuck as a successor. Caller holds the leader's lock.
+func (f *follower) takesNoLead() bool { return f.offered() && f.refusals.lasted(f.link.backAt()) }
+
+// spares reports whether it is too early to offer a node the lead again. Caller holds mu.
+func (l *Leader) spares(node string) bool {
+	return slices.ContainsFunc(l.copies, func(f *follower) bool {
+		return f.volume.Node == node && f.takesNoLead() && l.now().Sub(f.refusals.last) < stuckRetry
+	})
+}
+
+// Stuck are the nodes whose copies are being made and get no further, and the one that is to lead and does not.
 func (l *Leader) Stuck() (nodes []string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for _, f := range l.copies {
-		if !f.inSync() && f.failures.lasted(f.link.backAt()) {
+		if !f.inSync() && f.failures.lasted(f.link.backAt()) || f.takesNoLead() {
 			nodes = append(nodes, f.volume.Node)
 		}
 	}

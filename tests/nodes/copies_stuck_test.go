@@ -2,9 +2,12 @@ package nodes
 
 import (
 	"math/rand/v2"
+	"slices"
+	"syscall"
 	"testing"
 	"time"
 
+	"github.com/narad-mq/narad/internal/disktest"
 	"github.com/narad-mq/narad/internal/model"
 )
 
@@ -52,4 +55,42 @@ func TestRS13aCopyThatWaitsAfterAnAbsenceIsNotStuck(t *testing.T) {
 		}
 		w.settled(10 * time.Minute)
 	})
+}
+
+// n0 is to leave. n1, who is to lead, is in sync, and has no room for the hand-over.
+func TestRS13aSuccessorThatTakesNoHandOverIsStuck(t *testing.T) {
+	for name, mend := range map[string]func(w *world) (within time.Duration){
+		"it has room":          func(w *world) time.Duration { w.nodes[1].fs.ClearRules(); return 65 * time.Second },
+		"another is preferred": func(w *world) time.Duration { w.wish(0, "n2", "n1", "n3"); return 5 * time.Second },
+	} {
+		bubble(t, 4, func(t *testing.T, w *world) {
+			n0, n1 := w.nodes[0], w.nodes[1]
+			epoch := func() uint64 { v, _ := w.Topic("t"); return v.Sets[0].Epoch }
+			w.rested(2)
+			w.wish(0, "n0", "n1", "n2")
+			w.settled(time.Minute)
+			must(t, n0.store(1))
+			w.consumeFor(1, map[int64]bool{})
+			pass(5 * time.Second)
+			n1.fs.Fail(disktest.Rule{Op: disktest.OpWrite, Err: syscall.ENOSPC})
+			defer n1.fs.ClearRules()
+			w.wish(0, "n1", "n2", "n3")
+			pass(50 * time.Second)
+			if stuck := n0.stuck("t"); len(stuck) > 0 {
+				t.Errorf("%s: %v are stuck within a minute", name, stuck)
+			}
+			pass(20 * time.Second)
+			before := epoch()
+			for range 30 {
+				if stuck := n0.stuck("t"); !slices.Equal(stuck, []string{"n1"}) || w.inSync("t") != 4 {
+					t.Fatalf("%s: %v are stuck, and %d in sync", name, stuck, w.inSync("t"))
+				}
+				pass(10 * time.Second)
+			}
+			if n := epoch() - before; n > 5 {
+				t.Errorf("%s: %d changes of the record in 5 minutes", name, n)
+			}
+			w.settled(mend(w))
+		})
+	}
 }

@@ -13,7 +13,7 @@ import (
 
 const (
 	checkTimeMax   = 12 * time.Second // of one node's check
-	usersTimeMax   = 3 * time.Second  // of its question for the users, which a proxy may leave unanswered
+	briefTimeMax   = 3 * time.Second  // of its questions for the users and for zstd, which a proxy may leave unanswered
 	certWarnBefore = 14 * 24 * time.Hour
 )
 

@@ -364,3 +364,19 @@ func TestRC26AGatewayThatMindsOnlyCompression(t *testing.T) {
 		}
 	}
 }
+
+func TestRC26AGatewayThatSwallowsWhatIsCompressed(t *testing.T) {
+	g := newRig(t)
+	g.serve(func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Content-Encoding") == "" {
+			olderRelease{}.ServeHTTP(w, r)
+			return
+		}
+		_, _ = io.ReadAll(r.Body) // or the server does not see its client leave
+		g.clk.Advance(briefTimeMax)
+		<-r.Context().Done()
+	})
+	if v := g.check(); v.Class != "" {
+		t.Errorf("%+v", v)
+	}
+}

@@ -82,7 +82,7 @@ func (c *Client) probe(ctx context.Context, topic string, zstd bool) (can Capabi
 // readsZstd is asked once plain batches have got through, so whatever stops this one minds its encoding, unless
 // Narad itself wants no more requests.
 func (c *Client) readsZstd(ctx context.Context, topic string) (bool, error) {
-	a, err := c.do(ctx, request{path: batchPath(topic), body: c.registry.zstd.EncodeAll(emptyBatch("", 1), nil), zstd: true})
+	a, err := c.doBriefly(ctx, request{path: batchPath(topic), body: c.registry.zstd.EncodeAll(emptyBatch("", 1), nil), zstd: true})
 	if err != nil {
 		if ctx.Err() != nil {
 			return false, err
@@ -251,12 +251,11 @@ func (c *Client) wantsPassword(ctx context.Context, topic string) error {
 	}
 }
 
-// noAdmin asks for what only an admin gets. It is not sure if a proxy answers in the remote's place, or
-// nothing does.
-func (c *Client) noAdmin(ctx context.Context) (sure bool, err error) {
+// doBriefly is do for a question that a check can do without, and that a proxy may leave unanswered.
+func (c *Client) doBriefly(ctx context.Context, r request) (*answer, error) {
 	brief, cancel := context.WithCancel(ctx)
 	defer cancel()
-	timer := c.registry.opts.Clock.NewTimer(usersTimeMax)
+	timer := c.registry.opts.Clock.NewTimer(briefTimeMax)
 	defer timer.Stop()
 	go func() {
 		select {
@@ -265,7 +264,13 @@ func (c *Client) noAdmin(ctx context.Context) (sure bool, err error) {
 		case <-brief.Done():
 		}
 	}()
-	a, err := c.do(brief, request{path: usersPath})
+	return c.do(brief, r)
+}
+
+// noAdmin asks for what only an admin gets. It is not sure if a proxy answers in the remote's place, or
+// nothing does.
+func (c *Client) noAdmin(ctx context.Context) (sure bool, err error) {
+	a, err := c.doBriefly(ctx, request{path: usersPath})
 	if ClassOf(err) == Unavailable && ctx.Err() == nil && c.life.Err() == nil {
 		return false, nil
 	}

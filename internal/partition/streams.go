@@ -109,6 +109,8 @@ func (p *Partition) readStream(ctx context.Context, origin uint64) error {
 			} else if p.streams == s {
 				s.prepend(s.search.read)
 				s.search = nil
+			} else if h := p.streams.search; h != nil && (h.read.gap || h.step.gap) && !p.clk.Now().Before(p.streams.expires) {
+				p.streams.search = nil // its caller gave up long ago
 			}
 			s, known = p.streams, p.streams.knows(origin)
 			s.expires = p.clk.Now().Add(streamGapKeep) // not under a search that goes on

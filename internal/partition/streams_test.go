@@ -168,3 +168,22 @@ func TestORG4SearchThatPassedOverSomethingIsNotKept(t *testing.T) {
 		t.Error("a search that read everything was made again")
 	}
 }
+
+// The request whose search meets the failing read runs out of time.
+func TestORG4InterruptedSearchThatPassedOverSomethingIsNotKept(t *testing.T) {
+	for left := range 6 {
+		r := newRig(t)
+		wantErr(t, r.send(2, 0, 100), nil)
+		wantErr(t, r.send(1, 0, 10), nil)
+		wantErr(t, r.Partition.Close(), nil)
+		r.open()
+		r.sim.Fail(disktest.Rule{Op: disktest.OpRead, Path: "*.log"})
+		_ = r.readStream(&impatient{t.Context(), left}, 1)
+		r.sim.ClearRules()
+		r.clk.Advance(time.Hour)
+		wantErr(t, r.send(1, 0, 10), nil)
+		if n := r.Log().HighWatermark(); n != 110 {
+			t.Errorf("with %d looks at the time: %d repeats are stored", left, n-110)
+		}
+	}
+}

@@ -55,6 +55,7 @@ func (c *cursor) sendSlab(ctx context.Context, next int64) (pauseKind, error) {
 		if slab, err = c.read(ctx, buf, next, lanes*sender.SlabRecordsPerLane, lanes*sender.SlabBytesPerLane); err != nil {
 			return nil
 		}
+		slab = untilGap(slab, next)
 		return slab.Records
 	})
 	if buf == nil { // no turn yet
@@ -81,6 +82,21 @@ func (c *cursor) sendSlab(ctx context.Context, next int64) (pauseKind, error) {
 		_, _ = c.peek(slab.Next) // a read has the partition's copies told of the position, and the last may be long ago
 	}
 	return pause, err
+}
+
+// untilGap cuts a slab that was read from an offset on so that damage is passed over at the position alone, where it
+// is counted. A lane that went past it would take the record for sent, should a copy give it later.
+func untilGap(s commitlog.Slab, from int64) commitlog.Slab {
+	for i := range s.Records {
+		switch at := s.Records[i].Offset; {
+		case at == from+int64(i):
+		case i == 0:
+			return commitlog.Slab{Next: at, Skipped: at - from}
+		default:
+			return commitlog.Slab{Records: s.Records[:i], Next: from + int64(i)}
+		}
+	}
+	return s
 }
 
 // peek reads the record at an offset, if there is one and it is due.

@@ -85,11 +85,10 @@ func (c *cursor) begin(ctx context.Context) error {
 }
 
 // forget ends what the cursor and its stream know of offsets from an earlier run: the log may be another
-// by now, and a file that could not be read does not tell (RC-27). head stays: it is a time, and the lag of a
-// cursor that keeps failing.
+// by now, and a file that could not be read does not tell (RC-27). head and high stay: they are the lag of a
+// cursor that keeps failing, and are read anew before anything goes by them.
 func (c *cursor) forget() {
 	c.copied, c.unsaved, c.asked = "", false, false
-	c.high.Store(0)
 	if c.stream != nil {
 		c.stream.Forget()
 	}

@@ -21,7 +21,7 @@ func TestWatchedSeesOneCallThatHangsAmongThoseThatEnd(t *testing.T) {
 			}
 		}
 		close(hang)
-		if synctest.Wait(); w.Hung() || w.Hung() {
+		if synctest.Wait(); w.Hung() {
 			t.Error("hung after the call has ended")
 		}
 	})

@@ -20,6 +20,9 @@ import (
 // them, or one partition on a disk that hangs would take the others out of sync.
 const copyStepMax = time.Second
 
+// handOverStepMax is the same for a hand-over, which comes alone: as long as its leader waits.
+const handOverStepMax = 2 * time.Second
+
 // Copy makes steps of leaders on other nodes towards the copies that this node holds, those of
 // different partitions side by side: peer.Copier. One that takes too long goes on by itself, and
 // keeps what it needs of the request.
@@ -37,7 +40,11 @@ func (b *Broker) Copy(_ context.Context, steps []peer.CopyStep) []peer.CopyAnswe
 		}
 		b.visits.Go(func() { made <- answer{i, b.copyStep(&s)} })
 	}
-	timer := b.opts.Clock.NewTimer(copyStepMax)
+	limit := copyStepMax
+	if len(steps) == 1 && replica.HandsOver(&steps[0]) {
+		limit = handOverStepMax
+	}
+	timer := b.opts.Clock.NewTimer(limit)
 	defer timer.Stop()
 	answers := slices.Repeat([]peer.CopyAnswer{{Status: peer.CopyUnable}}, len(steps))
 	for range steps {

@@ -17,6 +17,9 @@ import (
 // handOversMax bounds the partitions that stand still at once while they go to other nodes.
 const handOversMax = 32
 
+// handOverTurnMax is how long one counts among them: it may wait for a commit that stays open.
+const handOverTurnMax = 5 * time.Second
+
 // handOverGrace is for hand-overs to end that are told to.
 const handOverGrace = time.Second
 
@@ -47,6 +50,22 @@ func (b *Broker) handOver(t *topic, pt *partition.Partition, to string) (moved b
 		b.logger.Warn("close the log of a partition that was handed over", "topic", key.Topic, "partition", key.Partition, "err", err)
 	}
 	return true
+}
+
+// handOverInTurn is handOver for handOversMax partitions at a time: a node that comes back is due hundreds at once.
+func (b *Broker) handOverInTurn(t *topic, pt *partition.Partition, to string) {
+	select {
+	case b.roles.handing <- struct{}{}:
+	case <-b.ctx.Done():
+		return
+	}
+	done := make(chan struct{})
+	defer close(done)
+	go func() {
+		clock.Within(b.opts.Clock, handOverTurnMax, func() { <-done })
+		<-b.roles.handing
+	}()
+	b.handOver(t, pt, to)
 }
 
 // handOverToAny tries each able copy in sync once: the first may have died a moment ago.

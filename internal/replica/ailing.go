@@ -23,6 +23,9 @@ const (
 	// patienceMax is how often that doubles for a partition that was given away unopened: where
 	// every copy is slow to open, one has to keep it.
 	patienceMax = 6
+	// unopenedRest is for how many times that wait such a partition is not taken back. From the second time on
+	// this node counts as stuck meanwhile (RS-13a).
+	unopenedRest = 4
 	// ailsFor is time for a successor to commit something, which takes a copy out that cannot store it.
 	ailsFor = 10 * time.Second
 )
@@ -32,7 +35,7 @@ type ailments struct {
 	mu       sync.Mutex                       // guards what follows; taken after a leader's
 	leaders  map[*Leader]struct{}             // those that have not ended
 	watching bool                             // a goroutine looks after them
-	refused  map[model.PartitionKey]time.Time // when the disk refused a commit last; forgotten after ailsFor
+	refused  map[model.PartitionKey]time.Time // until when each is not taken back
 }
 
 // refusal is a leader's disk that refused the last commit.
@@ -47,13 +50,10 @@ func (l *Leader) Abandon(err error) {
 	if errors.Is(err, model.ErrInvalid) || errors.Is(err, model.ErrLogClosed) {
 		return
 	}
-	now, a := l.now(), &l.n.ailments
-	a.mu.Lock()
-	a.refused[l.key] = now
-	a.mu.Unlock()
+	l.n.refuse(l.key, ailsFor)
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.refusal.at = now
+	l.refusal.at = l.now()
 	l.decide()
 }
 
@@ -64,10 +64,9 @@ func (l *Leader) offer() {
 		return
 	}
 	set := l.lead.Set
-	behind := slices.Index(set.Replicas, set.Leader) + 1
-	able := slices.DeleteFunc(slices.Concat(set.Replicas[behind:], set.Replicas[:behind]), func(id string) bool {
-		v, in := model.VolumeOf(set.InSync, id)
-		return !in || id == set.Leader || l.silent(v)
+	able := slices.DeleteFunc(successors(set, slices.Index(set.Replicas, set.Leader)+1), func(id string) bool {
+		v, _ := model.VolumeOf(set.InSync, id)
+		return l.silent(v)
 	})
 	if len(able) == 0 {
 		return
@@ -79,12 +78,18 @@ func (l *Leader) offer() {
 	l.leaving = l.n.spawn(func() { l.handOver(l, to) })
 }
 
-// Ails reports whether this node's disk has just refused a commit to a partition. It is not handed back then: a disk
-// may have room for that and for no message, and the lead would go back and forth without a rest.
+// Ails reports whether this node's disk has just refused a commit to a partition, or to open it. It is not handed back then:
+// a disk may be good enough for that and for no message, and the lead would go back and forth without a rest.
 func (n *Node) Ails(key model.PartitionKey) bool {
 	n.ailments.mu.Lock()
 	defer n.ailments.mu.Unlock()
-	return n.opts.Clock.Now().Sub(n.ailments.refused[key]) < ailsFor
+	return n.opts.Clock.Now().Before(n.ailments.refused[key])
+}
+
+func (n *Node) refuse(key model.PartitionKey, d time.Duration) {
+	n.ailments.mu.Lock()
+	defer n.ailments.mu.Unlock()
+	n.ailments.refused[key] = n.opts.Clock.Now().Add(d)
 }
 
 // watch has a leader's disk looked at until unwatch. One goroutine does it for all, while there are any.
@@ -109,7 +114,7 @@ func (n *Node) watchDisk() {
 	for more := true; more && clock.Sleep(n.ctx, n.opts.Clock, hungAfter); {
 		now := n.opts.Clock.Now()
 		a.mu.Lock()
-		maps.DeleteFunc(a.refused, func(_ model.PartitionKey, at time.Time) bool { return now.Sub(at) >= ailsFor })
+		maps.DeleteFunc(a.refused, func(_ model.PartitionKey, until time.Time) bool { return now.After(until) })
 		leaders := slices.Collect(maps.Keys(a.leaders))
 		more = len(leaders) > 0
 		a.watching = more
@@ -168,7 +173,8 @@ func (o *Opening) Watch(n *Node, key model.PartitionKey, id model.Incarnation, s
 	n.spawn(func() {
 		defer cancel()
 		defer o.cancel.CompareAndSwap(&cancel, nil)
-		if clock.Sleep(ctx, n.opts.Clock, hungAfter<<min(o.givenUp.Load(), patienceMax)) && n.giveUp(ctx, key, id, since) {
+		patience := hungAfter << min(o.givenUp.Load(), patienceMax)
+		if clock.Sleep(ctx, n.opts.Clock, patience) && n.giveUp(ctx, key, id, since, unopenedRest*patience) {
 			o.givenUp.Add(1)
 		}
 	})
@@ -184,8 +190,9 @@ func (o *Opening) End(open bool) {
 	}
 }
 
-// giveUp has another copy take a partition over that is not open here, as from a dead node.
-func (n *Node) giveUp(ctx context.Context, key model.PartitionKey, id model.Incarnation, since *atomic.Uint64) bool {
+// giveUp has another copy take a partition over that is not open here, as from a dead node. It is not
+// taken back during rest.
+func (n *Node) giveUp(ctx context.Context, key model.PartitionKey, id model.Incarnation, since *atomic.Uint64, rest time.Duration) bool {
 	v, ok := n.opts.Metadata.Topic(key.Topic)
 	if !ok || v.ID != id {
 		return false
@@ -199,6 +206,7 @@ func (n *Node) giveUp(ctx context.Context, key model.PartitionKey, id model.Inca
 		return false
 	}
 	n.opts.Logger.Error("a partition cannot be opened here; another copy takes it over", "topic", key.Topic, "partition", key.Partition, "to", next.Leader)
+	n.refuse(key, rest)
 	since.Store(max(since.Load(), set.Epoch)) // should it open after all, this change may be applied yet
 	return n.Change(ctx, []catalog.ReplicaChange{{Topic: key.Topic, ID: id, Partition: key.Partition, Epoch: set.Epoch, Set: next}}) == nil
 }

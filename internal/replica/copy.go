@@ -31,6 +31,7 @@ type Copy struct {
 	epoch  uint64      // the newest that a leader named
 	seq    uint64      // of the newest step of that epoch
 	handed atomic.Bool // the last leader left its queue here
+	hasDir bool        // it is known to be durable
 	closed bool
 }
 
@@ -128,7 +129,7 @@ func (c *Copy) step(s *peer.CopyStep) (err error) {
 
 // keep stores what lies beside the log.
 func (c *Copy) keep(files []peer.CopyFile) error {
-	if len(files) > 0 { // a log without a record has no directory yet
+	if len(files) > 0 && !c.hasDir { // a log without a record has no directory yet
 		if err := disk.MkdirDurable(c.fs, c.dir); err != nil {
 			return err
 		}
@@ -138,7 +139,9 @@ func (c *Copy) keep(files []peer.CopyFile) error {
 	for _, f := range files {
 		group.Go(func() error { return c.keepFile(f) })
 	}
-	return group.Wait()
+	err := group.Wait()
+	c.hasDir = err == nil && (c.hasDir || len(files) > 0)
+	return err
 }
 
 // keepsMax is how many files are stored side by side, and so share the disk's syncs: there is one for each

@@ -65,12 +65,26 @@ func Left(fsys disk.FS, dir string, epoch uint64) (queue *lease.State, done func
 // Successor is the copy that a leader hands the lead to when its node stops; false when no
 // other is in sync.
 func Successor(set *model.ReplicaSet, able func(node string) bool) (node string, ok bool) {
-	for _, id := range set.Replicas {
-		if _, in := model.VolumeOf(set.InSync, id); in && id != set.Leader && able(id) {
+	for _, id := range successors(set, 0) {
+		if able(id) {
 			return id, true
 		}
 	}
 	return "", false
+}
+
+// successors are the other nodes in sync: in the order of the wish from a place in it on, then those that are to leave.
+func successors(set *model.ReplicaSet, from int) []string {
+	ids := slices.Concat(set.Replicas[from:], set.Replicas[:from])
+	for _, v := range set.InSync {
+		if !slices.Contains(ids, v.Node) {
+			ids = append(ids, v.Node)
+		}
+	}
+	return slices.DeleteFunc(ids, func(id string) bool {
+		_, in := model.VolumeOf(set.InSync, id)
+		return !in || id == set.Leader
+	})
 }
 
 // HandOver gives the lead to the copy on another node, which has to be in sync. The caller has
@@ -216,9 +230,9 @@ func (l *Leader) leaveTo(f *follower, set *model.ReplicaSet, queue *lease.State)
 			s.Files = append(s.Files, peer.CopyFile{Name: handOverFile, Data: b})
 		}
 	}
-	answers, err := f.link.ask([]peer.CopyStep{s})
+	answers, err := f.link.askInTurn(s)
 	for try := 1; err == nil && answers[0].Status == peer.CopyAlone && try < aloneTries && clock.Sleep(l.n.ctx, l.n.opts.Clock, alonePause); try++ {
-		answers, err = f.link.ask([]peer.CopyStep{s})
+		answers, err = f.link.askInTurn(s)
 	}
 	if err != nil || answers[0].Status == peer.CopyUnable {
 		f.refused()
@@ -232,6 +246,22 @@ func (l *Leader) leaveTo(f *follower, set *model.ReplicaSet, queue *lease.State)
 		return fmt.Errorf("%w: %q does not take %s over", model.ErrConflict, f.volume.Node, l.key)
 	}
 	return nil
+}
+
+// askInTurn sends the step of a hand-over. Once one has not been answered, those behind it are not sent
+// either: each would wait as long.
+func (k *link) askInTurn(s peer.CopyStep) ([]peer.CopyAnswer, error) {
+	unanswered := k.unanswered.Load()
+	k.handing <- struct{}{}
+	defer func() { <-k.handing }()
+	if k.unanswered.Load() != unanswered {
+		return nil, fmt.Errorf("%w: %q did not answer another hand-over", model.ErrUnavailable, k.node)
+	}
+	answers, err := k.ask([]peer.CopyStep{s})
+	if err != nil {
+		k.unanswered.Add(1)
+	}
+	return answers, err
 }
 
 // filesInTime is what lies beside the log, as far as the disk gives it within readMax: the partition stands still meanwhile.

@@ -255,3 +255,22 @@ func TestRS9StopTriesEachSuccessor(t *testing.T) {
 		must(t, w.leader().running().Settle(t.Context(), "t", leased[0].Handle, model.Ack))
 	})
 }
+
+// Its disk is good enough for a copy, and cannot remove the queue that it is handed.
+func TestRS7bPartitionThatDidNotOpenIsNotTakenBackAtOnce(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.rested(2)
+		n0 := w.nodes[0]
+		w.wish(0, "n1", "n0", "n2")
+		pass(3 * time.Second)
+		n0.fs.Fail(disktest.Rule{Op: disktest.OpRemove, Path: logDir + "/*"})
+		w.wish(0, "n0", "n1", "n2")
+		pass(12 * time.Second)
+		for range 35 {
+			must(t, w.leader().store(1))
+			pass(time.Second)
+		}
+		n0.fs.ClearRules()
+		w.settled(10 * time.Second)
+	})
+}

@@ -20,8 +20,8 @@ import (
 // them, or one partition on a disk that hangs would take the others out of sync.
 const copyStepMax = time.Second
 
-// handOverStepMax is the same for a hand-over, which comes alone: as long as its leader waits.
-const handOverStepMax = 2 * time.Second
+// handOverStepMax is the same for a hand-over, which comes alone: nearly as long as its leader waits.
+const handOverStepMax = 1800 * time.Millisecond
 
 // Copy makes steps of leaders on other nodes towards the copies that this node holds, those of
 // different partitions side by side: peer.Copier. One that takes too long goes on by itself, and

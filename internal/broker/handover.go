@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"slices"
 	"sync"
 	"time"
 
@@ -17,9 +18,6 @@ import (
 // handOversMax bounds the partitions that stand still at once while they go to other nodes.
 const handOversMax = 32
 
-// handOverTurnMax is how long one counts among them: it may wait for a commit that stays open.
-const handOverTurnMax = 5 * time.Second
-
 // handOverGrace is for hand-overs to end that are told to.
 const handOverGrace = time.Second
 
@@ -30,12 +28,18 @@ func (b *Broker) HaltWith(halt func(topic string, p int) (resume func())) { b.ha
 // handOver gives the lead of an open partition to its copy on another node. Consumers and
 // producers wait for a moment; what is leased stays leased (RS-9).
 func (b *Broker) handOver(t *topic, pt *partition.Partition, to string) (moved bool) {
+	done, err := pt.Leader().AwaitTurn(to)
+	if err != nil {
+		b.logger.Debug("partition is not handed over yet", "topic", pt.Key().Topic, "partition", pt.Key().Partition, "to", to, "err", err)
+		return false
+	}
+	defer done()
 	began := b.opts.Clock.Now()
 	if halt := b.halt.Load(); halt != nil {
 		defer (*halt)(pt.Key().Topic, pt.Key().Partition)()
 	}
 	queue, thaw := pt.Freeze()
-	moved, err := pt.Leader().HandOver(to, queue, b.draining.Load())
+	moved, err = pt.Leader().HandOver(to, queue, b.draining.Load())
 	thaw(moved)
 	key := pt.Key()
 	if !moved {
@@ -52,31 +56,13 @@ func (b *Broker) handOver(t *topic, pt *partition.Partition, to string) (moved b
 	return true
 }
 
-// handOverInTurn is handOver for handOversMax partitions at a time: a node that comes back is due hundreds at once.
-func (b *Broker) handOverInTurn(t *topic, pt *partition.Partition, to string) {
-	select {
-	case b.roles.handing <- struct{}{}:
-	case <-b.ctx.Done():
-		return
-	}
-	done := make(chan struct{})
-	defer close(done)
-	go func() {
-		clock.Within(b.opts.Clock, handOverTurnMax, func() { <-done })
-		<-b.roles.handing
-	}()
-	b.handOver(t, pt, to)
-}
-
-// handOverToAny tries each able copy in sync once: the first may have died a moment ago.
+// handOverToAny tries each able copy in sync, twice: the first may have died a moment ago, or have got too many at once.
 func (b *Broker) handOverToAny(ctx context.Context, t *topic, pt *partition.Partition, set *model.ReplicaSet, able func(node string) bool) {
 	defer context.AfterFunc(ctx, func() { pt.Leader().End(model.ErrShuttingDown) })()
-	for tried := map[string]bool{}; ctx.Err() == nil; {
-		to, ok := replica.Successor(set, func(node string) bool { return able(node) && !tried[node] })
-		if !ok || b.handOver(t, pt, to) {
+	for _, to := range slices.Repeat(replica.Successors(set, 0), 2) {
+		if ctx.Err() != nil || able(to) && b.handOver(t, pt, to) {
 			return
 		}
-		tried[to] = true
 	}
 }
 

@@ -44,10 +44,11 @@ func (b *Broker) get(t *topic, v *model.TopicView, p int, create bool) (*partiti
 
 // openOrGiveAway opens a partition that another copy can lead if this disk does not let it (RS-7b).
 func (b *Broker) openOrGiveAway(t *topic, s *slot, p int) (*partition.Partition, error) {
-	s.unopened.Watch(b.opts.Replicas, model.PartitionKey{Topic: t.name, Partition: p}, t.id, &s.seen)
+	key := model.PartitionKey{Topic: t.name, Partition: p}
+	s.unopened.Watch(b.opts.Replicas, key, t.id, &s.seen)
 	pt, err := b.open(t, s, p, true)
 	if err == nil || elsewhere(err) {
-		s.unopened.End(err == nil)
+		s.unopened.End(b.opts.Replicas, key, err == nil)
 	}
 	return pt, err
 }

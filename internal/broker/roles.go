@@ -15,16 +15,15 @@ import (
 // it leads them, it follows, or they are none of its business. It has one goroutine, which is
 // fed topics, each at most once at a time. What may wait for a disk has a goroutine of its own.
 type roles struct {
-	b       *Broker
-	wake    chan struct{} // one slot
-	handing chan struct{} // one token for each hand-over that a leader began
+	b    *Broker
+	wake chan struct{} // one slot
 
 	mu    sync.Mutex // guards topics
 	names map[string]struct{}
 }
 
 func newRoles(b *Broker) *roles {
-	return &roles{b: b, wake: make(chan struct{}, 1), handing: make(chan struct{}, handOversMax), names: map[string]struct{}{}}
+	return &roles{b: b, wake: make(chan struct{}, 1), names: map[string]struct{}{}}
 }
 
 // look has a topic looked at soon. It never blocks.
@@ -126,7 +125,7 @@ func (b *Broker) beginLead(t *topic, s *slot, pt *partition.Partition, set *mode
 		return b.opts.Replicas.Lead(pt.Key(), t.id, &s.seen, pt.Dir(), pt.Log(), func(l *replica.Leader, to string) {
 			t.lock(s)()           // a leader may want this at once: before the partition has it, and the slot the partition
 			if pt.Leader() == l { // else it ended as it began
-				b.handOverInTurn(t, pt, to)
+				b.handOver(t, pt, to)
 			}
 		})
 	})

@@ -64,7 +64,7 @@ func (l *Leader) offer() {
 		return
 	}
 	set := l.lead.Set
-	able := slices.DeleteFunc(successors(set, slices.Index(set.Replicas, set.Leader)+1), func(id string) bool {
+	able := slices.DeleteFunc(Successors(set, slices.Index(set.Replicas, set.Leader)+1), func(id string) bool {
 		v, _ := model.VolumeOf(set.InSync, id)
 		return l.silent(v)
 	})
@@ -180,10 +180,13 @@ func (o *Opening) Watch(n *Node, key model.PartitionKey, id model.Incarnation, s
 	})
 }
 
-// End says that the partition is open, or else no longer this node's to open.
-func (o *Opening) End(open bool) {
+// End says that the partition is open, or else no longer this node's to open: the disk has not refused it.
+func (o *Opening) End(n *Node, key model.PartitionKey, open bool) {
 	if cancel := o.cancel.Swap(nil); cancel != nil {
 		(*cancel)()
+	}
+	if o.givenUp.Load() > 0 {
+		n.refuse(key, 0)
 	}
 	if open {
 		o.givenUp.Store(0)

@@ -65,7 +65,7 @@ func Left(fsys disk.FS, dir string, epoch uint64) (queue *lease.State, done func
 // Successor is the copy that a leader hands the lead to when its node stops; false when no
 // other is in sync.
 func Successor(set *model.ReplicaSet, able func(node string) bool) (node string, ok bool) {
-	for _, id := range successors(set, 0) {
+	for _, id := range Successors(set, 0) {
 		if able(id) {
 			return id, true
 		}
@@ -73,8 +73,8 @@ func Successor(set *model.ReplicaSet, able func(node string) bool) (node string,
 	return "", false
 }
 
-// successors are the other nodes in sync: in the order of the wish from a place in it on, then those that are to leave.
-func successors(set *model.ReplicaSet, from int) []string {
+// Successors are the other nodes in sync: in the order of the wish from a place in it on, then those that are to leave.
+func Successors(set *model.ReplicaSet, from int) []string {
 	ids := slices.Concat(set.Replicas[from:], set.Replicas[:from])
 	for _, v := range set.InSync {
 		if !slices.Contains(ids, v.Node) {
@@ -230,9 +230,9 @@ func (l *Leader) leaveTo(f *follower, set *model.ReplicaSet, queue *lease.State)
 			s.Files = append(s.Files, peer.CopyFile{Name: handOverFile, Data: b})
 		}
 	}
-	answers, err := f.link.askInTurn(s)
+	answers, err := f.link.askToTakeOver(s)
 	for try := 1; err == nil && answers[0].Status == peer.CopyAlone && try < aloneTries && clock.Sleep(l.n.ctx, l.n.opts.Clock, alonePause); try++ {
-		answers, err = f.link.askInTurn(s)
+		answers, err = f.link.askToTakeOver(s)
 	}
 	if err != nil || answers[0].Status == peer.CopyUnable {
 		f.refused()
@@ -248,19 +248,11 @@ func (l *Leader) leaveTo(f *follower, set *model.ReplicaSet, queue *lease.State)
 	return nil
 }
 
-// askInTurn sends the step of a hand-over. Once one has not been answered, those behind it are not sent
-// either: each would wait as long.
-func (k *link) askInTurn(s peer.CopyStep) ([]peer.CopyAnswer, error) {
-	unanswered := k.unanswered.Load()
-	k.handing <- struct{}{}
-	defer func() { <-k.handing }()
-	if k.unanswered.Load() != unanswered {
-		return nil, fmt.Errorf("%w: %q did not answer another hand-over", model.ErrUnavailable, k.node)
-	}
+// askToTakeOver sends the step of a hand-over.
+func (k *link) askToTakeOver(s peer.CopyStep) ([]peer.CopyAnswer, error) {
+	sent := k.n.opts.Clock.Now()
 	answers, err := k.ask([]peer.CopyStep{s})
-	if err != nil {
-		k.unanswered.Add(1)
-	}
+	k.turns.note(sent, k.n.opts.Clock.Now(), err == nil)
 	return answers, err
 }
 

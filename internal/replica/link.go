@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/narad-mq/narad/internal/clock"
@@ -17,17 +16,15 @@ import (
 const (
 	liveRequestsMax = 4
 	lateRequestsMax = 1
-	handOversMax    = 8 // each is several syncs there, and fails unless they end within the time of a request
 	lateStepsMax    = 4 // copies that one request of the second kind brings on
 )
 
 // link sends to the copies on one node. It has a goroutine for each request under way, and
 // none while there is nothing to send.
 type link struct {
-	n          *Node
-	node       string
-	handing    chan struct{} // one token for each request that hands a partition over
-	unanswered atomic.Uint64 // counts those that failed
+	n     *Node
+	node  string
+	turns turns
 
 	mu      sync.Mutex // guards what follows; taken after a leader's
 	live    queue      // of copies that commits wait for

@@ -120,6 +120,9 @@ func TestRS7bPartitionThatDoesNotOpenIsGivenAway(t *testing.T) {
 			}
 			n0.fs.ClearRules()
 			close(hang)
+			if hangs { // it was only slow, so it is taken back at once
+				w.settled(5 * time.Second)
+			}
 			w.settled(time.Minute)
 		})
 	}

@@ -1,14 +1,11 @@
 package nodes
 
 import (
-	"context"
 	"slices"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/narad-mq/narad/internal/broker"
-	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/disktest"
 	"github.com/narad-mq/narad/internal/model"
@@ -201,32 +198,12 @@ func TestRS4OldLeaderIsCutWhereItsSuccessorLostItsEnd(t *testing.T) {
 	})
 }
 
-// slowSyncs has all syncs that wait end together, every 10 ms, until ctx ends.
-func (n *node) slowSyncs(ctx context.Context) {
-	done := make(chan struct{})
-	defer close(done)
-	n.fs.Fail(disktest.Rule{Op: disktest.OpSync, N: 1 << 30, Hang: done})
-	n.fs.Fail(disktest.Rule{Op: disktest.OpSyncDir, N: 1 << 30, Hang: done})
-	for clock.Sleep(ctx, clock.Real(), 10*time.Millisecond) {
-		for waits := true; waits; {
-			select {
-			case done <- struct{}{}:
-			default:
-				waits = false
-			}
-		}
-	}
-}
-
 func TestRS10ManyCursorsOnASlowDiskStopNoCommits(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, w *world) {
 		w.copies()
 		n := w.nodes[0]
 		must(t, n.store(1))
-		ctx, stop := context.WithCancel(t.Context())
-		defer stop()
-		go w.nodes[1].slowSyncs(ctx)
-		synctest.Wait()
+		defer w.nodes[1].slowDisk(10*time.Millisecond, true)()
 		for i := range 200 {
 			must(t, disk.WriteFileAtomic(n.fs, text("%s/c%d.offset", logDir, i), []byte{1}))
 		}

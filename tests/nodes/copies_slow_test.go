@@ -6,12 +6,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/disktest"
 )
 
-// syncsOneByOne has the disk end one sync in d, until the answer is called.
-func (n *node) syncsOneByOne(d time.Duration) (stop func()) {
+// slowDisk has the disk end one sync every d, or all that wait if it shares them, until the answer is called.
+func (n *node) slowDisk(d time.Duration, shares bool) (stop func()) {
 	ctx, stop := context.WithCancel(n.w.t.Context())
 	turn := make(chan struct{})
 	n.fs.Fail(disktest.Rule{Op: disktest.OpSync, N: 1 << 30, Hang: turn})
@@ -19,9 +20,13 @@ func (n *node) syncsOneByOne(d time.Duration) (stop func()) {
 	go func() {
 		defer close(turn)
 		for clock.Sleep(ctx, clock.Real(), d) {
-			select {
-			case turn <- struct{}{}:
-			default:
+			for more := true; more; {
+				select {
+				case turn <- struct{}{}:
+					more = shares
+				default:
+					more = false
+				}
 			}
 		}
 	}()
@@ -50,7 +55,7 @@ func TestRS9StopHandsOverToASlowDisk(t *testing.T) {
 	for topics, sync := range map[int]time.Duration{1: 200 * time.Millisecond, 40: 30 * time.Millisecond} {
 		bubble(t, 2, func(t *testing.T, w *world) {
 			led := w.ledByFirst(topics)
-			defer w.nodes[1].syncsOneByOne(sync)()
+			defer w.nodes[1].slowDisk(sync, false)()
 			w.nodes[0].running().HandOverAll(t.Context(), w.Range, func(string) bool { return true })
 			if n := led(); n > 0 {
 				t.Errorf("%d of %d are not handed over", n, topics)
@@ -69,7 +74,7 @@ func TestRS14ManyLeadsGoBackToASlowDisk(t *testing.T) {
 		pass(5 * time.Second)
 		n0.start()
 		n0.hear()
-		defer n0.syncsOneByOne(10 * time.Millisecond)()
+		defer n0.slowDisk(10*time.Millisecond, false)()
 		if pass(10 * time.Second); led() != 100 {
 			t.Errorf("%d of 100 are back", led())
 		}
@@ -98,4 +103,55 @@ func TestRS9CopyThatIsToLeaveIsASuccessor(t *testing.T) {
 			}
 		})
 	}
+}
+
+// handsAllOver gives the first node the time of a stop.
+func (w *world) handsAllOver(led func() int) {
+	w.t.Helper()
+	ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Second)
+	defer cancel()
+	w.nodes[0].running().HandOverAll(ctx, w.Range, func(string) bool { return true })
+	if n := led(); n > 0 {
+		w.t.Errorf("%d are not handed over", n)
+	}
+}
+
+func TestRS9StopHandsMoreAtOnceToADiskThatSharesSyncs(t *testing.T) {
+	bubble(t, 2, func(t *testing.T, w *world) {
+		led := w.ledByFirst(150)
+		defer w.nodes[1].slowDisk(100*time.Millisecond, true)()
+		w.handsAllOver(led)
+	})
+}
+
+func TestRS9StopWaitsOnceForASuccessorThatIsPaused(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		led := w.ledByFirst(100)
+		w.link("n0", "n1", fault{silent: true})
+		w.handsAllOver(led)
+	})
+}
+
+func TestRS9PartitionsDoNotStandStillInLine(t *testing.T) {
+	bubble(t, 2, func(t *testing.T, w *world) {
+		led := w.ledByFirst(30)
+		w.nodes[0].running().HaltWith(func(topic string, _ int) func() {
+			began := time.Now()
+			return func() {
+				if took := time.Since(began); took > 2*time.Second {
+					t.Errorf("%s stood still for %s", topic, took)
+				}
+			}
+		})
+		w.link("n0", "n1", fault{delay: 1500 * time.Millisecond})
+		for i := range 30 {
+			v, _ := w.Topic(text("t%d", i))
+			set := *v.Sets[0]
+			set.Replicas = []string{"n1", "n0"}
+			w.changeReplicas([]catalog.ReplicaChange{{Topic: v.Name, ID: v.ID, Epoch: set.Epoch, Set: set}})
+		}
+		if pass(time.Minute); led() > 0 {
+			t.Errorf("%d have not moved", led())
+		}
+	})
 }

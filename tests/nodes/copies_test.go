@@ -191,7 +191,9 @@ func (l wire) Copy(ctx context.Context, to string, steps []peer.CopyStep) (answe
 		if b == nil {
 			return peer.ErrUnreached
 		}
-		answers = b.Copy(ctx, steps)
+		if answers = b.Copy(ctx, steps); ctx.Err() != nil { // its sender has given up
+			return ctx.Err()
+		}
 		if f := l.from.w.linkOf(l.from.id, to); f.twice {
 			time.AfterFunc(f.delay, func() {
 				if b := n.running(); b != nil {

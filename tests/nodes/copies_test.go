@@ -25,7 +25,7 @@ const hearsay = 200 * time.Millisecond
 
 // volume names the node's disk: a wiped one is another.
 func (n *node) volume() model.Volume {
-	return model.Volume{Node: n.id, Instance: model.ID{byte(n.id[1]), byte(n.wiped + 1)}}
+	return model.Volume{Node: n.id, Instance: model.ID{byte(n.id[1]), byte(n.wiped.Load() + 1)}}
 }
 
 // records is the metadata as one node knows it: late where it is about copies.

@@ -74,7 +74,7 @@ type node struct {
 	in       *ingress.Ingress
 	e        *fanout.Engine
 	calls    atomic.Int64 // commits that arrived from other nodes
-	wiped    int          // how often its volume was exchanged
+	wiped    atomic.Int64 // how often its volume was exchanged
 	draining atomic.Bool  // it is being decommissioned
 	adrift   atomic.Bool  // it has not heard from the Raft leader lately (RS-8)
 
@@ -176,8 +176,7 @@ func (n *node) kill(seed int64) {
 func (n *node) wipe() {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
-	n.wiped++
-	n.fs = disktest.NewSim(int64(n.wiped))
+	n.fs = disktest.NewSim(n.wiped.Add(1))
 	n.fs.SetNow(time.Now)
 }
 

@@ -129,6 +129,7 @@ func (n *Node) openRouter(context.Context) error {
 	n.router = router.New(router.Options{
 		Table: n.owners, Local: n.broker, Peers: n.peers, MaxWait: n.cfg.HTTP.LongestWait(), Clock: n.clk, Logger: n.log,
 	})
+	n.store.Subscribe(n.router.TopicChanged) // ends with the store
 	return nil
 }
 

@@ -212,6 +212,9 @@ func (c *cluster) createWithLease(name string, lease time.Duration, owners ...st
 	c.all.version[catalog.DomainTopics].Add(1)
 	for _, m := range c.nodes {
 		m.broker.TopicChanged(name, v)
+		if m.router != nil {
+			m.router.TopicChanged(name, v)
+		}
 	}
 }
 

@@ -45,22 +45,14 @@ func (r *Router) consume(ctx context.Context, req broker.ConsumeRequest) (got []
 	if req.Partition >= view.Partitions || req.Partition < -1 {
 		return nil, true, errPartitionRange
 	}
-	if req.Partition < 0 {
-		to := r.Table.route(view)
-		if !to.local && !to.alive() {
-			return nil, false, nil
-		}
-		got, err = r.consumeAny(ctx, to, req)
-		return got, true, err
+	if req.Partition >= 0 {
+		return r.consumePinned(ctx, req)
 	}
-	switch view.OwnerOf(req.Partition) {
-	case r.Table.node:
-		got, err = r.Local.Consume(ctx, req)
-	case "":
+	to := r.Table.route(view)
+	if !to.local && !to.alive() {
 		return nil, false, nil
-	default:
-		got, err = r.forward(ctx, view, req)
 	}
+	got, err = r.consumeAny(ctx, to, req)
 	return got, true, err
 }
 
@@ -200,23 +192,4 @@ func (r *Router) ask(ctx context.Context, o Target, q peer.ConsumeRequest) []mod
 func (r *Router) isSilent(o Target) bool {
 	until, ok := r.silent.Load(o.ID)
 	return ok && r.Clock.Now().Before(until.(time.Time))
-}
-
-// forward has the owner serve a pinned consume with its whole wait.
-func (r *Router) forward(ctx context.Context, view *model.TopicView, req broker.ConsumeRequest) ([]model.Delivery, error) {
-	owner, err := r.other(view, req.Partition)
-	if err != nil {
-		return nil, err
-	}
-	limit, cancel := context.WithCancel(ctx)
-	defer cancel()
-	defer context.AfterFunc(r.stopping, cancel)()
-	got, err := r.Peers.Consume(limit, owner.Addr, peer.ConsumeRequest{Topic: req.Topic, Partition: req.Partition, Max: req.Max, Wait: req.Wait})
-	switch {
-	case err == nil:
-		return got, nil
-	case ctx.Err() == nil && r.stopping.Err() != nil:
-		return nil, nil
-	}
-	return nil, r.ownerError(ctx, view, req.Partition, owner, model.ErrOwnerUnreachable, err)
 }

@@ -40,6 +40,7 @@ type Router struct {
 	Options
 	tokens    *tokens
 	ownerless *ownerless
+	pins      pins
 	warn      *telemetry.Limiter
 	epoch     time.Time     // now counts from here
 	next      atomic.Uint32 // where the next round of the other owners starts
@@ -55,6 +56,7 @@ func New(o Options) *Router {
 	r := &Router{Options: o, warn: telemetry.NewLimiter(o.Clock, askWarnEvery), epoch: o.Clock.Now()}
 	r.stopping, r.stop = context.WithCancel(context.Background())
 	r.tokens, r.ownerless = newTokens(r), newOwnerless(r)
+	r.pins.byTopic = map[string]map[*pin]struct{}{}
 	r.workers.Go(r.tokens.run)
 	r.workers.Go(r.ownerless.run)
 	return r
@@ -103,17 +105,32 @@ const (
 	followPoll = 5 * time.Millisecond
 )
 
-// atOwner does something at the owner of a partition, and again where it is by then when the
-// partition has copies and the owner says that it is none.
+// errStopping comes with ErrOwnerDown where the owner said so itself.
+var errStopping = errors.New("it says that it is stopping")
+
+// atOwner does something at the owner of a partition, and again at the next one if the first says that it is none, or
+// stops. This node may learn of the next one later: where there can be one, it waits for followMax.
 func (r *Router) atOwner(ctx context.Context, topic string, partition int, do func(*model.TopicView) error) error {
-	for until := r.Clock.Now().Add(followMax); ; {
+	var until time.Time
+	for {
 		view, err := r.Table.topic(topic)
 		if err != nil {
 			return err
 		}
 		err = do(view)
-		if !errors.Is(err, model.ErrNotOwner) || view.SetOf(partition) == nil || !r.Clock.Now().Before(until) ||
-			!clock.Sleep(ctx, r.Clock, followPoll) {
+		stops := errors.Is(err, errStopping)
+		switch set := view.SetOf(partition); {
+		case !stops && !errors.Is(err, model.ErrNotOwner):
+			return err
+		case r.Table.moved(view, partition):
+			until = time.Time{}
+			continue
+		case set == nil || stops && len(set.InSync) < 2:
+			return err
+		case until.IsZero():
+			until = r.Clock.Now().Add(followMax)
+		}
+		if !r.Clock.Now().Before(until) || !clock.Sleep(ctx, r.Clock, followPoll) {
 			return err
 		}
 	}
@@ -139,7 +156,7 @@ func (r *Router) ownerError(ctx context.Context, view *model.TopicView, p int, o
 	case ctx.Err() != nil && !refused(err):
 		return ctx.Err()
 	case as == model.ErrOwnerUnreachable && (errors.Is(err, peer.ErrTakesNone) || errors.Is(err, model.ErrShuttingDown)):
-		return fmt.Errorf("%w: %s/%d is owned by %q, which says that it is stopping", model.ErrOwnerDown, view.Name, p, owner.ID)
+		return fmt.Errorf("%w: %s/%d is owned by %q: %w", model.ErrOwnerDown, view.Name, p, owner.ID, errStopping)
 	case refused(err), errors.Is(err, model.ErrUnavailable):
 		return fmt.Errorf("%s/%d at %q: %w", view.Name, p, owner.ID, err)
 	}

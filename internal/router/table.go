@@ -186,3 +186,9 @@ func (t *Table) renew() *members {
 }
 
 func byID(a, b Target) int { return strings.Compare(a.ID, b.ID) }
+
+// moved reports whether a partition has another owner by now than in a view, in the same life of its topic.
+func (t *Table) moved(view *model.TopicView, p int) bool {
+	now, ok := t.replica.Topic(view.Name)
+	return ok && now.ID == view.ID && now.OwnerOf(p) != view.OwnerOf(p)
+}

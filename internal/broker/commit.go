@@ -32,7 +32,7 @@ func storedMax(recs []model.Record) (bytes int64) {
 // returns. Records that name an incarnation are refused with ErrIncarnation when the
 // topic's is another. Copies for a child topic, which never come together with accepted
 // records, are refused with ErrDiskReserve when the disk is almost full. ErrNotOwner also
-// covers a log that kept closing under the commit; nothing was appended then.
+// covers a log that kept closing under the commit. With copies, the records of a failed commit may be stored.
 func (b *Broker) Commit(ctx context.Context, name string, p int, recs []model.Record) (first int64, err error) {
 	if b.opts.TakeSpace != nil && len(recs) > 0 && recs[0].AcceptedAt == 0 {
 		written, err := b.opts.TakeSpace(storedMax(recs))

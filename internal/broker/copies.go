@@ -72,6 +72,8 @@ func (b *Broker) copyStep(s *peer.CopyStep) peer.CopyAnswer {
 		written, err := b.opts.TakeSpace(int64(len(s.Chunk.Frames)))
 		if err != nil {
 			b.pump.warn.Warn(b.logger, "space for copies", "another node's partitions are not copied here", "topic", s.Topic, "partition", s.Partition, "err", err)
+			s.Chunk, s.Files = commitlog.Chunk{}, nil
+			c.Take(s) // it drops what the leader has dropped, which makes room
 			return peer.CopyAnswer{Status: peer.CopyUnable}
 		}
 		defer written()

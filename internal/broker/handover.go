@@ -59,10 +59,12 @@ func (b *Broker) handOver(t *topic, pt *partition.Partition, to string) (moved b
 // handOverToAny tries each able copy in sync, twice: the first may have died a moment ago, or have got too many at once.
 func (b *Broker) handOverToAny(ctx context.Context, t *topic, pt *partition.Partition, set *model.ReplicaSet, able func(node string) bool) {
 	defer context.AfterFunc(ctx, func() { pt.Leader().End(model.ErrShuttingDown) })()
-	for _, to := range slices.Repeat(replica.Successors(set, 0), 2) {
-		if ctx.Err() != nil || able(to) && b.handOver(t, pt, to) {
+	for left := slices.Repeat(replica.Successors(set, 0), 2); len(left) > 0 && ctx.Err() == nil; {
+		i := max(slices.IndexFunc(left, func(id string) bool { return !b.opts.Replicas.Jammed(id) }), 0)
+		if able(left[i]) && b.handOver(t, pt, left[i]) {
 			return
 		}
+		left = slices.Delete(left, i, i+1)
 	}
 }
 

@@ -126,7 +126,9 @@ func (b *Broker) open(t *topic, s *slot, p int, create bool) (*partition.Partiti
 	o := b.partitionOptions(t, v, p, dir)
 	taken := func() error { return nil }
 	if set := v.SetOf(p); set != nil {
-		o.Resume, taken = replica.Left(b.opts.FS, dir, set.Epoch)
+		if o.Resume, taken, err = replica.Left(b.opts.FS, dir, set.Epoch); err != nil {
+			return nil, err
+		}
 	}
 	pt, err := partition.Open(o)
 	if err != nil {

@@ -77,24 +77,28 @@ func (f *follower) counts() bool { return f.inSync() || slices.Contains(f.l.lead
 // round trip behind would stay so for as long as there are commits. Caller holds the leader's lock.
 func (f *follower) awaited() bool { return f.near && !f.l.silent(f.volume) || f.counts() }
 
-var errSlow = errors.New("the step has more to read than what was just written")
+// retire has the link let go of the follower if there is nothing to send, and reports whether it did.
+func (f *follower) retire() bool {
+	l := f.l
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.ended == nil && !f.gone && (!f.placed || f.cut != nil || f.told != l.news || f.place.End < l.log.End()) {
+		return false
+	}
+	f.busy, f.owes, f.failures = false, time.Time{}, failures{}
+	if !f.inSync() {
+		l.decide() // it owes nothing any more
+	}
+	l.moved.Broadcast()
+	return true
+}
 
-// step is the next one towards the copy; false when there is none now. Only the link that has
-// the follower calls it. In a hurry it reads neither files beside the log nor other copies, and is errSlow if it has to.
-func (f *follower) step(hurry bool) (s peer.CopyStep, ok bool, err error) {
+// step is the next one towards the copy. Only the link that has the follower calls it.
+func (f *follower) step() (s peer.CopyStep, err error) {
 	l := f.l
 	l.mu.Lock()
 	end, oldest, news := l.log.End(), l.log.OldestOffset(), l.news
 	behind := f.place.End < end
-	if l.ended != nil || f.gone || f.placed && f.cut == nil && f.told == news && !behind {
-		f.busy, f.owes, f.failures = false, time.Time{}, failures{}
-		if !f.inSync() {
-			l.decide() // it owes nothing any more
-		}
-		l.moved.Broadcast()
-		l.mu.Unlock()
-		return s, false, nil
-	}
 	s = peer.CopyStep{
 		Topic: l.key.Topic, Partition: l.key.Partition, Incarnation: l.id, Epoch: l.lead.Set.Epoch, Volume: f.volume.Instance,
 		At: f.place, Committed: l.lead.Committed, Oldest: oldest, Recovered: l.lead.Set.Recovered,
@@ -109,41 +113,34 @@ func (f *follower) step(hurry bool) (s peer.CopyStep, ok bool, err error) {
 	}
 	l.mu.Unlock()
 	if err := l.markRecovered(s.Recovered); err != nil {
-		return s, false, err
+		return s, err
 	}
 	switch {
 	case !placed:
 		s.At = nowhere() // it answers where it is
-		return s, true, nil
+		return s, nil
 	case cut != nil:
 		s.Cut, s.To = true, *cut
-		return s, true, nil
-	case hurry && f.told != news:
-		return s, false, errSlow
+		return s, nil
 	}
 	if f.told != news {
 		if s.Files, f.skips, err = f.files(); err != nil {
-			return s, false, err
+			return s, err
 		}
 		f.telling = news
 	}
 	committed := l.log.HighWatermark()   // no file stands for more
 	if behind && f.place.End >= oldest { // else it has to drop what it has first
 		s.Chunk, err = l.log.Frames(nil, s.At.End, most)
-		if err == nil && s.Chunk.Lost && hurry {
-			err = errSlow
-		} else if err == nil && s.Chunk.Lost {
+		if err == nil && s.Chunk.Lost {
 			s.Chunk, err = f.overGap(s.At.End, s.Chunk)
 		}
-	}
-	if errors.Is(err, errSlow) {
-		return s, false, err
 	}
 	if err != nil || max(s.At.End, s.Chunk.Next) < committed {
 		// A position past the end of a copy would hide new records, should that ever lead (RS-15).
 		s.Files, f.sums, f.telling = nil, nil, f.told
 	}
-	return s, err == nil, err
+	return s, err
 }
 
 // takeOverdue is the step that missed its request, if the copy still is one of this stint.

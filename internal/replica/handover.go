@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/narad-mq/narad/internal/catalog"
@@ -42,12 +43,15 @@ func (l *left) at(epoch uint64) *lease.State {
 }
 
 // Left is what the node that led a partition until this epoch left off with; nil when the lead
-// came another way. Whoever has taken it up calls done: it is taken up once.
-func Left(fsys disk.FS, dir string, epoch uint64) (queue *lease.State, done func() error) {
+// came another way, or the file is damaged. Whoever has taken it up calls done: it is taken up once.
+func Left(fsys disk.FS, dir string, epoch uint64) (queue *lease.State, done func() error, err error) {
 	name := path.Join(dir, handOverFile)
 	b, err := disk.ReadFile(fsys, name, fileMax)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, func() error { return nil }
+		return nil, func() error { return nil }, nil
+	}
+	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
+		return nil, nil, fmt.Errorf("take over a queue: %w", err) // the next try may have a descriptor
 	}
 	done = func() error {
 		if err := fsys.Remove(name); err != nil {
@@ -57,9 +61,9 @@ func Left(fsys disk.FS, dir string, epoch uint64) (queue *lease.State, done func
 	}
 	var l left
 	if err != nil || json.Unmarshal(b, &l) != nil {
-		return nil, done // the positions say enough: some messages are delivered again
+		return nil, done, nil // the positions say enough: some messages are delivered again
 	}
-	return l.at(epoch), done
+	return l.at(epoch), done, nil
 }
 
 // Successor is the copy that a leader hands the lead to when its node stops; false when no
@@ -235,7 +239,7 @@ func (l *Leader) leaveTo(f *follower, set *model.ReplicaSet, queue *lease.State)
 		answers, err = f.link.askToTakeOver(s)
 	}
 	if err != nil || answers[0].Status == peer.CopyUnable {
-		f.refused()
+		l.refusedBy(f.volume.Node)
 	}
 	switch {
 	case err != nil:
@@ -252,7 +256,7 @@ func (l *Leader) leaveTo(f *follower, set *model.ReplicaSet, queue *lease.State)
 func (k *link) askToTakeOver(s peer.CopyStep) ([]peer.CopyAnswer, error) {
 	sent := k.n.opts.Clock.Now()
 	answers, err := k.ask([]peer.CopyStep{s})
-	k.turns.note(sent, k.n.opts.Clock.Now(), err == nil)
+	k.turns.note(sent, k.n.opts.Clock.Now(), err == nil && answers[0].Status == peer.CopyDone)
 	return answers, err
 }
 

@@ -81,7 +81,7 @@ func TestRS9HandOverYieldsToANewerRecord(t *testing.T) {
 		if set.Leader != "a" || len(set.Replicas) != 2 || len(set.InSync) != 2 {
 			t.Errorf("%+v", set)
 		}
-		if queue, _ := Left(far, partDir, set.Epoch+1); queue != nil {
+		if queue, _, _ := Left(far, partDir, set.Epoch+1); queue != nil {
 			t.Error("b would take up an old queue")
 		}
 	})
@@ -106,7 +106,7 @@ func TestRS9QueueOfALostHandOverIsOutdated(t *testing.T) {
 			t.Errorf("moved: %v, %v", moved, err)
 		}
 		pass(time.Second)
-		if queue, _ := Left(far, partDir, p.set().Epoch+1); queue != nil {
+		if queue, _, _ := Left(far, partDir, p.set().Epoch+1); queue != nil {
 			t.Error("b takes up the old queue when it takes over next")
 		}
 	})

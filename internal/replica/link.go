@@ -78,7 +78,7 @@ func (k *link) take(q *queue) []*follower {
 func (k *link) run(q *queue) {
 	for batch := k.take(q); batch != nil; batch = k.take(q) {
 		began := k.n.opts.Clock.Now()
-		if sent := k.send(batch, q); q == &k.late {
+		if sent := k.send(batch); q == &k.late {
 			k.n.moved.Add(float64(sent))
 			clock.Sleep(k.n.ctx, k.n.opts.Clock, k.n.restAfter(began, sent))
 		}
@@ -110,35 +110,30 @@ func (n *Node) restAfter(began time.Time, bytes int) (rest time.Duration) {
 // readMax is how long the copies behind one wait for its leader's disk.
 const readMax = time.Second
 
-// step is the next one of a follower. The records that commits wait for were written a moment ago; all else is
-// read from the disk, and if that hangs the follower comes back by itself, and holds up no other.
-func (k *link) step(f *follower, q *queue) (s peer.CopyStep, ok bool, err error) {
+// step is the next one of a follower. It is read from the disk, and if that hangs the follower comes back by itself,
+// and holds up no other.
+func (k *link) step(f *follower) (s peer.CopyStep, ok bool, err error) {
 	if s, ok = f.takeOverdue(); ok {
 		return s, true, nil
 	}
-	if q == &k.live {
-		if s, ok, err = f.step(true); !errors.Is(err, errSlow) {
-			return s, ok, err
-		}
+	if f.retire() {
+		return s, false, nil
 	}
 	type step struct {
 		peer.CopyStep
-		ok  bool
 		err error
 	}
 	made, late := make(chan step), make(chan struct{})
 	if !k.n.spawn(func() {
 		var s step
-		s.CopyStep, s.ok, s.err = f.step(false)
+		s.CopyStep, s.err = f.step()
 		select {
 		case made <- s:
 		case <-late:
-			if s.ok {
+			if s.err == nil {
 				f.overdue = &s.CopyStep // made anew it would be as late
 			}
-			if s.ok || s.err != nil {
-				k.rest(f)
-			}
+			k.rest(f)
 		}
 	}) {
 		return s, false, nil
@@ -147,7 +142,7 @@ func (k *link) step(f *follower, q *queue) (s peer.CopyStep, ok bool, err error)
 	defer timer.Stop()
 	select {
 	case s := <-made:
-		return s.CopyStep, s.ok, s.err
+		return s.CopyStep, s.err == nil, s.err
 	case <-timer.C():
 		close(late)
 		k.n.spawn(func() {
@@ -161,7 +156,7 @@ func (k *link) step(f *follower, q *queue) (s peer.CopyStep, ok bool, err error)
 
 // send makes one request of the next steps of some followers, and lets each go on. It returns
 // how many bytes arrived.
-func (k *link) send(batch []*follower, q *queue) int {
+func (k *link) send(batch []*follower) int {
 	var (
 		steps []peer.CopyStep
 		whose []*follower
@@ -172,7 +167,7 @@ func (k *link) send(batch []*follower, q *queue) int {
 			k.again(batch[i:])
 			break
 		}
-		s, ok, err := k.step(f, q)
+		s, ok, err := k.step(f)
 		if err != nil {
 			k.n.warn.Warn(k.n.opts.Logger, "read "+f.l.key.String(), "a copy is not brought up to date: its leader cannot read its own log",
 				"topic", f.l.key.Topic, "partition", f.l.key.Partition, "copy", k.node, "err", err)

@@ -132,7 +132,7 @@ func (n *Node) link(node string) *link {
 	defer n.mu.Unlock()
 	k := n.links[node]
 	if k == nil {
-		k = &link{n: n, node: node, turns: turns{most: turnsFirst}}
+		k = &link{n: n, node: node}
 		n.links[node] = k
 	}
 	return k

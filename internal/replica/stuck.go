@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/clock"
+	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
 )
 
@@ -52,12 +53,13 @@ func (k *link) backAt() time.Time {
 	return k.back
 }
 
-// refused notes a hand-over that the copy did not take.
-func (f *follower) refused() {
-	l := f.l
+// refusedBy notes a hand-over that a node did not take.
+func (l *Leader) refusedBy(node string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if f.volume.Node != l.lead.Set.Replicas[0] {
+	v, _ := model.VolumeOf(l.lead.Set.InSync, node)
+	f := l.follower(v)
+	if f == nil || node != l.lead.Set.Replicas[0] {
 		return
 	}
 	if !f.offered() {

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/narad-mq/narad/internal/broker"
@@ -275,5 +276,55 @@ func TestRS7bPartitionThatDidNotOpenIsNotTakenBackAtOnce(t *testing.T) {
 		}
 		n0.fs.ClearRules()
 		w.settled(10 * time.Second)
+	})
+}
+
+// What was just appended is read back for the copies. More partitions hang than there are requests to a node.
+func TestRS7bReadsThatHangHoldUpNoOtherPartition(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.ledByFirst(6)
+		defer w.watchKills()()
+		n0, hang := w.nodes[0], make(chan struct{})
+		defer close(hang)
+		n0.fs.Fail(disktest.Rule{Op: disktest.OpRead, Path: "data/topics/t[0-4]/p00000/*.log", Hang: hang})
+		for i := range 5 {
+			go n0.storeIn(t.Context(), text("t%d", i))
+			synctest.Wait()
+		}
+		stored := make(chan error, 1)
+		go func() { stored <- n0.storeIn(t.Context(), "t5") }()
+		if pass(3 * time.Second); len(stored) == 0 {
+			t.Fatal("the commit to a sound partition waits")
+		}
+		must(t, <-stored)
+	})
+}
+
+// Every step to a copy that is behind carries records, for which it has no room.
+func TestRS5CopyAtItsReserveDropsWhatExpired(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.copies()
+		n0, n2 := w.nodes[0], w.nodes[2]
+		v, _ := w.Topic("t")
+		_, err := n0.running().Commit(t.Context(), "t", 0, []model.Record{{Payload: make([]byte, 900<<10), Incarnation: v.ID, AcceptedAt: 1}})
+		must(t, err)
+		pass(2 * time.Hour)
+		n0.restart(func() {}) // a new segment
+		must(t, n0.store(1))
+		n2.fs.SetCapacity(reserve + 800<<10)
+		if done, err := n2.in.TakeSpace(1 << 40); err == nil { // has it look at its free space
+			done()
+		}
+		w.link("n0", "n2", fault{refuse: true})
+		must(t, n0.store(1))
+		pass(3 * time.Second) // until it knows that it is out of sync, it keeps no reserve
+		w.link("n0", "n2", fault{})
+		if pass(time.Minute); w.inSync("t") != 2 {
+			t.Fatal("it came into sync without room")
+		}
+		w.alter(func(v *model.Topic) { v.RetentionMS = 3_600_000 })
+		if pass(10 * time.Minute); w.inSync("t") != 3 {
+			t.Error("it has not made room")
+		}
 	})
 }

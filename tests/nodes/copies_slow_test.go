@@ -6,9 +6,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/narad-mq/narad/internal/broker"
 	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/disktest"
+	"github.com/narad-mq/narad/internal/model"
 )
 
 // slowDisk has the disk end one sync every d, or all that wait if it shares them, until the answer is called.
@@ -49,6 +51,18 @@ func (w *world) ledByFirst(topics int) (count func() int) {
 		}
 		return n
 	}
+}
+
+// wishFor changes the wish of the first topics of ledByFirst at once.
+func (w *world) wishFor(topics int, replicas ...string) {
+	var all []catalog.ReplicaChange
+	for i := range topics {
+		v, _ := w.Topic(text("t%d", i))
+		set := *v.Sets[0]
+		set.Replicas = replicas
+		all = append(all, catalog.ReplicaChange{Topic: v.Name, ID: v.ID, Epoch: set.Epoch, Set: set})
+	}
+	w.changeReplicas(all)
 }
 
 func TestRS9StopHandsOverToASlowDisk(t *testing.T) {
@@ -144,14 +158,95 @@ func TestRS9PartitionsDoNotStandStillInLine(t *testing.T) {
 			}
 		})
 		w.link("n0", "n1", fault{delay: 1500 * time.Millisecond})
-		for i := range 30 {
-			v, _ := w.Topic(text("t%d", i))
-			set := *v.Sets[0]
-			set.Replicas = []string{"n1", "n0"}
-			w.changeReplicas([]catalog.ReplicaChange{{Topic: v.Name, ID: v.ID, Epoch: set.Epoch, Set: set}})
-		}
+		w.wishFor(30, "n1", "n0")
 		if pass(time.Minute); led() > 0 {
 			t.Errorf("%d have not moved", led())
 		}
+	})
+}
+
+func TestRS9StopPassesOverASuccessorWhoseDiskHangs(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		led, hang := w.ledByFirst(100), make(chan struct{})
+		defer close(hang)
+		w.nodes[1].fs.Fail(disktest.Rule{Op: disktest.OpSync, Hang: hang})
+		w.handsAllOver(led)
+	})
+}
+
+func TestRS9StopTriesItsOnlySuccessorAgain(t *testing.T) {
+	bubble(t, 2, func(t *testing.T, w *world) {
+		led := w.ledByFirst(100)
+		w.link("n0", "n1", fault{silent: true})
+		time.AfterFunc(100*time.Millisecond, func() { w.link("n0", "n1", fault{}) })
+		w.handsAllOver(led)
+	})
+}
+
+func TestRS9SlowHandOversOfThePastDoNotSlowAStop(t *testing.T) {
+	bubble(t, 2, func(t *testing.T, w *world) {
+		led := w.ledByFirst(24)
+		w.wishFor(8, "n1", "n0")
+		w.link("n0", "n1", fault{delay: 1300 * time.Millisecond})
+		pass(20 * time.Second)
+		w.link("n0", "n1", fault{})
+		w.wishFor(8, "n0", "n1")
+		pass(10 * time.Second)
+		defer w.nodes[1].slowDisk(400*time.Millisecond, true)()
+		w.handsAllOver(led)
+	})
+}
+
+// The first eight at once outlast their requests, and so they would at each try.
+func TestRS9FewerGoAtOnceToADiskThatIsTooSlowForEight(t *testing.T) {
+	bubble(t, 2, func(t *testing.T, w *world) {
+		led := w.ledByFirst(24)
+		defer w.nodes[1].slowDisk(250*time.Millisecond, false)()
+		w.wishFor(24, "n1", "n0")
+		if pass(time.Minute); led() > 0 {
+			t.Errorf("%d have not moved", led())
+		}
+	})
+}
+
+func TestRS9ThoseInLineFollowANewWish(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		led := w.ledByFirst(60)
+		w.link("n0", "n1", fault{delay: 1500 * time.Millisecond})
+		w.wishFor(60, "n1", "n0", "n2")
+		pass(10 * time.Second)
+		w.wishFor(60, "n2", "n0", "n1")
+		if pass(10 * time.Second); led() > 0 {
+			t.Errorf("%d have not gone to the sound node", led())
+		}
+	})
+}
+
+// Each would have its own turn too rarely for that.
+func TestRS13aAllInLineForASuccessorThatTakesNoneAreStuck(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.ledByFirst(80)
+		defer w.nodes[1].slowDisk(1810*time.Millisecond, true)()
+		w.wishFor(80, "n1", "n2")
+		pass(90 * time.Second)
+		for i := range 80 {
+			if got := w.nodes[0].stuck(text("t%d", i)); len(got) != 1 {
+				t.Fatalf("stuck of t%d: %v", i, got)
+			}
+		}
+	})
+}
+
+func TestRS9LeasesSurviveAWantOfDescriptorsAtTheSuccessor(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.copies()
+		n0, n1 := w.nodes[0], w.nodes[1]
+		must(t, n0.store(3))
+		leased, err := n0.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: -1, Max: 10})
+		must(t, err)
+		n1.fs.Fail(disktest.Rule{Op: disktest.OpOpen, Path: "handover", N: 1, Err: syscall.EMFILE})
+		w.wish(0, "n1", "n0", "n2")
+		pass(10 * time.Second)
+		must(t, n1.running().Settle(t.Context(), "t", leased[0].Handle, model.Ack))
 	})
 }

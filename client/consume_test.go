@@ -225,6 +225,7 @@ func (s *safeBuffer) String() string {
 const shortLease = 3 * time.Second
 
 func TestConsumeKeepsLeasesAlive(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	c := dial(t)
 	topic := newTopic(t, c, client.CreateTopic{VisibilityTimeout: shortLease})

@@ -23,6 +23,7 @@ func failsWith(t *testing.T, text, stdin string, args ...string) {
 }
 
 func TestBAK1BackupAndRestoreOfASecuredNode(t *testing.T) {
+	testutil.Long(t)
 	const password = "a password of this test"
 	from := securedNode(t, t.TempDir(), adminPasswordEnv+"="+password)
 	from.Start()

@@ -213,6 +213,7 @@ func (w *countingWriter) Write(p []byte) (int, error) {
 }
 
 func TestBenchVerbs(t *testing.T) {
+	testutil.Long(t)
 	node := testutil.NewNode(t, t.TempDir())
 	node.Start()
 	for _, args := range [][]string{

@@ -9,6 +9,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/testutil"
 )
 
 // arrive has every partition of a topic become what its record wishes.
@@ -120,6 +121,7 @@ func TestNothingIsBalancedWhileAMemberIsSilent(t *testing.T) {
 
 // The copies of a dead member are made elsewhere after ten minutes.
 func TestCopiesOfADeadMemberAreReplaced(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	r := newRig(t, 1, 1)
 	leader := r.leader()
@@ -314,6 +316,7 @@ func TestRS13SickCopyIsReplaced(t *testing.T) {
 
 // A member whose replica stands still is never marked dead, and is replaced as if it were.
 func TestRS13MemberWhoseMetadataStandsStillIsReplaced(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	r := newRig(t, 1, 1)
 	leader, others := r.leader(), []string{"narad-7", "narad-8", "narad-9"}

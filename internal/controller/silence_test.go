@@ -56,6 +56,7 @@ func TestSilenceIsCountedFromTheLastHeartbeat(t *testing.T) {
 // Nobody stamps heartbeats while there is no leader. The next one gives every member a
 // full 30 s of its own loop, however old the stamps are.
 func TestNewLeaderAfterALeaderlessStretchMarksNobody(t *testing.T) {
+	narad.Long(t)
 	t.Parallel()
 	r := newRig(t, 3, 3)
 	leader := r.leader()

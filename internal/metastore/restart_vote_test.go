@@ -19,6 +19,7 @@ func asksNobody(o *Options) {
 // answer (RS-8), and its successor counts on a heartbeat timeout between that answer and the vote: also
 // where the follower was started again in between, and does not remember whom it heard.
 func TestRestartedVoterDoesNotShortenTheSilenceOfALeader(t *testing.T) {
+	narad.Long(t)
 	t.Parallel()
 	c := newCluster(t, 3, func(_ int, o *Options) {
 		tune := o.Tune

@@ -107,6 +107,7 @@ func TestAUTH15ANewClusterKeepsNoOpenMember(t *testing.T) {
 }
 
 func TestAUTH15SecurityIsTurnedOnNodeByNode(t *testing.T) {
+	testutil.Long(t)
 	cfgs := clusterSettings(t, 2)
 	var ns [2]*Node
 	var all sync.WaitGroup

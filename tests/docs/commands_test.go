@@ -69,6 +69,7 @@ func needs(t *testing.T, tools ...string) {
 
 // Every line of the documents that people are told to type works.
 func TestCommandsInTheDocuments(t *testing.T) {
+	testutil.Long(t)
 	needs(t, "bash", "curl", "timeout")
 	for _, name := range []string{
 		"README.md", "docs/quickstart.md", "docs/producing.md", "docs/consuming.md", "docs/retries.md", "docs/replay.md", "docs/backlog.md", "docs/fan-out.md", "docs/schemas.md",

@@ -23,6 +23,7 @@ func conflicts(t testing.TB, err error, says string) {
 }
 
 func TestRC5OneTargetUnderTwoAddresses(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	p := newPair(t, 1)
 	port := func(s string) string { return must(url.Parse(s))(t).Port() }

@@ -95,6 +95,7 @@ func TestRC27LogThatBeginsAnewIsSent(t *testing.T) {
 
 // The target has a batch whose answer was lost. Then the source gets another user there, and another cluster id.
 func TestRC29AnOriginLastsAsLongAsItsAttach(t *testing.T) {
+	testutil.Long(t)
 	t.Parallel()
 	p := newPair(t, 1)
 	var unanswered atomic.Pointer[[]byte]

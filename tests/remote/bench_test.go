@@ -3,6 +3,8 @@ package remote
 import (
 	"fmt"
 	"net/http"
+	"os"
+	"os/exec"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -56,9 +58,16 @@ func BenchmarkThroughput(b *testing.B) {
 // takes its share of the same processors and the same disk; where the link accepts batches in its place,
 // the source pays for its own work alone, as it does when the target is elsewhere. Run with -benchtime 1x.
 func BenchmarkCostToProducers(b *testing.B) {
-	b.Run("target on this machine", func(b *testing.B) { costToProducers(b, (*exchange).pass) })
+	b.Run("target on the same processors", func(b *testing.B) { costToProducers(b, newPair(b, 1), (*exchange).pass) })
+	b.Run("target on another processor", func(b *testing.B) {
+		p := newPair(b, 1)
+		confine(b, "0", os.Getpid(), p.source.nodes[0].Pid()) // the link too is at the source's cost
+		confine(b, "1", p.target.nodes[0].Pid())
+		defer confine(b, "0-1023", os.Getpid())
+		costToProducers(b, p, (*exchange).pass)
+	})
 	b.Run("link accepts", func(b *testing.B) {
-		costToProducers(b, func(x *exchange) {
+		costToProducers(b, newPair(b, 1), func(x *exchange) {
 			if x.records() == 0 {
 				x.pass()
 				return
@@ -70,8 +79,17 @@ func BenchmarkCostToProducers(b *testing.B) {
 	})
 }
 
-func costToProducers(b *testing.B, link func(*exchange)) {
-	p, ms := newPair(b, 1), numbered(15_000)
+// confine has processes run on some processors only.
+func confine(b *testing.B, processors string, pids ...int) {
+	for _, pid := range pids {
+		if out, err := exec.Command("taskset", "--all-tasks", "--cpu-list", "--pid", processors, fmt.Sprint(pid)).CombinedOutput(); err != nil {
+			b.Skipf("taskset: %v: %s", err, out)
+		}
+	}
+}
+
+func costToProducers(b *testing.B, p *pair, link func(*exchange)) {
+	ms := numbered(15_000)
 	p.link(link)
 	produce := func() time.Duration {
 		var group errgroup.Group

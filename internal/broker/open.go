@@ -120,6 +120,7 @@ func (b *Broker) open(t *topic, s *slot, p int, create bool) (*partition.Partiti
 			return nil, err
 		}
 	}
+	s.heir.Store(t.handed(p))
 	if err := b.closeCopy(t, s); err != nil {
 		return nil, err
 	}
@@ -165,6 +166,7 @@ func (b *Broker) install(t *topic, s *slot, v *model.TopicView, pt *partition.Pa
 	s.part.Store(pt)
 	s.absent.Store(false)
 	s.led.Store(true)
+	s.heir.Store(false)
 	b.openLogs.Add(1)
 	s.tail.announce() // recovery may have found a commit behind the end that the files vouched for
 	t.vmu.Lock()

@@ -45,6 +45,7 @@ type slot struct {
 	used     atomic.Int64                        // monotonic ns of the last use
 	avoid    atomic.Int64                        // monotonic ns until which consumers are served from others: its disk failed
 	absent   atomic.Bool                         // the directory is known not to exist; cleared under opening when a commit makes it
+	heir     atomic.Bool                         // its copy was left a queue and is closed, and it has not been opened since
 	led      atomic.Bool                         // it has been open since this process came to lead it
 	snapshot atomic.Pointer[partition.Gauges]    // what is known while closed; nil = not looked at yet
 	unopened replica.Opening
@@ -106,7 +107,7 @@ func (t *topic) handed(p int) bool {
 		return false
 	}
 	c := s.copy.Load()
-	return c != nil && c.Handed()
+	return c != nil && c.Handed() || s.heir.Load()
 }
 
 func (t *topic) all() []*slot {

@@ -69,10 +69,13 @@ func (p *Partition) lockToSettle(s *queue) error {
 
 // leads is nil unless another node may lead the partition by now (RS-8).
 func (p *Partition) leads() error {
-	if l := p.leader.Load(); l != nil && !l.Leads() {
-		return fmt.Errorf("%w: %s may be led by another node by now", model.ErrUnavailable, p.key)
+	switch l := p.leader.Load(); {
+	case l == nil || l.Leads():
+		return nil
+	case l.Succeeded():
+		return fmt.Errorf("%w: %s went to another node", model.ErrNotOwner, p.key)
 	}
-	return nil
+	return fmt.Errorf("%w: %s may be led by another node by now", model.ErrUnavailable, p.key)
 }
 
 // Release gives back deliveries that reached nobody. They are handed out again as if they had

@@ -129,6 +129,12 @@ func (l *Leader) HandOver(to string, queue *lease.State, leave bool) (moved bool
 	return false, ended
 }
 
+// Succeeded reports whether the record names another leader by now.
+func (l *Leader) Succeeded() bool {
+	v, ok := l.n.opts.Metadata.Topic(l.key.Topic)
+	return ok && v.ID == l.id && v.OwnerOf(l.key.Partition) != l.lead.Self.Node
+}
+
 var errGivesWay = errors.New("the leader's log is damaged here; another copy takes the lead, and sends what it has")
 
 // giveWay has the next copy lead where this node's log lacks records that f would lack as well, and

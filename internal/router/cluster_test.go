@@ -85,6 +85,7 @@ const (
 	refuses   fault = iota + 1 // nothing arrives, and the sender knows
 	swallows                   // nothing arrives, and the sender waits
 	forgets                    // it arrives, the answer does not
+	stopping                   // the node says that it takes no requests
 	tokenless                  // the node knows no tokens
 )
 
@@ -339,6 +340,8 @@ func (c *caller) Call(ctx context.Context, addr string, op noderpc.Op, body []by
 	switch {
 	case does == refuses:
 		return noderpc.Response{}, fmt.Errorf("%w: %s", peer.ErrUnreached, addr)
+	case does == stopping:
+		return noderpc.Response{}, fmt.Errorf("%w: %w", peer.ErrUnreached, peer.ErrTakesNone)
 	case does == swallows:
 		<-ctx.Done()
 		return noderpc.Response{}, ctx.Err()

@@ -24,10 +24,13 @@ func (in Inbound) Consume(ctx context.Context, q peer.ConsumeRequest) ([]model.D
 	if q.Claim {
 		defer in.r.Local.EndClaim(q.Topic, q.Claimer)
 	}
-	got, err := in.r.Local.Consume(ctx, broker.ConsumeRequest{
-		Topic: q.Topic, Partition: q.Partition, Max: q.Max, Wait: min(q.Wait, in.r.MaxWait),
-	})
-	if err == nil && len(got) == 0 && q.Wait > 0 && in.r.stopping.Err() != nil {
+	req := broker.ConsumeRequest{Topic: q.Topic, Partition: q.Partition, Max: q.Max, Wait: min(q.Wait, in.r.MaxWait)}
+	view, known := in.r.Table.replica.Topic(q.Topic)
+	if !known || q.Wait <= 0 {
+		return in.r.Local.Consume(ctx, req)
+	}
+	got, err := in.r.whileOwner(ctx, view, req, 0, in.r.Local.Consume)
+	if err == nil && len(got) == 0 && in.r.stopping.Err() != nil {
 		return nil, model.ErrShuttingDown
 	}
 	return got, err

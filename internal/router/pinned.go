@@ -4,43 +4,69 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/narad-mq/narad/internal/broker"
+	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
 )
 
+// movedGrace is how long a long poll stays at another node after its partition has left that. One that lives ends
+// the poll itself, and an answer that is on its way has leases which went along with the partition.
+const movedGrace = 500 * time.Millisecond
+
 // errNoOwner: a partition is not placed yet.
 var errNoOwner = errors.New("the partition has no owner")
 
-// consumePinned has the owner of one partition serve a consume. Where another node becomes the owner
-// meanwhile, that one gets what is left of the wait: the first may be dead, and has nothing more to give (C-28).
+// consumePinned has the owner of one partition serve a consume. Where another node becomes the owner meanwhile, that
+// one gets what is left of the wait; and while one may, a failure is the answer only at the end of the wait (C-28).
 func (r *Router) consumePinned(ctx context.Context, req broker.ConsumeRequest) (got []model.Delivery, owned bool, err error) {
-	until := r.Clock.Now().Add(req.Wait)
-	err = r.atOwner(ctx, req.Topic, req.Partition, func(view *model.TopicView) (err error) {
-		owner, stay := view.OwnerOf(req.Partition), ctx
-		if owner == "" {
-			return errNoOwner
+	for until := r.Clock.Now().Add(req.Wait); ; {
+		copied := false
+		err = r.atOwner(ctx, req.Topic, req.Partition, func(view *model.TopicView) (err error) {
+			copied, req.Wait = hasSuccessor(view, req.Partition), max(until.Sub(r.Clock.Now()), 0)
+			switch view.OwnerOf(req.Partition) {
+			case "":
+				err = errNoOwner
+			case r.Table.node:
+				got, err = r.whileOwner(ctx, view, req, 0, r.Local.Consume)
+			default:
+				got, err = r.whileOwner(ctx, view, req, movedGrace, func(ctx context.Context, req broker.ConsumeRequest) ([]model.Delivery, error) {
+					return r.forward(ctx, view, req)
+				})
+			}
+			return err
+		})
+		if errors.Is(err, errNoOwner) {
+			return nil, false, nil
 		}
-		if req.Wait = max(until.Sub(r.Clock.Now()), 0); req.Wait > 0 {
-			var leave func()
-			stay, leave = r.whileOwner(ctx, view, req.Partition)
-			defer leave()
+		if !copied || !passing(err) || until.Sub(r.Clock.Now()) <= placementPoll || r.stopping.Err() != nil || !clock.Sleep(ctx, r.Clock, placementPoll) {
+			return got, true, err
 		}
-		if owner == r.Table.node {
-			got, err = r.Local.Consume(stay, req)
-		} else {
-			got, err = r.forward(stay, view, req)
-		}
-		if err != nil && ctx.Err() == nil && r.Table.moved(view, req.Partition) {
-			return model.ErrNotOwner
-		}
-		return err
-	})
-	if errors.Is(err, errNoOwner) {
-		return nil, false, nil
 	}
-	return got, true, err
+}
+
+// whileOwner has consume serve req, and ends that as ErrNotOwner a grace after the partition has got another owner
+// than in view.
+func (r *Router) whileOwner(ctx context.Context, view *model.TopicView, req broker.ConsumeRequest, grace time.Duration,
+	consume func(context.Context, broker.ConsumeRequest) ([]model.Delivery, error)) ([]model.Delivery, error) {
+	if req.Wait <= 0 {
+		return consume(ctx, req)
+	}
+	stay, leave := context.WithCancel(ctx)
+	defer leave()
+	p := &pin{view: view, partition: req.Partition, end: func() {
+		clock.Sleep(stay, r.Clock, grace)
+		leave()
+	}}
+	r.pins.add(p, r.Table)
+	defer r.pins.remove(p)
+	got, err := consume(stay, req)
+	if err != nil && ctx.Err() == nil && r.Table.moved(view, req.Partition) {
+		err = model.ErrNotOwner
+	}
+	return got, err
 }
 
 // forward has another node serve a pinned consume with its whole wait.
@@ -71,29 +97,32 @@ type pins struct {
 type pin struct {
 	view      *model.TopicView // that names the owner
 	partition int
-	cancel    context.CancelFunc
+	end       func() // may wait; nil once it is called
 }
 
-// whileOwner is a context that ends when a partition has another owner than in view. The caller calls leave.
-func (r *Router) whileOwner(ctx context.Context, view *model.TopicView, partition int) (_ context.Context, leave func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	p, all := &pin{view, partition, cancel}, &r.pins
+func (all *pins) add(p *pin, t *Table) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if all.byTopic[view.Name] == nil {
-		all.byTopic[view.Name] = map[*pin]struct{}{}
+	if all.byTopic[p.view.Name] == nil {
+		all.byTopic[p.view.Name] = map[*pin]struct{}{}
 	}
-	all.byTopic[view.Name][p] = struct{}{}
-	if r.Table.moved(view, partition) { // TopicChanged has passed
-		cancel()
+	all.byTopic[p.view.Name][p] = struct{}{}
+	p.endIfMoved(t) // TopicChanged may have passed
+}
+
+func (all *pins) remove(p *pin) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if delete(all.byTopic[p.view.Name], p); len(all.byTopic[p.view.Name]) == 0 {
+		delete(all.byTopic, p.view.Name)
 	}
-	return ctx, func() {
-		cancel()
-		all.mu.Lock()
-		defer all.mu.Unlock()
-		if delete(all.byTopic[view.Name], p); len(all.byTopic[view.Name]) == 0 {
-			delete(all.byTopic, view.Name)
-		}
+}
+
+// endIfMoved: caller holds the lock of pins.
+func (p *pin) endIfMoved(t *Table) {
+	if p.end != nil && t.moved(p.view, p.partition) {
+		go p.end()
+		p.end = nil
 	}
 }
 
@@ -102,8 +131,6 @@ func (r *Router) TopicChanged(name string, _ *model.TopicView) {
 	r.pins.mu.Lock()
 	defer r.pins.mu.Unlock()
 	for p := range r.pins.byTopic[name] {
-		if r.Table.moved(p.view, p.partition) {
-			p.cancel()
-		}
+		p.endIfMoved(r.Table)
 	}
 }

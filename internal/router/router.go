@@ -119,13 +119,13 @@ func (r *Router) atOwner(ctx context.Context, topic string, partition int, do fu
 		}
 		err = do(view)
 		stops := errors.Is(err, errStopping)
-		switch set := view.SetOf(partition); {
+		switch {
 		case !stops && !errors.Is(err, model.ErrNotOwner):
 			return err
 		case r.Table.moved(view, partition):
 			until = time.Time{}
 			continue
-		case set == nil || stops && len(set.InSync) < 2:
+		case view.SetOf(partition) == nil || stops && !hasSuccessor(view, partition):
 			return err
 		case until.IsZero():
 			until = r.Clock.Now().Add(followMax)

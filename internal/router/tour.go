@@ -55,8 +55,13 @@ func passing(err error) bool {
 
 // waitsFor reports whether there is time left for a partition, and a copy to wait for.
 func (t *tour) waitsFor(view *model.TopicView, p int) bool {
+	return hasSuccessor(view, p) && t.r.Clock.Now().Before(t.until) && t.r.stopping.Err() == nil
+}
+
+// hasSuccessor reports whether another copy of a partition can take it over.
+func hasSuccessor(view *model.TopicView, p int) bool {
 	set := view.SetOf(p)
-	return set != nil && len(set.InSync)+len(set.Eligible) > 1 && t.r.Clock.Now().Before(t.until) && t.r.stopping.Err() == nil
+	return set != nil && len(set.InSync)+len(set.Eligible) > 1
 }
 
 // ask is one try, at the owner that view names.

@@ -33,8 +33,8 @@ func pollPinned(t *testing.T, n *node, topic string) <-chan int {
 	return status
 }
 
-// Long polls of one partition wait on at its next leader: when the first one stops, and when it gets the lead back.
-func TestC28PinnedPollsFollowAHandOver(t *testing.T) {
+// Long polls of one partition wait on at its next leader: when the first one stops, gets the lead back, and is killed.
+func TestC28PinnedPollsFollowTheirPartition(t *testing.T) {
 	c := form(t, 3, "NARAD_TOPIC_DEFAULT_REPLICAS=3", "NARAD_HTTP_MAX_CONSUME_WAIT=25s", "NARAD_HTTP_SHUTDOWN_GRACE=30s")
 	if _, err := c.leader().client().CreateTopic(t.Context(), client.CreateTopic{Name: "orders", Partitions: 3}); err != nil {
 		t.Fatal(err)
@@ -65,5 +65,9 @@ func TestC28PinnedPollsFollowAHandOver(t *testing.T) {
 	across("its leader came back", func() {
 		c.revive(over, first)
 		c.whole("orders")
+	})
+	across("its leader was killed", func() {
+		c.kill(first)
+		c.ledByOthers("orders", first)
 	})
 }

@@ -246,7 +246,7 @@ func TestRS9LeasesSurviveAWantOfDescriptorsAtTheSuccessor(t *testing.T) {
 		must(t, err)
 		n1.fs.Fail(disktest.Rule{Op: disktest.OpOpen, Path: "handover", N: 1, Err: syscall.EMFILE})
 		w.wish(0, "n1", "n0", "n2")
-		pass(10 * time.Second)
+		pass(20 * time.Second) // a partition that is not opened is given away sooner
 		must(t, n1.running().Settle(t.Context(), "t", leased[0].Handle, model.Ack))
 	})
 }

@@ -63,6 +63,7 @@ type Machine struct {
 	// disk that refuses.
 	update func(func(*bbolt.Tx) error) error
 
+	full   atomic.Bool   // the write that is being tried again found no room
 	newest atomic.Uint32 // newest entry type the database has applied
 	rows   uint64        // what all rows add up to; Raft's goroutine only
 	handed uint64        // newest index Raft handed over since the start; Raft's goroutine only
@@ -181,6 +182,7 @@ func (m *Machine) fail(out []any, logs []*raft.Log, slot int) []any {
 func (m *Machine) writeRetrying(todo []pending, out []any) error {
 	deadline := m.clock.Now().Add(writeRetryBudget)
 	defer m.metrics.applyStalled.Store(false)
+	defer m.full.Store(false)
 	for wait := writeRetryFirst; ; wait = min(2*wait, writeRetryMax) {
 		err := m.write(todo, out)
 		if err == nil {
@@ -190,7 +192,8 @@ func (m *Machine) writeRetrying(todo []pending, out []any) error {
 		if !m.metrics.applyStalled.Swap(true) {
 			m.self.Logger.Warn("metastore: could not write raft entry; retrying", "index", todo[0].index, "err", err)
 		}
-		if diskFull(err) {
+		m.full.Store(DiskFull(err))
+		if DiskFull(err) {
 			deadline = m.clock.Now().Add(writeRetryBudget)
 			if m.Full != nil && wait == writeRetryMax {
 				m.Full()
@@ -208,9 +211,9 @@ func (m *Machine) writeRetrying(todo []pending, out []any) error {
 	}
 }
 
-// diskFull reports whether a volume or a quota has no room. It goes by the text, for bbolt keeps
+// DiskFull reports whether a volume or a quota has no room. It goes by the text, for bbolt keeps
 // no more of some errors.
-func diskFull(err error) bool {
+func DiskFull(err error) bool {
 	return strings.Contains(err.Error(), syscall.ENOSPC.Error()) || strings.Contains(err.Error(), syscall.EDQUOT.Error())
 }
 
@@ -303,6 +306,9 @@ func (h *halt) Err() error {
 
 // Stalled reports whether a write that the disk refused is being tried again.
 func (m *Machine) Stalled() bool { return m.metrics.applyStalled.Load() }
+
+// WaitsForRoom reports whether it is Stalled by a disk that is full.
+func (m *Machine) WaitsForRoom() bool { return m.full.Load() }
 
 // Stopped is closed once the node has stopped applying entries.
 func (m *Machine) Stopped() <-chan struct{} { return m.stopped }

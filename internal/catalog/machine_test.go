@@ -102,10 +102,13 @@ func TestFullDiskIsWaitedFor(t *testing.T) {
 			}
 			clk.Advance(writeRetryMax)
 		}
+		if !m.WaitsForRoom() {
+			t.Errorf("%v: not reported as waiting for room", why)
+		}
 		refuse.Store(false)
 		narad.Eventually(t, testWait, func() bool { clk.Advance(writeRetryMax); return len(done) == 1 }, "the entry to be applied")
 		must(t, <-done)
-		if _, ok := m.Topic("t"); !ok || m.Stalled() || told == 0 {
+		if _, ok := m.Topic("t"); !ok || m.Stalled() || m.WaitsForRoom() || told == 0 {
 			t.Errorf("%v: applied, and visible %v, stalled %v, told %d times", why, ok, m.Stalled(), told)
 		}
 	}

@@ -69,6 +69,8 @@ type Options struct {
 	Logger   *slog.Logger
 	Registry prometheus.Registerer // nil = metrics are kept but not exported
 	Metrics  http.Handler          // serves /metrics; nil = 404
+	// Starting is why the node is not ready before Begin, if it can tell; it may be nil.
+	Starting func() error
 }
 
 // API is the HTTP interface of a node. It answers from the moment it is made:
@@ -93,6 +95,7 @@ type API struct {
 	produceCap  *identityCap
 	batchBudget byteBudget
 
+	starting func() error
 	serving  atomic.Pointer[Backends] // nil until Begin
 	stopping context.Context          // done from Stop on
 	stop     context.CancelFunc
@@ -113,7 +116,7 @@ const errorLogPeriod = time.Second
 // New makes an API that is not ready yet; see Begin.
 func New(o Options) *API {
 	a := &API{
-		clock: o.Clock, log: o.Logger,
+		clock: o.Clock, log: o.Logger, starting: o.Starting,
 		limiter:     telemetry.NewLimiter(o.Clock, errorLogPeriod),
 		metrics:     newMetrics(o.Registry),
 		scrape:      o.Metrics,

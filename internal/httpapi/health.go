@@ -30,6 +30,11 @@ func (a *API) readyz(c *call, be *Backends) error {
 		return model.ErrShuttingDown
 	}
 	if be == nil {
+		if a.starting != nil {
+			if err := a.starting(); err != nil {
+				return notReady(err)
+			}
+		}
 		return errNotReady
 	}
 	err := be.Health.Ready()
@@ -37,7 +42,7 @@ func (a *API) readyz(c *call, be *Backends) error {
 		err = c.mayAct(be) // as other requests do
 	}
 	if err != nil {
-		return &refusal{status: 503, code: codeNotReady, text: err.Error(), cause: err}
+		return notReady(err)
 	}
 	body := []byte("{\"status\":\"ready\"}\n")
 	if wrong := be.Health.Degraded(); len(wrong) > 0 {
@@ -49,6 +54,10 @@ func (a *API) readyz(c *call, be *Backends) error {
 	}
 	_ = c.send(200, typeJSON, body)
 	return nil
+}
+
+func notReady(why error) error {
+	return &refusal{status: 503, code: codeNotReady, text: why.Error(), cause: why}
 }
 
 // scrapeMetrics serves /metrics through the handler of the Prometheus library.

@@ -3,11 +3,13 @@ package metastore
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/narad-mq/narad/internal/catalog"
+	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/model"
 )
 
@@ -23,6 +25,9 @@ type keptLog struct {
 	machine *catalog.Machine
 	writing func() (done func()) // notes a write
 	raft    *raft.Raft           // set before any request reaches Raft
+	clock   clock.Clock
+
+	fullAt atomic.Pointer[time.Time] // when the last write found no room; nil = it did
 
 	truncated bool // the end was deleted, and nothing stored since; owned by Raft's main goroutine
 }
@@ -36,12 +41,28 @@ func (k *keptLog) StoreLog(l *raft.Log) error { return k.StoreLogs([]*raft.Log{l
 func (k *keptLog) StoreLogs(logs []*raft.Log) error {
 	defer k.writing()()
 	err := k.LogStore.StoreLogs(logs)
+	if err != nil && catalog.DiskFull(err) {
+		now := k.clock.Now()
+		k.fullAt.Store(&now)
+	} else {
+		k.fullAt.Store(nil)
+	}
 	if err != nil && k.truncated {
 		k.machine.Stop("storage", logs[0].Index, 0, fmt.Errorf("replace the end of the raft log: %w", err))
 		return err
 	}
 	k.truncated = false
 	return err
+}
+
+// fullFor is how long a write that found no room speaks for the disk: longer than a leader waits
+// to send it again. Without a leader no write follows that could show that there is room.
+const fullFor = 15 * time.Second
+
+// full reports whether the disk has lately had no room for the log.
+func (k *keptLog) full() bool {
+	at := k.fullAt.Load()
+	return at != nil && k.clock.Now().Sub(*at) < fullFor
 }
 
 // DeleteRange implements raft.LogStore. Compaction deletes from the first entry on. A conflict

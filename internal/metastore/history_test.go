@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/testutil"
 )
 
@@ -40,12 +41,30 @@ func (f *fullLog) StoreLogs(logs []*raft.Log) error {
 	return f.LogStore.StoreLogs(logs)
 }
 
+// H-16: a full disk is named until a write succeeds, or for a while where none is tried.
+func TestFullLogIsRemembered(t *testing.T) {
+	s, clk := openStore(t, t.TempDir()), clock.NewFake(time.Unix(1000, 0))
+	disk := &fullLog{LogStore: raft.NewInmemStore()}
+	log := &keptLog{LogStore: disk, machine: s.machine, writing: s.transport.WritingLog, clock: clk}
+	for _, step := range []struct {
+		refused bool
+		after   time.Duration
+		want    bool
+	}{{true, fullFor - 1, true}, {false, 0, false}, {true, fullFor, false}} {
+		disk.full = step.refused
+		_ = log.StoreLog(&raft.Log{Index: 1})
+		if clk.Advance(step.after); log.full() != step.want {
+			t.Errorf("%+v: full is %v", step, !step.want)
+		}
+	}
+}
+
 // A write that the disk refuses is one that Raft tries again, but not where it replaces the end of the log: Raft
 // would believe in the former end until a restart.
 func TestRefusedWriteAfterATruncationStopsTheNode(t *testing.T) {
 	s := openStore(t, t.TempDir())
 	disk := &fullLog{LogStore: s.logs}
-	log := &keptLog{LogStore: disk, machine: s.machine, writing: s.transport.WritingLog, raft: s.raft}
+	log := &keptLog{LogStore: disk, machine: s.machine, writing: s.transport.WritingLog, raft: s.raft, clock: s.clock}
 	end := s.raft.LastIndex() + 1
 	store := func(full bool) error {
 		disk.full = full

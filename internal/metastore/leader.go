@@ -203,6 +203,7 @@ func (s *Store) LeaderTerm() uint64 {
 // contact is what readiness is judged by.
 type contact struct {
 	hasLeader, leads, caughtUp bool
+	full                       bool      // the disk has no room for the log, or for what is to be applied
 	stalled                    bool      // the disk refuses what is to be applied
 	last                       time.Time // last contact with the leader, zero = never
 	now                        time.Time
@@ -212,6 +213,9 @@ type contact struct {
 // readiness is H-6 to H-9, H-15 and H-16.
 func readiness(c contact) error {
 	switch {
+	case c.full: // first: it is why a node alone has no leader, and why one does not catch up
+		return fmt.Errorf("%w: its disk is full (no space left on device) and takes no changes of metadata: "+
+			"free a few MB on its volume, or grow it, and it goes on by itself", ErrNotReady)
 	case !c.hasLeader:
 		return fmt.Errorf("%w: no raft leader known", ErrNotReady)
 	case !c.leads && c.last.IsZero():
@@ -236,7 +240,7 @@ func (s *Store) Ready() error {
 	_, leader := s.Leader()
 	return readiness(contact{
 		hasLeader: leader != "", leads: s.IsLeader(), caughtUp: s.CaughtUp(), stalled: s.machine.Stalled(),
-		last: s.raft.LastContact(), now: s.clock.Now(), behind: s.Contact().Behind(),
+		last: s.raft.LastContact(), now: s.clock.Now(), behind: s.Contact().Behind(), full: s.kept.full() || s.machine.WaitsForRoom(),
 	})
 }
 

@@ -313,8 +313,8 @@ func (s *Store) startRaft(o Options, rd raftDisk, action restartAction, logger h
 	} else {
 		conf.HeartbeatTimeout, conf.ElectionTimeout = never, never
 	}
-	kept := &keptLog{LogStore: rd.logs, machine: s.machine, writing: s.transport.WritingLog}
-	cache, err := raft.NewLogCache(logCacheEntries, kept)
+	s.kept = &keptLog{LogStore: rd.logs, machine: s.machine, writing: s.transport.WritingLog, clock: s.clock}
+	cache, err := raft.NewLogCache(logCacheEntries, s.kept)
 	if err != nil {
 		return err
 	}
@@ -326,7 +326,7 @@ func (s *Store) startRaft(o Options, rd raftDisk, action restartAction, logger h
 		o.Logger.Warn("metastore: older metadata was put back, and may lack what this node agreed to since: the node elects nobody until it has "+
 			"caught up with a leader; if that was done on most nodes, stop one and run 'narad cluster recover'", "dir", o.Dir)
 	}
-	kept.raft = s.raft
+	s.kept.raft = s.raft
 	s.transport.Start(s.raft)
 	return nil
 }

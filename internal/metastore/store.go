@@ -31,6 +31,7 @@ type Store struct {
 
 	raft      *raft.Raft
 	logs      *raftboltdb.BoltStore
+	kept      *keptLog // logs, as Raft writes to them
 	transport *raftnet.Transport
 	elections electionTimers
 

@@ -21,7 +21,7 @@ func (n *Node) listen(context.Context) error {
 	registerProcess(n.reg, n.build)
 	n.api = httpapi.New(httpapi.Options{
 		Config: n.cfg.HTTP, Secured: n.cfg.Security.Enabled, Clock: n.clk, Logger: n.log, Registry: n.reg,
-		Metrics: telemetry.NewBudget(n.reg, n.cfg.Metrics.MaxBytes),
+		Metrics: telemetry.NewBudget(n.reg, n.cfg.Metrics.MaxBytes), Starting: n.starting,
 	})
 	if err := n.setClusterSecret(); err != nil {
 		return err

@@ -53,6 +53,15 @@ func (n *Node) Ready() error {
 	return nil
 }
 
+// starting is why the metastore holds up a start, if it does: a node without peers opens its
+// routes only once it leads. It runs beside Start, so it may not read n.store.
+func (n *Node) starting() error {
+	if s := n.replica.store.Load(); s != nil {
+		return s.Ready()
+	}
+	return nil
+}
+
 // Degraded names what is wrong and does not make the node not ready.
 func (n *Node) Degraded() []string { return n.store.Degraded() }
 

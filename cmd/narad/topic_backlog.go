@@ -86,6 +86,10 @@ func scopeText(topic string, partition int) string {
 	return fmt.Sprintf("partition %d of %q", partition, topic)
 }
 
+// purgeTimeout outlasts the default http.write_timeout: a node whose metadata is not current waits
+// nearly that long before it refuses a purge.
+const purgeTimeout = 35 * time.Second
+
 func topicPurge(r *remote) *cobra.Command {
 	var o client.PurgeOptions
 	var partition int
@@ -114,10 +118,11 @@ func topicPurge(r *remote) *cobra.Command {
 			return nil, r.show(done, func(w io.Writer) {
 				fmt.Fprintf(w, "%d ready message(s) purged, %s freed\n", done.Messages, sizeText(done.FreedBytes))
 				if done.Kept > 0 {
-					fmt.Fprintf(w, "%d stay on disk: from the first file on with a message that is not settled, or not copied to a child\n", done.Kept)
+					fmt.Fprintf(w, "%d message(s) stay on disk: files go only whole and oldest first, and the next has a message that is not acked, "+
+						"or not copied to a child.\nAck what waits, let children catch up, and purge again.\n", done.Kept)
 				}
 			})
-		}),
+		}, client.WithTimeout(purgeTimeout)),
 	}
 	partitionVar(c, &partition, partitionUsage)
 	c.Flags().BoolVar(&o.Storage, "storage", false, "also remove them, and the acked ones, from the disks: no replay or seek brings them back")

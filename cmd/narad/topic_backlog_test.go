@@ -1,6 +1,9 @@
 package main
 
 import (
+	"io"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -50,6 +53,33 @@ func TestQ39BacklogCommandsAcrossKills(t *testing.T) {
 		topic("list", `.*\norders +3 +7d +- +`+step.ready+` +0 .*`)
 	}
 	topic("purge orders -f --storage", `2 ready message\(s\) purged, [1-9]\d+B freed\n`)
+}
+
+func TestQ32PurgeSaysWhyMessagesStay(t *testing.T) {
+	noLogin(t)
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"purged":0,"freed_bytes":0,"kept":367}`)
+	}))
+	defer node.Close()
+	out, _ := must(t, "", "-s", node.URL, "topic", "purge", "orders", "-f", "--acked-only")
+	want(t, "purge", out, `(?s).*\n367 message\(s\) stay on disk.*only whole.*Ack .*purge again.*`)
+}
+
+// A node whose metadata is not current refuses a purge later than other requests are given up.
+func TestQ32PurgeWaitsForTheRefusal(t *testing.T) {
+	testutil.Long(t)
+	noLogin(t)
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		select {
+		case <-time.After(client.DefaultTimeout + time.Second):
+			http.Error(w, `{"error":"repeat it for partitions [0]","code":"incomplete"}`, http.StatusServiceUnavailable)
+		case <-r.Context().Done():
+		}
+	}))
+	defer node.Close()
+	if _, _, said := cli(t, "", "-s", node.URL, "topic", "purge", "orders", "-f", "--acked-only"); !strings.Contains(said, "repeat it for partitions") {
+		t.Errorf("it says %s", said)
+	}
 }
 
 func TestQ30AListCallsNoTopicEmptyThatLacksPartitions(t *testing.T) {

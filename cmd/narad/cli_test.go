@@ -130,7 +130,7 @@ func TestCommandsAgainstANode(t *testing.T) {
 	}
 	must(t, "", "cluster", "decommission", "n1", "--abort")
 	_, _, errOut = cli(t, "", "cluster", "decommission", "n1", "--status")
-	want(t, "cluster decommission --status", errOut, `narad: decommission "n1": it is not being decommissioned\n`)
+	want(t, "cluster decommission --status", errOut, `narad: decommission "n1": it is not being decommissioned; --dry-run says whether it could leave, and what to do if not\n`)
 	if code, _, errOut = cli(t, "", "cluster", "members", "forget", "n1"); code != exitFailure || !strings.HasPrefix(errOut, `narad: forget server "n1": 4`) {
 		t.Errorf("forget of the only member: exit code %d, %s", code, errOut)
 	}

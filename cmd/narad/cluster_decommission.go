@@ -122,7 +122,7 @@ func leaving(ctx context.Context, cl *client.Client, id string) (departure, erro
 	case !isCurrent(members):
 		return departure{}, errStaleList
 	case i >= 0:
-		return departure{}, errors.New("it is not being decommissioned")
+		return departure{}, errors.New("it is not being decommissioned; --dry-run says whether it could leave, and what to do if not")
 	}
 	return departure{ID: id, State: "gone"}, nil
 }

@@ -56,7 +56,8 @@ func (m *Membership) Decommission(ctx context.Context, caller access.Identity, i
 		}
 		switch {
 		case lost && r.Status == model.MemberAlive:
-			return refusef(model.ErrConflict, "%q is alive, so nothing of it has to be lost", id)
+			return refusef(model.ErrConflict, "%q is not marked dead yet, which takes 30 s of silence: if it is gone, ask again then; "+
+				"while it is alive, nothing of it has to be lost", id)
 		case lost && d.Led+d.Copies > 0:
 			return refusef(model.ErrConflict, "%q leads %d partitions and has %d other copies: they are made elsewhere first, decommission it without that word", id, d.Led, d.Copies)
 		}
@@ -130,7 +131,8 @@ func (m *Membership) Departure(id string) (d Departure) {
 		d.block(blockedReceivers, "%d members would be left that are alive and stay, and each partition of topic %q has %d copies", n, topic, most)
 	}
 	if r := m.record(id); r != nil && r.Status != model.MemberAlive && d.Led > 0 {
-		d.block(blockedOwner, "it is dead, and has the only copy of %d partitions", d.Led)
+		d.block(blockedOwner, "it is dead, and has the only copy of %d partitions, which 'narad cluster partitions' shows: bring it back, "+
+			"or give up the messages of each with 'narad cluster partitions recover TOPIC PARTITION --from NODE --accept-loss'", d.Led)
 	}
 	servers := m.store.Servers()
 	if s := find(servers, id); s != nil && s.Voter {

@@ -165,6 +165,7 @@ func TestDM5DeadMemberLeavesOnTheOperatorsWord(t *testing.T) {
 	i := w.follower()
 	id := w.nodes[i].id
 	wantConflict(t, w.decommission(id, true), "is alive")
+	wantConflict(t, w.decommission(id, true), "not marked dead yet, which takes 30 s")
 	w.stop(i)
 	w.propose(catalog.MarkDead{ID: id})
 	must(t, w.decommission(id, false))
@@ -193,6 +194,7 @@ func TestDepartureOfADeadOwner(t *testing.T) {
 	w.stop(i)
 	w.propose(catalog.MarkDead{ID: id})
 	wantConflict(t, w.decommission(id, false), "it is dead, and has the only copy of 1 partitions")
+	wantConflict(t, w.decommission(id, true), "'narad cluster partitions recover TOPIC PARTITION --from NODE --accept-loss'")
 }
 
 // whileAsked is the key of a func() in a context: what happens while a node is asked for its status.

@@ -9,6 +9,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
 	"strings"
 	"syscall"
 	"time"
@@ -32,7 +33,7 @@ func serverHealth(r *remote) *cobra.Command {
 	c := &cobra.Command{
 		Use: "health", Short: "Ask the node on this machine whether it is well", Args: cobra.NoArgs,
 		Long: "Ask the node on this machine whether it is alive, or ready: exit code 0, or 1 with its reason.\n" +
-			"It is found by the settings it is served with, and needs no credentials.",
+			"It is found by the settings it is served with, not by NARAD_ADDR or a context, and needs no credentials.",
 		Example: "  narad server health --config /etc/narad/narad.json --ready --wait 2m",
 		PreRunE: r.localOnly,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -41,6 +42,10 @@ func serverHealth(r *remote) *cobra.Command {
 				return err
 			}
 			url := healthURL(&cfg.HTTP, ready)
+			// Not honoured: in a container it may name any node, and the check is of the one inside.
+			if addr := os.Getenv("NARAD_ADDR"); addr != "" && !strings.Contains(url, strings.TrimSuffix(addr, "/")+"/") {
+				fmt.Fprintf(r.err, "warning: NARAD_ADDR is not used: this asks the node on this machine, at %s; 'narad cluster wait' asks others\n", url)
+			}
 			for end := time.Now().Add(wait); ; {
 				answer, err := askHealth(cmd.Context(), url)
 				if err == nil {

@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -322,7 +323,7 @@ func TestFullDiskKeepsWhatWaits(t *testing.T) {
 			switch err := in.Accept(bg, topic, Message{Payload: []byte(payload), Partition: AnyPartition}); {
 			case err == nil:
 				accepted[payload]++
-			case model.ErrDiskReserve == err:
+			case errors.Is(err, model.ErrDiskReserve):
 				refused++
 				after(100 * time.Millisecond)
 			default:

@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -43,6 +44,8 @@ type space struct {
 	taken, written atomic.Int64
 	// limit is how far taken may go before the reserve is touched, as of the last look.
 	limit atomic.Int64
+	// What that look found free, and kept free for the copies of accepted records.
+	available, owed atomic.Int64
 
 	mu      sync.Mutex // held while looking; guards failing
 	failing bool       // the last look failed
@@ -92,10 +95,17 @@ func (l *Log) takeSpace(n int64) error {
 			if l.space.low.Load() {
 				wake(l.signals.maintenance) // to look again
 			}
-			return model.ErrDiskReserve
+			return l.noRoom(n)
 		}
 	}
 	return nil
+}
+
+// noRoom refuses n bytes, with the numbers of the last look. They are for the log: a client is told
+// the sentinel's text.
+func (l *Log) noRoom(n int64) error {
+	return fmt.Errorf("%w: %d bytes are free, the reserve takes %d and undispatched messages %d; this needs %d",
+		model.ErrDiskReserve, l.space.available.Load(), l.opt.ReserveBytes, l.space.owed.Load(), n)
 }
 
 func (s *space) take(n int64) bool {
@@ -130,7 +140,10 @@ func (l *Log) readSpace() {
 	}
 	l.space.failing = false
 	owed := min(l.catalog.undone(l.Checkpoint()), owedMax)
-	spare := int64(min(room.Available, 1<<62)) - l.opt.ReserveBytes - owed
+	available := int64(min(room.Available, 1<<62))
+	l.space.available.Store(available)
+	l.space.owed.Store(owed)
+	spare := available - l.opt.ReserveBytes - owed
 	l.space.limit.Store(written + spare)
 	low := spare < 0
 	if low == l.space.low.Swap(low) {

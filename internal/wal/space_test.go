@@ -3,6 +3,7 @@ package wal
 import (
 	"context"
 	"errors"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -70,6 +71,27 @@ func TestDiskReserveAtAnySpeed(t *testing.T) {
 	if err := l.Append(context.Background(), rec(1, 2<<20)); !errors.Is(err, model.ErrDiskReserve) {
 		t.Fatalf("append of more than is left: %v, want ErrDiskReserve", err)
 	}
+}
+
+// P-18: the append after a purge has made room does not wait for the next look. A refusal has the
+// numbers, for the log of who meets it.
+func TestRoomThatWasMadeCountsAtOnce(t *testing.T) {
+	s := disktest.NewSim(1)
+	o, _ := fakeOptions(s)
+	o.ReserveBytes = 8 << 20
+	s.SetCapacity(8 << 20)
+	l := mustOpen(t, o)
+	refused := func(err error) {
+		t.Helper()
+		if !errors.Is(err, model.ErrDiskReserve) || !regexp.MustCompile(`[1-9]\d+ bytes are free.* 8388608 `).MatchString(err.Error()) {
+			t.Errorf("%v, want ErrDiskReserve with the free bytes and the reserve", err)
+		}
+	}
+	refused(l.Append(context.Background(), rec(1, 9)))
+	s.SetCapacity(16 << 20)
+	mustAppend(t, l, rec(1, 9))
+	_, err := l.TakeSpace(8 << 20) // the reserve is whole, and would not be after this
+	refused(err)
 }
 
 // The default reserve is 5 % of a small volume, and 64 MiB of a large one.

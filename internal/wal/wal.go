@@ -179,7 +179,10 @@ func (l *Log) append(ctx context.Context, es []Entry) error {
 		return fmt.Errorf("%w: %d bytes of WAL records at once, at most %d", model.ErrTooLarge, total, stagedMax)
 	}
 	if l.space.low.Load() {
-		return model.ErrDiskReserve
+		l.readSpace() // who has just made room is not refused by an old look
+		if l.space.low.Load() {
+			return l.noRoom(int64(total) * copies)
+		}
 	}
 	at, err := l.stage.add(ctx, es, total, l.failed.Load)
 	if err != nil {

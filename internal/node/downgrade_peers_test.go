@@ -84,6 +84,8 @@ func TestAUTH15AMemberLeftOffAsksItsPeers(t *testing.T) {
 			securedPeer(t, cfg.Cluster.Peers[1])
 			if n, err = startMember(t, cfg, secret); err == nil {
 				defer n.Close()
+				testutil.Eventually(t, time.Minute, n.store.CaughtUp, "the only voter to lead")
+				_ = n.askSecurity(t.Context())
 				request(t, n, 503, "POST", produce, `"forged"`)
 			}
 			if errors.Is(err, errDowngrade) != (secret == clusterSecret) {

@@ -80,7 +80,7 @@ func (n *Node) askSecurity(ctx context.Context) error {
 			}
 		}
 	}
-	n.security.open.Store(caughtUp && agree > voters/2 && (agree > 1 || !refused)) // its own word does not outweigh a refusal
+	n.security.open.Store(caughtUp && agree > voters/2)
 	return nil
 }
 

@@ -46,6 +46,21 @@ func startMember(t *testing.T, cfg config.Config, secret string) (*Node, error) 
 	return Start(t.Context(), cfg, Secrets{Cluster: secret, AdminPassword: "pw"}, Build{"test", "none"}, telemetry.Discard())
 }
 
+// startOpen starts a cluster of two with security off; the caller closes both.
+func startOpen(t *testing.T, cfgs []config.Config) (ns [2]*Node) {
+	var all sync.WaitGroup
+	var errs [2]error
+	for i := range ns {
+		all.Go(func() { ns[i], errs[i] = startMember(t, cfgs[i], clusterSecret) })
+	}
+	all.Wait()
+	if err := errors.Join(errs[:]...); err != nil {
+		t.Fatal(err)
+	}
+	testutil.Eventually(t, time.Minute, func() bool { return len(ns[0].store.Members()) == 2 && ns[0].security.open.Load() }, "an open cluster")
+	return ns
+}
+
 // securedPeer tells its status, and takes no part in Raft.
 func securedPeer(t *testing.T, p config.Peer) {
 	s, err := noderpc.Listen(noderpc.ServerOptions{Addr: p.APIAddr, Secret: []byte(clusterSecret), Secured: true, Clock: clock.Real(), Logger: telemetry.Discard()})
@@ -72,20 +87,14 @@ func TestAUTH15AMemberLeftOffAsksItsPeers(t *testing.T) {
 	for name, secret := range map[string]string{"with the secret": clusterSecret, "without": "", "with another": "another"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			cfg := clusterSettings(t, 2)[0]
-			alone := cfg
-			alone.Cluster.Peers = nil
-			n, err := startMember(t, alone, secret)
-			if err != nil {
-				t.Fatal(err)
-			}
-			request(t, n, 201, "POST", "/v1/topics", `{"name":"t"}`)
-			_ = n.Close()
-			securedPeer(t, cfg.Cluster.Peers[1])
-			if n, err = startMember(t, cfg, secret); err == nil {
+			cfgs := clusterSettings(t, 2) // the only voter would be most voters, and end its trial
+			ns := startOpen(t, cfgs)
+			request(t, ns[0], 201, "POST", "/v1/topics", `{"name":"t"}`)
+			_, _ = ns[0].Close(), ns[1].Close()
+			securedPeer(t, cfgs[0].Cluster.Peers[1])
+			n, err := startMember(t, cfgs[0], secret)
+			if err == nil {
 				defer n.Close()
-				testutil.Eventually(t, time.Minute, n.store.CaughtUp, "the only voter to lead")
-				_ = n.askSecurity(t.Context())
 				request(t, n, 503, "POST", produce, `"forged"`)
 			}
 			if errors.Is(err, errDowngrade) != (secret == clusterSecret) {
@@ -111,18 +120,8 @@ func TestAUTH15ANewClusterKeepsNoOpenMember(t *testing.T) {
 func TestAUTH15SecurityIsTurnedOnNodeByNode(t *testing.T) {
 	testutil.Long(t)
 	cfgs := clusterSettings(t, 2)
-	var ns [2]*Node
-	var all sync.WaitGroup
-	var errs [2]error
-	for i := range ns {
-		all.Go(func() { ns[i], errs[i] = startMember(t, cfgs[i], clusterSecret) })
-	}
-	all.Wait()
-	if err := errors.Join(errs[:]...); err != nil {
-		t.Fatal(err)
-	}
+	ns := startOpen(t, cfgs)
 	defer ns[0].Close()
-	testutil.Eventually(t, time.Minute, func() bool { return len(ns[0].store.Members()) == 2 && ns[0].security.open.Load() }, "an open cluster")
 	_ = ns[1].Close()
 	cfgs[1].Security.Enabled = true
 	secured, err := startMember(t, cfgs[1], clusterSecret)

@@ -88,7 +88,7 @@ func (b *Broker) HandOverAll(ctx context.Context, views iter.Seq[*model.TopicVie
 				continue
 			}
 			t := b.entry(v.Name)
-			if t == nil || t.open(p) == nil && !t.handed(p) {
+			if t == nil || !t.handed(p) && t.open(p) == nil { // in this order: it may be opening
 				closed = append(closed, replica.Resign(v, p, to))
 				continue
 			}

@@ -77,60 +77,56 @@ func (f *follower) counts() bool { return f.inSync() || slices.Contains(f.l.lead
 // round trip behind would stay so for as long as there are commits. Caller holds the leader's lock.
 func (f *follower) awaited() bool { return f.near && !f.l.silent(f.volume) || f.counts() }
 
-// retire has the link let go of the follower if there is nothing to send, and reports whether it did.
-func (f *follower) retire() bool {
+// plan decides on the next step towards the copy, and answers what reads it from the disk; nil when there is none
+// now. Only the link that has the follower calls them.
+func (f *follower) plan() (read func() (peer.CopyStep, error)) {
 	l := f.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.ended == nil && !f.gone && (!f.placed || f.cut != nil || f.told != l.news || f.place.End < l.log.End()) {
-		return false
-	}
-	f.busy, f.owes, f.failures = false, time.Time{}, failures{}
-	if !f.inSync() {
-		l.decide() // it owes nothing any more
-	}
-	l.moved.Broadcast()
-	return true
-}
-
-// step is the next one towards the copy. Only the link that has the follower calls it.
-func (f *follower) step() (s peer.CopyStep, err error) {
-	l := f.l
-	l.mu.Lock()
-	end, oldest, news := l.log.End(), l.log.OldestOffset(), l.news
+	end, news := l.log.End(), l.news
 	behind := f.place.End < end
-	s = peer.CopyStep{
+	if l.ended != nil || f.gone || f.placed && f.cut == nil && f.told == news && !behind {
+		f.busy, f.owes, f.failures = false, time.Time{}, failures{}
+		if !f.inSync() {
+			l.decide() // it owes nothing any more
+		}
+		l.moved.Broadcast()
+		return nil
+	}
+	s := peer.CopyStep{
 		Topic: l.key.Topic, Partition: l.key.Partition, Incarnation: l.id, Epoch: l.lead.Set.Epoch, Volume: f.volume.Instance,
-		At: f.place, Committed: l.lead.Committed, Oldest: oldest, Recovered: l.lead.Set.Recovered,
+		At: f.place, Committed: l.lead.Committed, Oldest: l.log.OldestOffset(), Recovered: l.lead.Set.Recovered,
 	}
-	if !f.placed {
+	f.aim, f.telling = end, f.told // unless the step carries the files
+	most, bare := chunkMax, !f.placed || f.cut != nil
+	switch {
+	case !f.placed:
+		s.At = nowhere() // it answers where it is
 		s.Cut, s.To = f.question()
-	}
-	placed, cut, most := f.placed, f.cut, chunkMax
-	f.telling = f.told // unless the step carries the files
-	if f.aim = end; f.awaited() {
+	case f.cut != nil:
+		s.Cut, s.To = true, *f.cut
+	case f.awaited():
 		most = liveMax
 	}
-	l.mu.Unlock()
-	if err := l.markRecovered(s.Recovered); err != nil {
-		return s, err
+	return func() (peer.CopyStep, error) {
+		if err := l.markRecovered(s.Recovered); err != nil || bare {
+			return s, err
+		}
+		return f.fill(s, news, behind, most)
 	}
-	switch {
-	case !placed:
-		s.At = nowhere() // it answers where it is
-		return s, nil
-	case cut != nil:
-		s.Cut, s.To = true, *cut
-		return s, nil
-	}
+}
+
+// fill adds to a step the files of some news, and where the copy is behind most bytes of frames.
+func (f *follower) fill(s peer.CopyStep, news int, behind bool, most int) (_ peer.CopyStep, err error) {
+	l := f.l
 	if f.told != news {
 		if s.Files, f.skips, err = f.files(); err != nil {
 			return s, err
 		}
 		f.telling = news
 	}
-	committed := l.log.HighWatermark()   // no file stands for more
-	if behind && f.place.End >= oldest { // else it has to drop what it has first
+	committed := l.log.HighWatermark()  // no file stands for more
+	if behind && s.At.End >= s.Oldest { // else it has to drop what it has first
 		s.Chunk, err = l.log.Frames(nil, s.At.End, most)
 		if err == nil && s.Chunk.Lost {
 			s.Chunk, err = f.overGap(s.At.End, s.Chunk)

@@ -107,16 +107,17 @@ func (n *Node) restAfter(began time.Time, bytes int) (rest time.Duration) {
 	return max(rest, n.paid.Sub(now))
 }
 
-// readMax is how long the copies behind one wait for its leader's disk.
+// readMax is how long one request waits for its leaders' disk, however many steps it has.
 const readMax = time.Second
 
-// step is the next one of a follower. It is read from the disk, and if that hangs the follower comes back by itself,
-// and holds up no other.
-func (k *link) step(f *follower) (s peer.CopyStep, ok bool, err error) {
+// step is the next one of a follower. It is read from the disk, and if that is not done in time the follower comes
+// back by itself, and holds up no other.
+func (k *link) step(f *follower, until time.Time) (s peer.CopyStep, ok bool, err error) {
 	if s, ok = f.takeOverdue(); ok {
 		return s, true, nil
 	}
-	if f.retire() {
+	read := f.plan()
+	if read == nil {
 		return s, false, nil
 	}
 	type step struct {
@@ -126,7 +127,7 @@ func (k *link) step(f *follower) (s peer.CopyStep, ok bool, err error) {
 	made, late := make(chan step), make(chan struct{})
 	if !k.n.spawn(func() {
 		var s step
-		s.CopyStep, s.err = f.step()
+		s.CopyStep, s.err = read()
 		select {
 		case made <- s:
 		case <-late:
@@ -138,7 +139,7 @@ func (k *link) step(f *follower) (s peer.CopyStep, ok bool, err error) {
 	}) {
 		return s, false, nil
 	}
-	timer := k.n.opts.Clock.NewTimer(readMax)
+	timer := clock.TimerAt(k.n.opts.Clock, until)
 	defer timer.Stop()
 	select {
 	case s := <-made:
@@ -161,13 +162,14 @@ func (k *link) send(batch []*follower) int {
 		steps []peer.CopyStep
 		whose []*follower
 		bytes int
+		until = k.n.opts.Clock.Now().Add(readMax)
 	)
 	for i, f := range batch {
 		if bytes > peer.CopyBytesMax-liveMax {
 			k.again(batch[i:])
 			break
 		}
-		s, ok, err := k.step(f)
+		s, ok, err := k.step(f, until)
 		if err != nil {
 			k.n.warn.Warn(k.n.opts.Logger, "read "+f.l.key.String(), "a copy is not brought up to date: its leader cannot read its own log",
 				"topic", f.l.key.Topic, "partition", f.l.key.Partition, "copy", k.node, "err", err)

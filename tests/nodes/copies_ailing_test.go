@@ -282,13 +282,13 @@ func TestRS7bPartitionThatDidNotOpenIsNotTakenBackAtOnce(t *testing.T) {
 // What was just appended is read back for the copies. More partitions hang than there are requests to a node.
 func TestRS7bReadsThatHangHoldUpNoOtherPartition(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {
-		w.ledByFirst(6)
+		w.ledByFirst(20)
 		defer w.watchKills()()
 		n0, hang := w.nodes[0], make(chan struct{})
 		defer close(hang)
-		n0.fs.Fail(disktest.Rule{Op: disktest.OpRead, Path: "data/topics/t[0-4]/p00000/*.log", Hang: hang})
-		for i := range 5 {
-			go n0.storeIn(t.Context(), text("t%d", i))
+		n0.fs.Fail(disktest.Rule{Op: disktest.OpRead, Path: "data/topics/t1?/p00000/*.log", Hang: hang})
+		for i := range 10 {
+			go n0.storeIn(t.Context(), text("t1%d", i))
 			synctest.Wait()
 		}
 		stored := make(chan error, 1)

@@ -5,7 +5,7 @@
 //
 // # A term
 //
-// The membership watch looks every 200 ms, on the leader. A term begins with a Raft barrier: only
+// The membership watch looks every 250 ms, on the leader. A term begins with a Raft barrier: only
 // behind it is the member table read, for until then the state machine may lack
 // heartbeats that earlier leaders committed. Every 10 s comes a tick: dead marking,
 // then the sweep that places partitions without owner. The sweep also runs soon after

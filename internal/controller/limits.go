@@ -8,7 +8,7 @@ import (
 
 // Times of the loop.
 const (
-	watchEvery = 200 * time.Millisecond // the membership watch: it wakes with Raft's heartbeats
+	watchEvery = 250 * time.Millisecond // the membership watch: it wakes with Raft's heartbeats
 	tickEvery  = 10 * time.Second       // dead marking and sweep
 	pruneTicks = 6                      // ticks between two prunes
 	stallMax   = time.Second            // what a gap between two looks counts for at most

@@ -22,9 +22,9 @@ func TestSilentMemberIsMarkedDead(t *testing.T) {
 	quiet, loud := others[0].id, others[1].id
 	r.propose(catalog.CreateTopic{Topic: topicOf("t", 3), Owners: []string{quiet, loud, quiet}})
 	r.govern()
-	r.pass(29_800*time.Millisecond, loud)
+	r.pass(30*time.Second-watchEvery, loud)
 	r.wantStatus(model.MemberAlive, quiet, loud)
-	r.pass(200*time.Millisecond, loud)
+	r.pass(watchEvery, loud)
 	r.wantStatus(model.MemberDead, quiet)
 	r.wantStatus(model.MemberAlive, loud, leader.id) // the leader never judges itself
 	r.wantLines(1, "controller: member marked dead")

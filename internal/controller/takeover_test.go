@@ -73,11 +73,11 @@ func TestRS7SilentLeaderIsReplaced(t *testing.T) {
 	r.govern()
 	r.pass(5 * time.Second)
 	r.hush(quiet)
-	r.pass(2800 * time.Millisecond)
+	r.pass(2750 * time.Millisecond)
 	if got := r.set("t", 0).Leader; got != quiet {
-		t.Fatalf("%s leads after 2.8 s", got)
+		t.Fatalf("%s leads after 2.75 s", got)
 	}
-	r.pass(400 * time.Millisecond)
+	r.pass(500 * time.Millisecond)
 	for p := range 5 {
 		want := &model.ReplicaSet{Epoch: 2, Leader: next, Replicas: []string{quiet, next, leader.id}, InSync: volumes(leader.id, next)}
 		if got := r.set("t", p); !reflect.DeepEqual(got, want) {
@@ -107,11 +107,11 @@ func TestRS7SilenceBeginsWithTheTerm(t *testing.T) {
 	r.hush(quiet)
 	r.clk.Advance(time.Hour)
 	r.govern()
-	r.pass(2800 * time.Millisecond)
+	r.pass(2750 * time.Millisecond)
 	if got := r.set("t", 0).Leader; got != quiet {
-		t.Fatalf("%s leads after 2.8 s of the term", got)
+		t.Fatalf("%s leads after 2.75 s of the term", got)
 	}
-	r.pass(400 * time.Millisecond)
+	r.pass(500 * time.Millisecond)
 	if got := r.set("t", 0).Leader; got != next {
 		t.Errorf("%s leads, want %s", got, next)
 	}
@@ -120,7 +120,7 @@ func TestRS7SilenceBeginsWithTheTerm(t *testing.T) {
 // The election counts as silence of who led before, as far as that one cannot be serving any more (RS-8).
 func TestRS7SilenceOfTheFormerLeaderBeganBeforeTheTerm(t *testing.T) {
 	t.Parallel()
-	for unheard, after := range map[time.Duration]time.Duration{1400 * time.Millisecond: 1600 * time.Millisecond, time.Hour: time.Second} {
+	for unheard, after := range map[time.Duration]time.Duration{1250 * time.Millisecond: 1750 * time.Millisecond, time.Hour: time.Second} {
 		r, leader, quiet, next := ofThree(t)
 		r.copied("t", 1, 0, model.ReplicaSet{Leader: quiet, Replicas: []string{quiet, next, leader.id}, InSync: volumes(quiet, next, leader.id)})
 		leader.seam.set(func(s *seam) {
@@ -214,7 +214,7 @@ func TestRS7LeaderShortOfCopiesIsReplaced(t *testing.T) {
 	for _, step := range []struct {
 		after time.Duration
 		want  string
-	}{{2800 * time.Millisecond, a}, {600 * time.Millisecond, b}, {5600 * time.Millisecond, b}, {time.Second, a}} {
+	}{{2750 * time.Millisecond, a}, {600 * time.Millisecond, b}, {5600 * time.Millisecond, b}, {time.Second, a}} {
 		r.pass(step.after)
 		if got := r.set("t", 0).Leader; got != step.want {
 			t.Errorf("%s leads after another %s, want %s", got, step.after, step.want)

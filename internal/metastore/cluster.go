@@ -80,7 +80,7 @@ func (s *Store) HeartbeatFailing(id string) error { return s.transport.Heartbeat
 
 // Answered is whether a server, at the address the configuration has for it, has
 // answered a heartbeat that this node, as the leader, sent it since then; there is one
-// every 200 ms. Where HeartbeatFailing takes up to the transport's 10 s to notice
+// every 250 ms. Where HeartbeatFailing takes up to the transport's 10 s to notice
 // a server that drops packets, this one shows that it can be reached.
 func (s *Store) Answered(server Server, since time.Time) bool {
 	return s.transport.AnsweredSince(server.ID, server.Addr, since)

@@ -291,8 +291,8 @@ func (s *Store) startRaft(o Options, rd raftDisk, action restartAction, logger h
 	conf.TrailingLogs = o.TrailingLogs
 	conf.NoSnapshotRestoreOnStart = action != restoreSnapshot
 	conf.NoLegacyTelemetry = true
-	conf.CommitTimeout = conf.HeartbeatTimeout / 4           // raftnet announces commits; twice this stays below its silenceMax
-	conf.LeaderLeaseTimeout = conf.HeartbeatTimeout * 7 / 10 // Raft's own half, behind a heartbeat that may be a fifth old
+	conf.CommitTimeout = conf.HeartbeatTimeout * 3 / 8      // raftnet announces commits; twice this is its silenceMax
+	conf.LeaderLeaseTimeout = conf.HeartbeatTimeout * 3 / 4 // Raft's own half, behind a heartbeat that may be a quarter old
 	if o.Tune != nil {
 		o.Tune(conf)
 	}

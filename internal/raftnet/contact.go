@@ -9,10 +9,10 @@ import (
 )
 
 // silenceMax is how long a node goes by what it knows without hearing from the others. A leader
-// says what is committed with every append and every heartbeat, so each 200 ms at least.
+// says what is committed with every append and every heartbeat, so each 250 ms at least.
 // It is shorter than what a leader waits for a node to show a
 // change, so a node that stood still meanwhile knows that it may have missed one.
-const silenceMax = 700 * time.Millisecond
+const silenceMax = 750 * time.Millisecond
 
 // Contact is when this node last heard from the others: a follower from a leader, a leader
 // from any follower. A silence longer than silenceMax counts until the node has caught up, also

@@ -9,7 +9,7 @@
 // Raft's own transport is extended where it would make others wait:
 //
 //   - Followers learn of a commit at once, not with the next entries (pipeline.go).
-//   - Heartbeats go to all followers together, every 200 ms (pace.go).
+//   - Heartbeats go to all followers together, every 250 ms (pace.go).
 //   - They say what is committed, and their answers whether the replica stands still (heartbeats.go).
 //   - It leaves accepted connections open, and a shutdown waits up to 10 s for each dial and answer;
 //     here both end with the transport (conns.go, stream.go).

@@ -10,8 +10,9 @@ import (
 	"github.com/narad-mq/narad/internal/clock"
 )
 
-// beatsPerTimeout is how many heartbeats Raft sends in a heartbeat timeout at its slowest.
-const beatsPerTimeout = 5
+// beatsPerTimeout is how many heartbeats go in a heartbeat timeout. The leader's lease and silenceMax
+// are three beats.
+const beatsPerTimeout = 4
 
 // leader is what pace needs of Raft.
 type leader interface {
@@ -21,7 +22,7 @@ type leader interface {
 	VerifyLeader() raft.Future
 }
 
-// pace has a leader send all its heartbeats together, as rarely as Raft does at its slowest. What an
+// pace has a leader send all its heartbeats together, and a little more rarely than Raft would. What an
 // idle node costs is how often it wakes, and Raft wakes for each follower at random times of its own.
 //
 // So a heartbeat waits here for the next beat, and Raft is prompted to hand over the one after it as soon as

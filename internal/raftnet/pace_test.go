@@ -40,7 +40,7 @@ func TestHeartbeatsKeepTheBeat(t *testing.T) {
 		for _, step := range []struct {
 			to        raft.ServerID
 			comes, at time.Duration // in ms
-		}{{"a", 30, 30}, {"b", 70, 70}, {"a", 70, 200}, {"b", 200, 200}, {"b", 200, 400}, {"a", 450, 450}, {"a", 450, 600}} {
+		}{{"a", 30, 30}, {"b", 70, 70}, {"a", 70, 250}, {"b", 250, 250}, {"b", 250, 500}, {"a", 550, 550}, {"a", 550, 750}} {
 			clock.SleepUntil(t.Context(), clock.Real(), began.Add(step.comes*time.Millisecond))
 			if !p.await(r, step.to, 0) || time.Since(began) != step.at*time.Millisecond {
 				t.Fatalf("to %s: went at %v, want %d ms", step.to, time.Since(began), step.at)

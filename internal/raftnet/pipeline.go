@@ -8,17 +8,16 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// When a request that says nothing new is sent all the same.
-const (
-	repeatEvery      = 2 * time.Second        // only a request shows that a pipeline is broken
-	repeatUnanswered = 200 * time.Millisecond // without any answer: the longest pause between two heartbeats
-)
+// repeatUnanswered is after how long without any answer a request that says nothing new is sent all the same:
+// the pause between two heartbeats. A pipeline that breaks alone is found by the next heartbeat of a member,
+// which is an entry.
+const repeatUnanswered = 250 * time.Millisecond
 
 // pipeline is one of Raft's pipelines: how a leader sends the log to a follower that is up
 // to date. Three things are added to it.
 //
 // The follower learns at once what is committed. Raft tells it with the next entries, or,
-// when there are none, after its commit timeout of 250 to 500 ms. announce has the very
+// when there are none, after its commit timeout of 375 to 750 ms. announce has the very
 // request sent that Raft would send then: no entries, after the last one that went this way.
 // It keeps its place in the stream, so the follower has that entry when it reads it, and its
 // answer goes to Raft like every other.
@@ -130,7 +129,7 @@ func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 
 // needless reports whether a request repeats the last one to a follower that has been in touch since.
 func (p *pipeline) needless(req *raft.AppendEntriesRequest, now time.Time) bool {
-	if len(req.Entries) > 0 || req.LeaderCommitIndex != p.last.LeaderCommitIndex || now.Sub(p.sent) >= repeatEvery {
+	if len(req.Entries) > 0 || req.LeaderCommitIndex != p.last.LeaderCommitIndex {
 		return false
 	}
 	h := p.t.heartbeatsTo(string(p.to))

@@ -149,7 +149,7 @@ func TestSenderFindsRoomWhenNobodyReadsAnswers(t *testing.T) {
 	must(t, p.Close())
 }
 
-// Raft's last word is repeated only where heartbeats do not stand in for it, and now and then.
+// Raft's last word is repeated only where heartbeats do not stand in for it.
 func TestWhatSaysNothingNewIsNotSentWhileHeartbeatsAreAnswered(t *testing.T) {
 	clk := clock.NewFake(time.Unix(1000, 0))
 	w := newTransport(Options{Clock: clk})
@@ -167,8 +167,7 @@ func TestWhatSaysNothingNewIsNotSentWhileHeartbeatsAreAnswered(t *testing.T) {
 		{"the first", 0, []error{nil}, 5, nil, true},
 		{"a repeat", repeatUnanswered - 1, nil, 5, nil, false},
 		{"without a heartbeat", 1, nil, 5, nil, true},
-		{"a late repeat", repeatEvery - 1, []error{nil}, 5, nil, false},
-		{"now and then", 1, nil, 5, nil, true},
+		{"a late repeat", time.Minute, []error{nil}, 5, nil, false},
 		{"a commit", 1, nil, 6, nil, true},
 		{"an entry", 1, nil, 6, []*raft.Log{{Index: 7, Term: 3}}, true},
 		{"to a follower that was away", 1, []error{refused, nil}, 6, nil, true},

@@ -22,29 +22,25 @@ var errNoOwner = errors.New("the partition has no owner")
 // consumePinned has the owner of one partition serve a consume. Where another node becomes the owner meanwhile, that
 // one gets what is left of the wait; and while one may, a failure is the answer only at the end of the wait (C-28).
 func (r *Router) consumePinned(ctx context.Context, req broker.ConsumeRequest) (got []model.Delivery, owned bool, err error) {
-	for until := r.Clock.Now().Add(req.Wait); ; {
-		copied := false
-		err = r.atOwner(ctx, req.Topic, req.Partition, func(view *model.TopicView) (err error) {
-			copied, req.Wait = hasSuccessor(view, req.Partition), max(until.Sub(r.Clock.Now()), 0)
-			switch view.OwnerOf(req.Partition) {
-			case "":
-				err = errNoOwner
-			case r.Table.node:
-				got, err = r.whileOwner(ctx, view, req, 0, r.Local.Consume)
-			default:
-				got, err = r.whileOwner(ctx, view, req, movedGrace, func(ctx context.Context, req broker.ConsumeRequest) ([]model.Delivery, error) {
-					return r.forward(ctx, view, req)
-				})
-			}
-			return err
-		})
-		if errors.Is(err, errNoOwner) {
-			return nil, false, nil
+	until := r.Clock.Now().Add(req.Wait)
+	err = r.atOwner(ctx, req.Topic, req.Partition, patience{followMax, until}, func(view *model.TopicView) (err error) {
+		req.Wait = max(until.Sub(r.Clock.Now()), 0)
+		switch view.OwnerOf(req.Partition) {
+		case "":
+			err = errNoOwner
+		case r.Table.node:
+			got, err = r.whileOwner(ctx, view, req, 0, r.Local.Consume)
+		default:
+			got, err = r.whileOwner(ctx, view, req, movedGrace, func(ctx context.Context, req broker.ConsumeRequest) ([]model.Delivery, error) {
+				return r.forward(ctx, view, req)
+			})
 		}
-		if !copied || !passing(err) || until.Sub(r.Clock.Now()) <= placementPoll || r.stopping.Err() != nil || !clock.Sleep(ctx, r.Clock, placementPoll) {
-			return got, true, err
-		}
+		return err
+	})
+	if errors.Is(err, errNoOwner) {
+		return nil, false, nil
 	}
+	return got, true, err
 }
 
 // whileOwner has consume serve req, and ends that as ErrNotOwner a grace after the partition has got another owner

@@ -79,7 +79,7 @@ func (r *Router) now() int64 { return int64(r.Clock.Now().Sub(r.epoch)) }
 // Read is a replay read: the message at offset, or false when offset lies at or
 // past the high watermark.
 func (r *Router) Read(ctx context.Context, topic string, partition int, offset int64) (m model.Message, ok bool, err error) {
-	err = r.atOwner(ctx, topic, partition, func(view *model.TopicView) (err error) {
+	err = r.atOwner(ctx, topic, partition, patience{handOver: followMax}, func(view *model.TopicView) (err error) {
 		if partition < 0 || partition >= view.Partitions {
 			return errPartitionRange
 		}
@@ -97,43 +97,6 @@ func (r *Router) Read(ctx context.Context, topic string, partition int, offset i
 		return err
 	})
 	return m, ok, err
-}
-
-// Bounds of following a partition that goes to another node.
-const (
-	followMax  = 2 * time.Second
-	followPoll = 5 * time.Millisecond
-)
-
-// errStopping comes with ErrOwnerDown where the owner said so itself.
-var errStopping = errors.New("it says that it is stopping")
-
-// atOwner does something at the owner of a partition, and again at the next one if the first says that it is none, or
-// stops. This node may learn of the next one later: where there can be one, it waits for followMax.
-func (r *Router) atOwner(ctx context.Context, topic string, partition int, do func(*model.TopicView) error) error {
-	var until time.Time
-	for {
-		view, err := r.Table.topic(topic)
-		if err != nil {
-			return err
-		}
-		err = do(view)
-		stops := errors.Is(err, errStopping)
-		switch {
-		case !stops && !errors.Is(err, model.ErrNotOwner):
-			return err
-		case r.Table.moved(view, partition):
-			until = time.Time{}
-			continue
-		case view.SetOf(partition) == nil || stops && !hasSuccessor(view, partition):
-			return err
-		case until.IsZero():
-			until = r.Clock.Now().Add(followMax)
-		}
-		if !r.Clock.Now().Before(until) || !clock.Sleep(ctx, r.Clock, followPoll) {
-			return err
-		}
-	}
 }
 
 // other is the owner of a partition that this node does not own, as somebody to send to.

@@ -15,7 +15,7 @@ import (
 // counts. Errors of another node's partition: ErrOwnerDown and ErrAckNotDelivered when
 // nothing was applied, ErrAckUnanswered when that is not known, and what the owner answers.
 func (r *Router) Settle(ctx context.Context, topic string, h model.Handle, op model.SettleOp) error {
-	return r.atOwner(ctx, topic, h.Partition, func(view *model.TopicView) error {
+	return r.atOwner(ctx, topic, h.Partition, patience{handOver: followMax}, func(view *model.TopicView) error {
 		if r.isLocal(view, h) {
 			return r.Local.Settle(ctx, view.Name, h, op)
 		}

@@ -3,7 +3,6 @@ package router
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -34,34 +33,9 @@ type visitor func(context.Context, peer.QueueManager, model.PartitionID) error
 
 // visit follows a partition with copies to its next leader.
 func (t *tour) visit(ctx context.Context, p int, do visitor) error {
-	for {
-		view, err := t.r.Table.topic(t.view.Name)
-		if err != nil {
-			return err
-		}
-		err = t.ask(ctx, view, p, do)
-		if !passing(err) || !t.waitsFor(view, p) || !clock.Sleep(ctx, t.r.Clock, placementPoll) {
-			return err
-		}
-	}
-}
-
-// passing reports whether an error is one of those that a change of leaders brings.
-func passing(err error) bool {
-	return slices.ContainsFunc([]error{
-		model.ErrNotOwner, model.ErrOwnerDown, model.ErrOwnerUnreachable, model.ErrUnavailable, model.ErrNotEnoughReplicas,
-	}, func(is error) bool { return errors.Is(err, is) })
-}
-
-// waitsFor reports whether there is time left for a partition, and a copy to wait for.
-func (t *tour) waitsFor(view *model.TopicView, p int) bool {
-	return hasSuccessor(view, p) && t.r.Clock.Now().Before(t.until) && t.r.stopping.Err() == nil
-}
-
-// hasSuccessor reports whether another copy of a partition can take it over.
-func hasSuccessor(view *model.TopicView, p int) bool {
-	set := view.SetOf(p)
-	return set != nil && len(set.InSync)+len(set.Eligible) > 1
+	return t.r.atOwner(ctx, t.view.Name, p, patience{takeoverBy: t.until}, func(view *model.TopicView) error {
+		return t.ask(ctx, view, p, do)
+	})
 }
 
 // ask is one try, at the owner that view names.
@@ -80,7 +54,7 @@ func (t *tour) ask(ctx context.Context, view *model.TopicView, p int, do visitor
 	call, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	switch before, silent := t.silent.Load(owner.ID); {
-	case t.waitsFor(view, p): // a silent one may be back before anybody takes over
+	case r.awaitsTakeover(view, p, t.until): // a silent one may be back before anybody takes over
 		go func() {
 			defer giveUp()
 			t.watch(call, p, owner.ID, silent)
@@ -102,7 +76,7 @@ func (t *tour) ask(ctx context.Context, view *model.TopicView, p int, do visitor
 func (t *tour) watch(call context.Context, p int, owner string, silent bool) {
 	for clock.Sleep(call, t.r.Clock, placementPoll) {
 		view, err := t.r.Table.topic(t.view.Name)
-		if err != nil || view.OwnerOf(p) != owner || silent && !t.waitsFor(view, p) {
+		if err != nil || view.OwnerOf(p) != owner || silent && !t.r.awaitsTakeover(view, p, t.until) {
 			return
 		}
 	}

@@ -34,8 +34,11 @@ func (l *Leader) markRecovered(epoch uint64) error {
 	}
 	l.marking.Lock()
 	defer l.marking.Unlock()
-	if err := markRecovered(l.n.opts.FS, l.dir, epoch); err != nil {
-		return err
+	// A mark that is there is not written again: a disk that takes nothing has to let the partition go (RS-7b).
+	if _, err := l.n.opts.FS.Stat(recoveredMark(l.dir, epoch)); err != nil {
+		if err := markRecovered(l.n.opts.FS, l.dir, epoch); err != nil {
+			return err
+		}
 	}
 	l.marked.Store(epoch)
 	return nil

@@ -7,6 +7,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/broker"
 	"github.com/narad-mq/narad/internal/catalog"
+	"github.com/narad-mq/narad/internal/disktest"
 	"github.com/narad-mq/narad/internal/model"
 )
 
@@ -52,5 +53,23 @@ func TestRS15RecoveredFromHalfACopy(t *testing.T) {
 		if n := drain(n1); n < 10 {
 			t.Errorf("%d of 10 new messages are delivered", n)
 		}
+	})
+}
+
+// The mark of a recovery is no reason to write, so it does not keep a partition on a disk that takes nothing.
+func TestRS7bRecoveredPartitionLeavesADiskThatRefuses(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.rested(1)
+		n0 := w.nodes[0]
+		v, _ := w.Topic("t")
+		set := *v.Sets[0]
+		set.InSync, set.Recovered = []model.Volume{n0.volume()}, set.Epoch+1
+		w.changeReplicas([]catalog.ReplicaChange{{Topic: "t", ID: v.ID, Epoch: set.Epoch, Set: set}})
+		pass(time.Second)
+		w.settled(time.Minute)
+		n0.restart(func() { n0.fs.Fail(disktest.Rule{Op: disktest.OpSync, Path: logDir + "/*"}) })
+		w.commitsWithin(15)
+		n0.fs.ClearRules()
+		w.settled(time.Minute)
 	})
 }

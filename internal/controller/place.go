@@ -46,6 +46,11 @@ func (c *Controller) Place(ctx context.Context, n, copies int, parentOwners []st
 // choose deals, and counts what it dealt as applied.
 func (c *Controller) choose(n, copies int, avoid []string) ([][]string, error) {
 	members := c.store.Members()
+	// One whose metadata stands still would not hear of its partitions.
+	able := slices.DeleteFunc(slices.Clone(members), func(m model.Member) bool { return c.store.Stands(m.ID) })
+	if ids, _ := receivers(able); len(ids) >= max(copies, 1) {
+		members = able
+	}
 	ids, err := receivers(members)
 	if copies > 1 && len(ids) < copies && !errors.Is(err, model.ErrAllDraining) {
 		return nil, fmt.Errorf("%w: replicas %d, want at most %d: so many members are alive and not being decommissioned", model.ErrConflict, copies, len(ids))

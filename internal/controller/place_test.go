@@ -486,3 +486,20 @@ func TestCloseIsIdempotent(t *testing.T) {
 	must(t, leader.duties.Close())
 	must(t, leader.duties.Close())
 }
+
+func TestOWN1MemberWhoseMetadataStandsStillIsPassedOver(t *testing.T) {
+	t.Parallel()
+	r, leader, a, _ := ofThree(t)
+	r.govern()
+	leader.seam.set(func(s *seam) { s.stand = []string{a} })
+	for copies, needed := range map[int]bool{1: false, 2: false, 3: true} {
+		placed, done, err := leader.duties.Place(t.Context(), 6, copies, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		done()
+		if slices.Contains(slices.Concat(placed...), a) != needed {
+			t.Errorf("%d copies, and %s stands still: placed on %v", copies, a, placed)
+		}
+	}
+}

@@ -214,7 +214,7 @@ func TestRS7LeaderShortOfCopiesIsReplaced(t *testing.T) {
 	for _, step := range []struct {
 		after time.Duration
 		want  string
-	}{{2750 * time.Millisecond, a}, {600 * time.Millisecond, b}, {5600 * time.Millisecond, b}, {time.Second, a}} {
+	}{{2750 * time.Millisecond, a}, {750 * time.Millisecond, b}, {5500 * time.Millisecond, b}, {time.Second, a}} {
 		r.pass(step.after)
 		if got := r.set("t", 0).Leader; got != step.want {
 			t.Errorf("%s leads after another %s, want %s", got, step.after, step.want)

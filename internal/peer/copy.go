@@ -225,11 +225,12 @@ func decodeCopyAnswers(d *noderpc.Decoder, want int) ([]CopyAnswer, error) {
 
 // Copy sends steps to the copies that a node holds. An error leaves open which were made.
 func (c *Client) Copy(ctx context.Context, addr string, steps []CopyStep) ([]CopyAnswer, error) {
-	e := c.encoder()
+	e, frames := c.encoder(), c.encoder()
 	defer c.recycle(e)
+	defer c.recycle(frames)
 	packed := slices.Clone(steps)
 	for i := range packed {
-		packed[i].pack()
+		*frames = packed[i].pack(*frames)
 	}
 	shapes := encodeCopySteps(e, packed)
 	ctx, cancel := context.WithTimeout(ctx, copyBudget)

@@ -87,11 +87,12 @@ func TestCopyMessagesAreBounded(t *testing.T) {
 // Frames come out as they went in, compressed on the way or not, and what a peer claims of their size is
 // looked at first.
 func TestFramesArePacked(t *testing.T) {
+	buf := []byte("of the step before")
 	for name, frames := range map[string][]byte{
 		"few": []byte("ff"), "alike": bytes.Repeat([]byte("frame "), 10_000), "noise": noise(100_000),
 	} {
 		s := CopyStep{Chunk: commitlog.Chunk{Frames: frames}}
-		s.pack()
+		buf = s.pack(buf)
 		if s.Packed != (name == "alike") {
 			t.Errorf("%s: packed %v", name, s.Packed)
 		}

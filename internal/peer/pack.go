@@ -3,6 +3,7 @@ package peer
 import (
 	"bytes"
 	"fmt"
+	"slices"
 
 	"github.com/klauspost/compress/s2"
 
@@ -13,14 +14,18 @@ import (
 // than S2 does.
 const packMin = 4 << 10 // bytes; fewer are a matter of packets
 
-// pack compresses the frames of a step, if that is worth it.
-func (s *CopyStep) pack() {
+// pack compresses the frames of a step, if that is worth it. They are then appended to buf, which it returns.
+func (s *CopyStep) pack(buf []byte) []byte {
 	if len(s.Chunk.Frames) < packMin {
-		return
+		return buf
 	}
-	if packed := s2.Encode(nil, s.Chunk.Frames); len(packed) <= len(s.Chunk.Frames)/4*3 {
-		s.Chunk.Frames, s.Packed = packed, true
+	buf = slices.Grow(buf, s2.MaxEncodedLen(len(s.Chunk.Frames)))
+	packed := s2.Encode(buf[len(buf):cap(buf)], s.Chunk.Frames)
+	if len(packed) > len(s.Chunk.Frames)/4*3 {
+		return buf
 	}
+	s.Chunk.Frames, s.Packed = packed, true
+	return buf[:len(buf)+len(packed)]
 }
 
 // unpack undoes it, and gives the step frames of its own: the request's memory is used again.

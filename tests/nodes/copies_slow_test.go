@@ -78,7 +78,8 @@ func TestRS9StopHandsOverToASlowDisk(t *testing.T) {
 	}
 }
 
-// All at once they would outlast their requests, and so at each try.
+// The preferred leader gets all back within 10 s of its restart. This disk is quick enough for that without
+// turns: TestRS9FewerGoAtOnceToADiskThatIsTooSlowForEight has one that needs them.
 func TestRS14ManyLeadsGoBackToASlowDisk(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {
 		led, n0 := w.ledByFirst(100), w.nodes[0]

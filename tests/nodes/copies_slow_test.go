@@ -2,6 +2,7 @@ package nodes
 
 import (
 	"context"
+	"errors"
 	"syscall"
 	"testing"
 	"time"
@@ -248,6 +249,28 @@ func TestRS9LeasesSurviveAWantOfDescriptorsAtTheSuccessor(t *testing.T) {
 		n1.fs.Fail(disktest.Rule{Op: disktest.OpOpen, Path: "handover", N: 1, Err: syscall.EMFILE})
 		w.wish(0, "n1", "n0", "n2")
 		pass(20 * time.Second) // a partition that is not opened is given away sooner
+		must(t, n1.running().Settle(t.Context(), "t", leased[0].Handle, model.Ack))
+	})
+}
+
+// The broker has found the partition to be its own, and the hand-over ends before the partition looks. Only
+// ErrNotOwner has the router go on to the next leader: another refusal is a 503 to the client.
+func TestRS9AckThatMeetsTheEndOfAHandOverIsSentOn(t *testing.T) {
+	bubble(t, 2, func(t *testing.T, w *world) {
+		w.copies()
+		n0, n1 := w.nodes[0], w.nodes[1]
+		must(t, n0.store(1))
+		leased, err := n0.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: -1, Max: 1})
+		must(t, err)
+		pass(time.Second) // so that the ack is the next to ask
+		handOver := func() {
+			w.wish(0, "n1", "n0")
+			pass(time.Second)
+		}
+		n0.meanwhile.Store(&handOver)
+		if err := n0.running().Settle(t.Context(), "t", leased[0].Handle, model.Ack); !errors.Is(err, model.ErrNotOwner) {
+			t.Fatalf("ack at the old leader: %v, want %v", err, model.ErrNotOwner)
+		}
 		must(t, n1.running().Settle(t.Context(), "t", leased[0].Handle, model.Ack))
 	})
 }

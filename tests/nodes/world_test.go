@@ -66,17 +66,18 @@ type fault struct {
 
 // node is one node; its parts are nil while it is down.
 type node struct {
-	w        *world
-	id       string
-	fs       *disktest.Sim
-	b        *broker.Broker
-	r        *replica.Node
-	in       *ingress.Ingress
-	e        *fanout.Engine
-	calls    atomic.Int64 // commits that arrived from other nodes
-	wiped    atomic.Int64 // how often its volume was exchanged
-	draining atomic.Bool  // it is being decommissioned
-	adrift   atomic.Bool  // it has not heard from the Raft leader lately (RS-8)
+	w         *world
+	id        string
+	fs        *disktest.Sim
+	b         *broker.Broker
+	r         *replica.Node
+	in        *ingress.Ingress
+	e         *fanout.Engine
+	calls     atomic.Int64           // commits that arrived from other nodes
+	wiped     atomic.Int64           // how often its volume was exchanged
+	draining  atomic.Bool            // it is being decommissioned
+	adrift    atomic.Bool            // it has not heard from the Raft leader lately (RS-8)
+	meanwhile atomic.Pointer[func()] // runs once, while the next who asks whether the node is in touch waits
 
 	deaf  bool                        // it hears nothing of them for now; guarded by world.mu
 	known map[string]*model.TopicView // topics with copies, as this node has heard of them; guarded by world.mu
@@ -122,7 +123,7 @@ func (n *node) start() {
 	w := n.w
 	var in *ingress.Ingress
 	r := replica.New(replica.Options{
-		Self: n.volume(), FS: n.fs, Metadata: records{n}, Sender: wire{n}, InTouch: func() bool { return !n.adrift.Load() }, Clock: clock.Real(), Logger: w.log,
+		Self: n.volume(), FS: n.fs, Metadata: records{n}, Sender: wire{n}, InTouch: n.inTouch, Clock: clock.Real(), Logger: w.log,
 		CatchUpRate: w.catchUpRate,
 	})
 	b, err := broker.Open(broker.Options{
@@ -185,6 +186,13 @@ func (n *node) running() *broker.Broker {
 	n.w.mu.Lock()
 	defer n.w.mu.Unlock()
 	return n.b
+}
+
+func (n *node) inTouch() bool {
+	if f := n.meanwhile.Swap(nil); f != nil {
+		(*f)()
+	}
+	return !n.adrift.Load()
 }
 
 func (w *world) node(id string) *node {

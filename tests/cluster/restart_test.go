@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -18,8 +19,8 @@ import (
 // steady is traffic through all nodes of a cluster whose nodes are restarted in good order.
 // Its ledgers know of no fault, so they excuse nothing.
 type steady struct {
-	t       *testing.T
-	clients []*client.Client // of one node each, none tries twice
+	c       *cluster
+	clients []*client.Client // of one initial member each, none tries twice
 	books   map[string]*ledger.Ledger
 	next    atomic.Int64
 	halt    chan struct{} // closed to end the producers
@@ -46,19 +47,63 @@ func (s *steady) produce(by int, topic string) {
 				ms[j].Payload = book.Sending(ids[j], ledger.BodyMin)
 			}
 		}
+		asked := s.ask(by)
 		err := s.clients[by].ProduceBatch(context.Background(), topic, ms)
 		for _, book := range s.books {
 			book.Answered(err, ids...)
-			s.judge(book, "a produce", err)
+			s.judge(book, "a produce", err, asked.mayRefuse())
 		}
 	}
 }
 
-// judge notes an answer that no graceful stop may cause.
-func (s *steady) judge(book *ledger.Ledger, what string, err error) {
+// request is how the cluster stood when a node was asked.
+type request struct {
+	c  *cluster
+	at int     // which of the initial members was asked
+	up []int64 // of each of them
+}
+
+func (s *steady) ask(at int) request {
+	r := request{c: s.c, at: at}
+	for _, n := range s.c.initial {
+		r.up = append(r.up, n.up.Load())
+	}
+	return r
+}
+
+// restarted reports whether a node was stopping, down or not ready at any time since the request.
+func (r request) restarted(i int) bool {
+	return r.up[i]%2 == 0 || r.c.initial[i].up.Load() != r.up[i]
+}
+
+// ownRefusals are those of a node that stops (RUN-6), starts (RUN-2), or has not caught up (RT-7).
+var ownRefusals = []string{"shutting_down", "not_ready", "control_plane_unavailable"}
+
+// mayRefuse is the codes of the 503s that a produce or a consume may have got. A node that runs has none:
+// its WAL takes the messages, and consumers are served from the other owners (C-18).
+func (r request) mayRefuse() []string {
+	if r.restarted(r.at) {
+		return ownRefusals
+	}
+	return nil
+}
+
+// mayRefuseAck is the same for an ack, which needs the owner and brings its refusal back. With
+// copies a node that runs always has one to ask (RS-9).
+func (r request) mayRefuseAck() []string {
+	for i := range r.up {
+		if r.restarted(i) && (i == r.at || !r.c.copied) {
+			return append([]string{"owner_down", "ack_not_delivered"}, ownRefusals...)
+		}
+	}
+	return nil
+}
+
+// judge notes an answer that no graceful stop may cause: any refusal but a 503 with an allowed code.
+func (s *steady) judge(book *ledger.Ledger, what string, err error, allowed []string) {
 	var refused *client.Error
-	if errors.As(err, &refused) && refused.Status != 503 {
-		book.Problem("%s was answered %d %s: %s", what, refused.Status, refused.Code, refused.Message)
+	if errors.As(err, &refused) && (refused.Status != 503 || !slices.Contains(allowed, refused.Code)) {
+		book.Problem("%s was answered %d %s: %s; allowed is 503 with one of %q", what, refused.Status, refused.Code, refused.Message, allowed)
 	}
 }
 
@@ -70,9 +115,9 @@ func (s *steady) consume(by int, topic string, book *ledger.Ledger) {
 			return
 		default:
 		}
-		began := time.Now()
+		began, asked := time.Now(), s.ask(by)
 		ds, err := s.clients[by].Receive(context.Background(), topic, client.ReceiveOptions{Wait: time.Second, Max: 100})
-		if s.judge(book, "a consume", err); err != nil {
+		if s.judge(book, "a consume", err, asked.mayRefuse()); err != nil {
 			<-time.After(failurePause)
 			continue
 		}
@@ -100,9 +145,9 @@ func (s *steady) settle(by int, topic string, book *ledger.Ledger, ds []client.D
 		for i := range ds {
 			handles[i] = ds[i].Handle
 		}
-		sent := time.Now()
+		sent, asked := time.Now(), s.ask(try%len(s.clients))
 		errs, failed := s.clients[try%len(s.clients)].AckBatch(context.Background(), topic, handles)
-		left := 0
+		left, allowed := 0, asked.mayRefuseAck()
 		for i := range ds {
 			err := failed
 			if err == nil {
@@ -112,7 +157,7 @@ func (s *steady) settle(by int, topic string, book *ledger.Ledger, ds []client.D
 				book.Acked(ids[i], ds[i], sent)
 				continue
 			}
-			s.judge(book, fmt.Sprintf("try %d of an ack of %s at partition %d, %v after its consume,", try-by+1, ids[i], ds[i].Partition, time.Since(began)), err)
+			s.judge(book, fmt.Sprintf("try %d of an ack of %s at partition %d, %v after its consume,", try-by+1, ids[i], ds[i].Partition, time.Since(began)), err, allowed)
 			var refused *client.Error
 			if errors.As(err, &refused) && refused.Status != 503 {
 				continue
@@ -137,7 +182,7 @@ func TestRS9GracefulRestartsHandOver(t *testing.T) { gracefulRestarts(formCopied
 
 func gracefulRestarts(c *cluster) {
 	t := c.t
-	s := &steady{t: t, books: map[string]*ledger.Ledger{}, halt: make(chan struct{}), done: make(chan struct{})}
+	s := &steady{c: c, books: map[string]*ledger.Ledger{}, halt: make(chan struct{}), done: make(chan struct{})}
 	first := c.initial[0].client()
 	for _, in := range []client.CreateTopic{{Name: "orders", Partitions: 6}, {Name: "orders-copy", Partitions: 5, Parent: "orders"}} {
 		if _, err := first.CreateTopic(t.Context(), in); err != nil {

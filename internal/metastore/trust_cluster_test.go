@@ -53,7 +53,11 @@ func TestClusterLaggingReplicaConfirmsNothing(t *testing.T) {
 	must(t, s.WaitReady(short(t, clusterWait)))
 	release := c.block(i)
 	c.propose(leader, catalog.RemoveTopic{Name: "gone", ID: idA})
-	narad.Eventually(t, clusterWait, func() bool { return errors.Is(s.AppliedCaughtUp(), ErrNotCurrent) }, "the follower to know that it lags")
+	removed := c.nodes[leader].store.machine.Applied()
+	narad.Eventually(t, clusterWait, func() bool { return s.transport.LeaderCommit() >= removed }, "the follower to be told of the removal")
+	if err := s.AppliedCaughtUp(); !errors.Is(err, ErrNotCurrent) {
+		t.Errorf("a lagging replica vouches for itself: %v", err)
+	}
 	if got, err := s.ConfirmGone(context.Background(), "gone", idA); got != Unknown || !errors.Is(err, ErrNotCurrent) {
 		t.Errorf("a lagging replica says %s, %v", got, err)
 	}

@@ -44,6 +44,7 @@ type lane struct {
 // parcel is what one producer has for a partition.
 type parcel struct {
 	recs  []model.Record
+	until time.Time // its producer goes the other way then, and no commit of it is to begin later
 	first int64
 	err   error
 	done  chan struct{} // closed once first and err are set
@@ -71,7 +72,7 @@ func (d *direct) commit(ctx context.Context, view *model.TopicView, records []re
 		}
 		c := byPartition[r.partition]
 		if c == nil {
-			c = &parcel{done: make(chan struct{})}
+			c = &parcel{done: make(chan struct{}), until: d.in.clock.Now().Add(directMax)}
 			byPartition[r.partition] = c
 		}
 		rec := r.Record
@@ -188,7 +189,7 @@ func (d *direct) run(key model.PartitionKey, l *lane) {
 		for _, c := range batch {
 			recs = append(recs, c.recs...)
 		}
-		first, err := d.store(key, recs)
+		first, err := d.store(key, recs, batch[0].until)
 		if err != nil {
 			d.mu.Lock()
 			l.rest = d.in.clock.Now().Add(directRest)
@@ -223,12 +224,12 @@ func (d *direct) take(l *lane) []*parcel {
 	return batch
 }
 
-func (d *direct) store(key model.PartitionKey, recs []model.Record) (first int64, err error) {
+func (d *direct) store(key model.PartitionKey, recs []model.Record, until time.Time) (first int64, err error) {
 	owner, _, alive, err := d.in.where.Owner(key.Topic, key.Partition)
 	if err != nil || owner == nil || !alive {
 		return 0, errNotTried
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), directMax)
+	ctx, cancel := context.WithTimeout(context.Background(), until.Sub(d.in.clock.Now()))
 	defer cancel()
 	return owner.Commit(ctx, key.Topic, key.Partition, recs)
 }

@@ -21,7 +21,8 @@ var errCommitPanicked = errors.New("commit cycle panicked")
 type batch struct {
 	ctx   context.Context
 	recs  []model.Record
-	bytes int // keys and payloads of recs
+	nth   uint64 // in the order of arrival
+	bytes int    // keys and payloads of recs
 	first int64
 	err   error
 	keyed bool // it is committed, and some of its records have idempotency keys
@@ -81,9 +82,11 @@ type combiner struct {
 	buffers *Buffers
 	cycle   func(run []*batch) // under the produce lock; sets first and err of each
 
-	mu     sync.Mutex // guards queue, leader and batch.taken
-	queue  []*batch   // arrival order; the leader's own batch is at its head
-	leader *batch     // nil while no cycle runs
+	mu      sync.Mutex    // guards the fields up to run, and batch.taken
+	queue   []*batch      // arrival order; the leader's own batch is at its head
+	leader  *batch        // nil while no cycle runs
+	arrived uint64        // batches so far
+	shrinks chan struct{} // closed when the queue does; nil = nobody waits for that
 
 	run []*batch // the running cycle's batches; the leader's
 }
@@ -95,7 +98,8 @@ func (c *combiner) do(ctx context.Context, recs []model.Record) (int64, error) {
 	b := c.buffers.batch().set(ctx, recs)
 	defer c.buffers.putBatch(b)
 	c.mu.Lock()
-	c.queue = append(c.queue, b)
+	c.arrived++
+	b.nth, c.queue = c.arrived, append(c.queue, b)
 	lead := c.leader == nil
 	if lead {
 		c.leader = b
@@ -130,6 +134,7 @@ func (c *combiner) leave(b *batch) bool {
 			break
 		}
 	}
+	c.shrank()
 	if c.leader == b {
 		select {
 		case <-b.wake: // elected in the same instant; the election moves on
@@ -174,6 +179,34 @@ func (c *combiner) take() {
 	rest := copy(c.queue, c.queue[n:])
 	clear(c.queue[rest:])
 	c.queue = c.queue[:rest]
+	c.shrank()
+}
+
+// awaitQueued returns once each batch that is queued now has left, or a cycle has it: that holds the produce lock.
+func (c *combiner) awaitQueued(ctx context.Context) error {
+	c.mu.Lock()
+	for last := c.arrived; len(c.queue) > 0 && c.queue[0].nth <= last; c.mu.Lock() {
+		if c.shrinks == nil {
+			c.shrinks = make(chan struct{})
+		}
+		shrinks := c.shrinks
+		c.mu.Unlock()
+		select {
+		case <-shrinks:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	c.mu.Unlock()
+	return nil
+}
+
+// shrank wakes awaitQueued. Caller holds mu.
+func (c *combiner) shrank() {
+	if c.shrinks != nil {
+		close(c.shrinks)
+		c.shrinks = nil
+	}
 }
 
 // finish wakes the cycle's callers and hands the lead on; in that order, because the

@@ -141,7 +141,11 @@ func (p *Partition) store(recs []commitlog.Record) (first int64, err error) {
 		l.Abandon(err)
 		return 0, err
 	}
-	return first, l.Confirm(first + int64(len(recs)))
+	if err = l.Confirm(first + int64(len(recs))); errors.Is(err, model.ErrLogClosed) {
+		// ErrLogClosed has callers commit again, unasked, and these records may stay.
+		err = fmt.Errorf("%w: %s was closed under a commit", model.ErrNotOwner, p.key)
+	}
+	return first, err
 }
 
 // Find answers the offsets of the records that came from sources, -1 for each that is not stored:
@@ -167,9 +171,12 @@ func (p *Partition) Find(ctx context.Context, sources []model.Source, since int6
 	return offsets, err
 }
 
-// settled calls f between two commits, once none is under way whose outcome is open.
+// settled calls f between two commits, once all that came before are decided.
 func (p *Partition) settled(ctx context.Context, f func() error) error {
 	if err := p.short(); err != nil {
+		return err
+	}
+	if err := p.combiner.awaitQueued(ctx); err != nil {
 		return err
 	}
 	if err := p.produce.LockWithin(ctx); err != nil {

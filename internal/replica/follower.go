@@ -189,8 +189,8 @@ func (f *follower) answered(a *peer.CopyAnswer, cut *commitlog.Place) (rest bool
 		f.failures.add(l.now(), f.link.backAt())
 		return true
 	}
-	if f.place.End > f.confirmed {
-		f.owes = l.now()
+	if f.place.End > f.confirmed || a.Status == peer.CopyDone && !rest && f.place.End >= f.aim {
+		f.owes = l.now() // it gets on, or has all that it was sent
 	}
 	if f.place.End > max(f.confirmed, l.log.OldestOffset()) { // to get to the oldest, it need take no record
 		f.failures = failures{}

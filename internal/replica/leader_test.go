@@ -334,3 +334,27 @@ func TestRS12CatchingUpKeepsToItsRate(t *testing.T) {
 		}
 	})
 }
+
+// Consumers ack and nobody produces, so the copy's end stands and there is always news for it.
+func TestRS5CopyThatAnswersEachStepStaysInSync(t *testing.T) {
+	inBubble(t, []string{"a", "b"}, []string{"a", "b"}, func(p *pair) {
+		p.view.MinInSync = 2
+		p.join("b", disktest.NewSim(2), 0)
+		p.lead()
+		p.commit(1)
+		pass(5 * time.Second)
+		p.mu.Lock()
+		p.hear = func(string, *peer.CopyStep) error {
+			<-time.After(filesEvery + silentAfter/10)
+			return nil
+		}
+		p.mu.Unlock()
+		for range 200 {
+			p.leader.Touched()
+			if pass(100 * time.Millisecond); p.leader.Short() != nil {
+				t.Error(p.leader.Short())
+				return
+			}
+		}
+	})
+}

@@ -22,6 +22,9 @@ import (
 // handOverFile lies beside a log between a hand-over and the start of the new leader.
 const handOverFile = "handover"
 
+// handOverMax is its size at most, which holds some 100,000 leases.
+const handOverMax = peer.CopyBytesMax
+
 // HandsOver reports whether a step leaves the queue to the copy.
 func HandsOver(s *peer.CopyStep) bool {
 	return slices.ContainsFunc(s.Files, func(f peer.CopyFile) bool { return f.Name == handOverFile })
@@ -46,7 +49,7 @@ func (l *left) at(epoch uint64) *lease.State {
 // came another way, or the file is damaged. Whoever has taken it up calls done: it is taken up once.
 func Left(fsys disk.FS, dir string, epoch uint64) (queue *lease.State, done func() error, err error) {
 	name := path.Join(dir, handOverFile)
-	b, err := disk.ReadFile(fsys, name, fileMax)
+	b, err := disk.ReadFile(fsys, name, handOverMax)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, func() error { return nil }, nil
 	}
@@ -236,8 +239,11 @@ func (l *Leader) leaveTo(f *follower, set *model.ReplicaSet, queue *lease.State)
 		if err != nil {
 			return err
 		}
-		if len(b) <= fileMax { // else some messages are delivered again
+		if len(b) <= handOverMax {
 			s.Files = append(s.Files, peer.CopyFile{Name: handOverFile, Data: b})
+		} else {
+			l.n.opts.Logger.Warn("too many leases to hand over: their messages are delivered again, as after a takeover",
+				"topic", l.key.Topic, "partition", l.key.Partition, "leases", len(queue.Leases), "bytes", len(b), "max_bytes", handOverMax)
 		}
 	}
 	answers, err := f.link.askToTakeOver(s)
@@ -277,12 +283,15 @@ func (l *Leader) filesInTime() []peer.CopyFile {
 }
 
 // outdate has the epoch pass by which a successor would take up a queue that it may have stored:
-// this node goes on with that.
+// this node goes on with that. It waits for the change, and so do clients, who would be refused meanwhile.
 func (l *Leader) outdate() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lead.Undecided = true
 	l.decide()
+	for l.ended == nil && l.lead.Undecided {
+		l.moved.Wait()
+	}
 }
 
 // resume has the leader go on; it does not try the same again at once.

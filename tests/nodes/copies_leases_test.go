@@ -1,0 +1,65 @@
+package nodes
+
+import (
+	"errors"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/narad-mq/narad/internal/broker"
+	"github.com/narad-mq/narad/internal/disktest"
+	"github.com/narad-mq/narad/internal/model"
+	narad "github.com/narad-mq/narad/internal/testutil"
+)
+
+// leased stores so many messages at a node, and leases them all.
+func (n *node) leased(count int) (all []model.Delivery) {
+	t := n.w.t
+	must(t, n.store(count))
+	for len(all) < count {
+		ds, err := n.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 100})
+		if err != nil || len(ds) == 0 {
+			t.Fatalf("after %d leases: %v", len(all), err)
+		}
+		all = append(all, ds...)
+	}
+	return all
+}
+
+// Leases go along up to the bound of what is handed over. Past it the lead goes all the same, and their messages come again.
+func TestRS9ManyLeasesAreHandedOver(t *testing.T) {
+	narad.Long(t)
+	for count, want := range map[int]error{90_000: nil, 130_000: model.ErrNoLease} {
+		bubble(t, 2, func(t *testing.T, w *world) {
+			w.copies()
+			w.alter(func(v *model.Topic) { v.MaxInFlight = count })
+			all := w.nodes[0].leased(count)
+			w.nodes[0].running().HandOverAll(t.Context(), w.Range, func(string) bool { return true })
+			pass(time.Second)
+			b := w.nodes[1].running()
+			again, _ := b.Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
+			if err := b.Settle(t.Context(), "t", all[count-1].Handle, model.Ack); !errors.Is(err, want) || (len(again) == 0) != (want == nil) {
+				t.Errorf("%d leases: ack: %v; %d delivered again", count, err, len(again))
+			}
+		})
+	}
+}
+
+// The successor refuses again and again, so the lead never moves.
+func TestRS9RefusedHandOverFailsNoAck(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.copies()
+		n0 := w.nodes[0]
+		all := n0.leased(500)
+		pass(2 * time.Second)
+		w.link("n0", metadata, fault{delay: 20 * time.Millisecond})
+		w.link("n0", "n1", fault{delay: 5 * time.Millisecond})
+		w.nodes[1].fs.Fail(disktest.Rule{Op: disktest.OpOpen, Path: "handover*", Err: syscall.EMFILE})
+		w.wish(0, "n1", "n0", "n2")
+		for _, d := range all {
+			must(t, n0.running().Settle(t.Context(), "t", d.Handle, model.Ack))
+			pass(5 * time.Millisecond)
+		}
+		w.nodes[1].fs.ClearRules()
+	})
+}

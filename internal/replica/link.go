@@ -95,7 +95,7 @@ func (n *Node) restAfter(began time.Time, bytes int) (rest time.Duration) {
 	if n.working() {
 		rest = min(lateRest*now.Sub(began), retryMax)
 	}
-	if n.opts.CatchUpRate == 0 {
+	if n.opts.CatchUpRate == 0 || bytes == 0 { // a question does not wait for what was sent to other nodes
 		return rest
 	}
 	n.mu.Lock()

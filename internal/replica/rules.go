@@ -88,6 +88,11 @@ func (l *Lead) Next(known []model.Volume) (set model.ReplicaSet, ok bool) {
 			missing = true
 		}
 	}
+	for _, v := range s.Eligible { // wished or not, it stands in for one that is missing (RS-7a)
+		if _, in := model.VolumeOf(inSync, v.Node); !in && missing && len(inSync) < l.MinInSync && slices.Contains(known, v) && l.mayJoin(v) {
+			inSync = append(inSync, v)
+		}
+	}
 	switch {
 	case len(inSync) > len(s.InSync), len(s.Eligible) > 0 && l.enough():
 		return s.WithInSync(inSync, l.MinInSync), true

@@ -92,6 +92,12 @@ func TestRS5ToRS9WhatTheLeaderWantsNext(t *testing.T) {
 		{"who left and lost records may not lead", "a b c", "a", "b c", func(l *Lead) { l.Lacking = on("b") }, nil, "a: a / c"},
 		{"the set is back", "a b c", "a b", "c", nil, nil, "a: a b /"},
 		{"the set is not back", "a b c", "a", "c", nil, nil, ""},
+		{"RS-7a who is not wished and is needed", "a c", "a", "b", nil, map[string]int64{"b": 9}, "a: a b /"},
+		{"RS-7a not with less than is committed", "a c", "a", "b", nil, map[string]int64{"b": 4}, ""},
+		{"RS-7a not where the wished are enough", "a c", "a", "b", nil, all, "a: a c /"},
+		{"RS-7a no more than are needed", "a d", "a", "b c", nil, all, "a: a b /"},
+		{"RS-7a it stays until the wished are there", "a c", "a b", "", nil, map[string]int64{"b": 9}, ""},
+		{"RS-7a not to be taken out again at once", "a", "a", "b", nil, all, ""},
 		{"decide what is under way", "a b c", "a b", "", func(l *Lead) { l.Pending = on("c") }, nil, "a: a b /"},
 		{"decide who leads, first of all", "b c", "a b", "", func(l *Lead) { l.Undecided = true }, all, "a: a b /"},
 	} {

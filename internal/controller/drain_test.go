@@ -1,0 +1,32 @@
+package controller
+
+import (
+	"testing"
+
+	"github.com/narad-mq/narad/internal/model"
+)
+
+// firstVolumes are those that hostsOf gives.
+func firstVolumes(ids ...string) (vs []model.Volume) {
+	for _, id := range ids {
+		vs = append(vs, model.Volume{Node: id, Instance: model.ID{1}})
+	}
+	return vs
+}
+
+// The planner never wishes a member back that leaves, so the leader has to take it in unwished.
+func TestRS7aDrainingCopyStandsInUntilItsReplacementIsThere(t *testing.T) {
+	w := &world{hosts: hostsOf("a", "b", "c")}
+	v := w.topic(2, "a")
+	w.put(v, 0, model.ReplicaSet{Leader: "a", Replicas: []string{"a", "c"}, InSync: firstVolumes("a"), Eligible: firstVolumes("b")})
+	w.host("b").draining, w.host("c").condition = true, silent
+	w.run()
+	if s := w.set(v, 0); len(s.InSync) != 2 {
+		t.Errorf("commits wait for c: %+v", s)
+	}
+	w.host("c").condition = well
+	w.run()
+	if s := w.set(v, 0); s.Names("b") || !s.Settled() {
+		t.Errorf("b does not leave: %+v", s)
+	}
+}

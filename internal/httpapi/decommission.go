@@ -24,7 +24,7 @@ type decommissionCheck struct {
 	Copies  int                  `json:"copies"`
 }
 
-// decommission serves POST /v1/cluster/members/{id}/decommission (DM-1 to DM-8), and on the
+// decommission serves POST /v1/cluster/members/{id}/decommission (DM-1 to DM-9), and on the
 // leader what other nodes were asked for.
 func (a *API) decommission(c *call, be *Backends) error {
 	var ask decommissionRequest

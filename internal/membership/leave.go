@@ -113,32 +113,55 @@ func (m *Membership) MayAdminister(ctx context.Context, caller access.Identity) 
 // Departure is how far a member is from leaving, by this node's replica.
 func (m *Membership) Departure(id string) (d Departure) {
 	most, topic := 0, "" // copies of a topic, and which that is
+	members := m.store.Members()
+	var waiting []model.PartitionKey
 	m.store.Range(func(v *model.TopicView) bool {
 		if v.Copies() > most && len(v.Owners) > 0 {
 			most, topic = v.Copies(), v.Name
 		}
 		for p, owner := range v.Owners {
+			s := v.SetOf(p)
+			named := s != nil && s.Names(id)
 			if owner == id {
 				d.Led++
-			} else if s := v.SetOf(p); s != nil && s.Names(id) {
+			} else if named {
 				d.Copies++
+			}
+			if named && stranded(s, members) {
+				waiting = append(waiting, model.PartitionKey{Topic: v.Name, Partition: p})
 			}
 		}
 		return true
 	})
-	members := m.store.Members()
 	if n := receivers(members, id); n < most {
 		d.block(blockedReceivers, "%d members would be left that are alive and stay, and each partition of topic %q has %d copies", n, topic, most)
 	}
 	if r := m.record(id); r != nil && r.Status != model.MemberAlive && d.Led > 0 {
 		d.block(blockedOwner, "it is dead, and has the only copy of %d partitions, which 'narad cluster partitions' shows: bring it back, "+
 			"or give up the messages of each with 'narad cluster partitions recover TOPIC PARTITION --from NODE --accept-loss'", d.Led)
+	} else if r != nil && r.Draining && len(waiting) > 0 { // no reason to refuse: all else can move meanwhile
+		first := slices.MinFunc(waiting, func(a, b model.PartitionKey) int { return strings.Compare(a.String(), b.String()) })
+		d.block(blockedOwner, "%d of its partitions, first %s, cannot move, for each copy that may lead is dead or gone with its volume: bring one back, "+
+			"or give up what only they had with 'narad cluster partitions recover %s %d --from NODE --accept-loss'", len(waiting), first, first.Topic, first.Partition)
 	}
 	servers := m.store.Servers()
 	if s := find(servers, id); s != nil && s.Voter {
 		d.judgeVoters(servers, members, id)
 	}
 	return d
+}
+
+// stranded reports whether nobody can lead a partition, so that the planner leaves it alone. One
+// that rests on a single member begins anew there by itself (RS-3b).
+func stranded(s *model.ReplicaSet, members []model.Member) bool {
+	if len(s.Replicas) == 1 && s.Settled() {
+		return false
+	}
+	return !slices.ContainsFunc(slices.Concat(s.InSync, s.Eligible), func(v model.Volume) bool {
+		return slices.ContainsFunc(members, func(m model.Member) bool {
+			return m.ID == v.Node && m.Status == model.MemberAlive && !m.Instance.Differs(v.Instance)
+		})
+	})
 }
 
 // receivers is how many members but one may have partitions.
@@ -185,7 +208,7 @@ func (d *Departure) judgeVoters(servers []metastore.Server, members []model.Memb
 func (m *Membership) seeOff(ctx context.Context, r *model.Member) []Blocker {
 	d := m.Departure(r.ID)
 	if !d.free() {
-		return d.Blocked // the planner is at it
+		return d.Blocked // if none, the planner is at it
 	}
 	if r.ID == m.self.ID {
 		if err := m.store.TransferLeadership(ctx); err != nil {

@@ -226,3 +226,53 @@ func TestDM3MemberThatGotAPartitionMeanwhileStaysInRaft(t *testing.T) {
 		t.Errorf("%s has %+v, and is no Raft server", id, m.Departure(id))
 	}
 }
+
+// wantStranded waits until the leader says that t/0 keeps a member from leaving, and what ends that.
+func (w *world) wantStranded(id string) {
+	w.t.Helper()
+	w.eventually(func() bool {
+		_, m := w.running(w.leader())
+		b := m.seeOff(w.t.Context(), m.record(id))
+		return len(b) == 1 && b[0].Code == blockedOwner && strings.Contains(b[0].Message, "t/0") &&
+			strings.Contains(b[0].Message, "'narad cluster partitions recover t 0 --from NODE --accept-loss'")
+	}, "the partition to be named that holds up "+id)
+}
+
+// DM-9: the planner leaves alone what nobody leads, so it never frees the target of such a move.
+func TestDM9MoveWhoseSourceIsDeadIsNamed(t *testing.T) {
+	t.Parallel()
+	w := formed(t, 5, 5)
+	i := w.follower()
+	j := (i + 1) % 5
+	id, from := w.nodes[i].id, w.nodes[j].id
+	create, change := topicOn("t", &model.ReplicaSet{Leader: from, Replicas: []string{id}, InSync: []model.Volume{{Node: from}}}, from)
+	w.propose(create)
+	w.propose(change)
+	w.stop(j)
+	w.propose(catalog.MarkDead{ID: from})
+	must(t, w.decommission(id, false))
+	w.wantStranded(id)
+
+	next := change.Changes[0]
+	next.Epoch, next.Set.Eligible = 1, []model.Volume{{Node: id}}
+	w.propose(catalog.ChangeReplicas{Changes: []catalog.ReplicaChange{next}})
+	if _, m := w.running(w.leader()); m.Departure(id).Blocked != nil {
+		t.Errorf("%+v, although a copy may take over", m.Departure(id))
+	}
+}
+
+// DM-9, RS-3b: the source is alive with a blank volume; neither end of the move can leave.
+func TestDM9MoveWhoseOnlyVolumeIsGoneIsNamed(t *testing.T) {
+	t.Parallel()
+	w := formed(t, 5, 5)
+	i := w.follower()
+	to, from := w.nodes[i].id, w.nodes[(i+1)%5].id
+	gone := model.Volume{Node: from, Instance: model.NewID()}
+	create, change := topicOn("t", &model.ReplicaSet{Leader: from, Replicas: []string{to}, InSync: []model.Volume{gone}}, from)
+	w.propose(create)
+	w.propose(change)
+	for _, id := range []string{to, from} {
+		must(t, w.decommission(id, false))
+		w.wantStranded(id)
+	}
+}

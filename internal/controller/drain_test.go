@@ -30,3 +30,20 @@ func TestRS7aDrainingCopyStandsInUntilItsReplacementIsThere(t *testing.T) {
 		t.Errorf("b does not leave: %+v", s)
 	}
 }
+
+// A copy leaves only once all that are wished are in sync, so a dead one is not waited for.
+func TestRS13DrainDoesNotWaitForAnotherMemberThatIsDead(t *testing.T) {
+	for _, c := range []struct {
+		members []string
+		leaves  bool
+	}{{[]string{"a", "b", "c", "d", "e"}, true}, {[]string{"a", "b", "c", "d"}, false}} {
+		w := &world{hosts: hostsOf(c.members...)}
+		v := w.topic(3, "a")
+		w.put(v, 0, model.ReplicaSet{Leader: "a", Replicas: []string{"a", "b", "c"}, InSync: firstVolumes("a", "b")})
+		w.host("b").draining, w.host("c").condition = true, dead
+		w.run()
+		if s := w.set(v, 0); s.Names("b") == c.leaves || len(s.InSync) != 3 {
+			t.Errorf("among %v: %+v, want three in sync; b leaves: %v", c.members, s, c.leaves)
+		}
+	}
+}

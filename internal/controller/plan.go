@@ -242,7 +242,8 @@ func (p *planner) mended(c *part) (on []int, reason model.MoveReason) {
 		reason = model.MoveReplicas
 	}
 	leaderGoes := c.led && (!slices.Contains(on, c.leader) || p.hosts[c.leader].draining)
-	urgent := c.short() || leaderGoes || slices.ContainsFunc(holders, func(h int) bool { return !slices.Contains(on, h) })
+	copyGoes := slices.ContainsFunc(p.hosts, func(h host) bool { return h.draining && c.set != nil && !c.lacks(h.id) })
+	urgent := c.short() || leaderGoes || copyGoes || slices.ContainsFunc(holders, func(h int) bool { return !slices.Contains(on, h) })
 	replace, sick := p.sick[model.PartitionKey{Topic: c.view.Name, Partition: c.index}]
 	for i, h := range on {
 		if p.stays(h, urgent) && !p.holdsUp(c, on, h) && !(replace && c.lacks(p.hosts[h].id)) {
@@ -305,7 +306,7 @@ func (p *planner) holders(c *part) (hosts []int) {
 
 // stays reports whether a member may keep its copy. One that is dead may come back with it, and
 // is waited for, unless that is urgent: nothing can be committed, or it was to get one whose
-// holder is still there.
+// holder is still there, or a member that leaves has to keep its copy until all others are in sync.
 func (p *planner) stays(h int, urgent bool) bool {
 	is := p.hosts[h].condition
 	return !p.hosts[h].draining && (is < dead || is == dead && !urgent)

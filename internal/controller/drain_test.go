@@ -47,3 +47,25 @@ func TestRS13DrainDoesNotWaitForAnotherMemberThatIsDead(t *testing.T) {
 		}
 	}
 }
+
+// The target of a move may have the most that is left, so only an operator gives the rest up.
+func TestRS3bOnlyVolumeThatIsGoneInAMoveWaitsForTheOperator(t *testing.T) {
+	w := &world{hosts: hostsOf("a", "b", "c")}
+	v := w.topic(1, "a")
+	w.put(v, 0, model.ReplicaSet{Leader: "a", Replicas: []string{"b"}, InSync: firstVolumes("a"), Reason: model.MoveRebalance})
+	w.host("a").volume, w.host("b").draining = model.ID{2}, true
+	w.run()
+	s, now := w.set(v, 0), present{"a": {2}, "b": {1}, "c": {1}}
+	if now.noneLeft(&s) || !s.Names("b") {
+		t.Fatalf("what b has is given up: %+v", s)
+	}
+	s, err := recovered(s, "b", now)
+	if err != nil {
+		t.Fatal(err)
+	}
+	w.put(v, 0, s)
+	w.run()
+	if s := w.set(v, 0); s.Names("b") || !s.Settled() {
+		t.Errorf("b does not leave after that: %+v", s)
+	}
+}

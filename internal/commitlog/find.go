@@ -3,27 +3,27 @@ package commitlog
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/narad-mq/narad/internal/model"
 )
 
 // Bounds of a search.
 const (
-	findRecordsMax = 1 << 18 // records gone through, from the first that may be one
+	findRecordsMax = 1 << 18 // records gone through from its time on
 	findSlab       = 4096    // read at once
 )
 
 // Find answers the offsets of the records that came from sources, model.NotStored for each that is
 // not there. It goes through what was committed since a time (Unix milliseconds), findRecordsMax
-// records of it at most; what Walk passes over is not there.
-func (l *Log) Find(ctx context.Context, sources []model.Source, since int64) ([]int64, error) {
+// records of it at most, and through what was in the skew before; what Walk passes over is not there.
+func (l *Log) Find(ctx context.Context, sources []model.Source, since int64, skew time.Duration) ([]int64, error) {
 	at := make(map[model.Source]int64, len(sources))
 	for _, s := range sources {
 		at[s] = model.NotStored
 	}
 	left := len(at)
-	from := l.Since(since)
-	err := l.Walk(ctx, from, min(l.HighWatermark(), from+findRecordsMax), func(r *Stored) bool {
+	err := l.Walk(ctx, l.Since(since-skew.Milliseconds()), min(l.HighWatermark(), l.Since(since)+findRecordsMax), func(r *Stored) bool {
 		if o, ok := at[r.Source]; ok && o < 0 && r.Source != (model.Source{}) {
 			at[r.Source] = r.Offset
 			left--

@@ -38,19 +38,19 @@ func TestFind(t *testing.T) {
 			1_000_000 + 151*1000:  {-1, -1, -1, -1, 199, -1, 199},
 			1_000_000 + 1000*1000: {-1, -1, -1, -1, -1, -1, -1},
 		} {
-			if got, err := l.Find(t.Context(), ask, since); err != nil || !slices.Equal(got, want) {
+			if got, err := l.Find(t.Context(), ask, since, 0); err != nil || !slices.Equal(got, want) {
 				t.Errorf("since %d: %v %v, want %v", since, got, err, want)
 			}
 		}
 		closeLog(t, l)
-		if _, err := l.Find(t.Context(), ask, 0); !errors.Is(err, model.ErrLogClosed) {
+		if _, err := l.Find(t.Context(), ask, 0, 0); !errors.Is(err, model.ErrLogClosed) {
 			t.Errorf("closed log: %v", err)
 		}
 		l = open()
 	}
 	gone, leave := context.WithCancel(t.Context())
 	leave()
-	if _, err := l.Find(gone, ask, 0); !errors.Is(err, context.Canceled) {
+	if _, err := l.Find(gone, ask, 0, 0); !errors.Is(err, context.Canceled) {
 		t.Errorf("who asked is gone: %v", err)
 	}
 }
@@ -65,8 +65,25 @@ func TestFindAtItsBound(t *testing.T) {
 	if _, err := l.Commit(recs); err != nil {
 		t.Fatal(err)
 	}
-	got, err := l.Find(t.Context(), []model.Source{recs[findRecordsMax-1].Source, recs[findRecordsMax].Source}, 0)
+	got, err := l.Find(t.Context(), []model.Source{recs[findRecordsMax-1].Source, recs[findRecordsMax].Source}, 0, 0)
 	if want := []int64{findRecordsMax - 1, -1}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("%v %v, want %v", got, err, want)
+	}
+}
+
+// What was committed within the skew is looked at, and does not use the search up.
+func TestDSP9BurstBeforeARecordDoesNotHideIt(t *testing.T) {
+	l := openTest(t, disktest.NewSim(1))
+	recs := make([]Record, findRecordsMax+1)
+	for i := range recs {
+		recs[i].Source, recs[i].CommittedAt = model.Source{Origin: 1, Seq: uint64(i)}, 9000
+	}
+	recs[findRecordsMax].CommittedAt = 10_000
+	if _, err := l.Commit(recs); err != nil {
+		t.Fatal(err)
+	}
+	got, err := l.Find(t.Context(), []model.Source{recs[0].Source, recs[findRecordsMax].Source}, 10_000, time.Second)
+	if want := []int64{0, findRecordsMax}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("%v %v, want %v", got, err, want)
 	}
 }

@@ -90,7 +90,7 @@ var (
 	// ErrNotEnoughReplicas: too few copies are in sync for anything to be committed (RS-6);
 	// nothing was stored.
 	ErrNotEnoughReplicas = errors.New("not enough copies are in sync; retry")
-	// ErrRepeated: a partition has some of the records, by their idempotency keys; it stored none.
+	// ErrRepeated: a partition has some of the records, by their idempotency keys or their sources; it stored none.
 	ErrRepeated = errors.New("some of these records are stored already")
 	// ErrKeyReused: an idempotency key came with another message before.
 	ErrKeyReused = errors.New("the idempotency key is that of another message")

@@ -21,8 +21,8 @@ const scratchRecordsKeep = 1024
 // answers the offset of the first; they are consecutive. Concurrent callers share one
 // fsync. Errors: what Options.Gate says, ErrIncarnation for records accepted for another
 // life of the topic, the context's error when the caller gave up before its records were
-// taken, ErrRepeated where one has an idempotency key that is known (see Find), and what the log says. An empty batch is a caller's mistake and answers
-// ErrInvalid.
+// taken, ErrRepeated where one has an idempotency key that is known (see Find) or was stored since it was
+// searched for, and what the log says. An empty batch is a caller's mistake and answers ErrInvalid.
 //
 // Records of a stream come with no others. Those that are stored already are left out, and the offset says
 // nothing then.
@@ -60,10 +60,12 @@ func (p *Partition) short() error {
 func (p *Partition) cycle(run []*batch) {
 	live, err := p.opts.Gate()
 	recs := p.scratch[:0]
-	now := p.clk.Now().UnixMilli()
+	began := p.clk.Now()
+	now := began.UnixMilli()
 	var withKey map[model.Source]bool // names of what this run commits; nil = none has one
-	streams := p.streams.unlessExpired(p.clk.Now())
+	streams := p.streams.unlessExpired(began)
 	p.streams = nil // until the run is stored: after a failure only the log knows
+	p.sought = p.sought.unlessExpired(began)
 	for _, b := range run {
 		b.err = err
 		if b.err == nil {
@@ -78,6 +80,9 @@ func (p *Partition) cycle(run []*batch) {
 		if sent := len(b.recs); b.err == nil && b.recs[0].Source.InStream() {
 			b.recs, b.err = streams.admit(b.recs)
 			p.counters.Repeats.Add(float64(sent - len(b.recs)))
+		}
+		if b.err == nil && p.sought != nil {
+			b.err = p.sought.admit(b)
 		}
 		if b.err != nil {
 			continue
@@ -94,6 +99,9 @@ func (p *Partition) cycle(run []*batch) {
 	stored := len(recs) == 0 || p.commit(run, recs)
 	if stored && streams != nil && len(streams.last) <= streamsMax {
 		p.streams = streams
+	}
+	if p.sought != nil {
+		p.sought.note(run, stored)
 	}
 	if withKey != nil {
 		p.noteKeys(run, now)
@@ -157,8 +165,8 @@ func (p *Partition) store(recs []commitlog.Record) (first int64, err error) {
 func (p *Partition) Find(ctx context.Context, sources []model.Source, since int64) (offsets []int64, err error) {
 	if len(sources) > 0 && sources[0].HasKey() {
 		offsets, err = p.findKeys(ctx, sources)
-	} else if err = p.settled(ctx, func() error { return nil }); err == nil {
-		offsets, err = p.log.Find(ctx, sources, since-clockSkewMax.Milliseconds())
+	} else {
+		offsets, err = p.findSources(ctx, sources, since)
 	}
 	for _, o := range offsets {
 		if o >= 0 {

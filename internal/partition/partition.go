@@ -65,6 +65,7 @@ type Partition struct {
 	scratch  []commitlog.Record // guarded by produce
 	keys     *keys
 	streams  *streams    // guarded by produce; nil = none is known
+	sought   *sought     // guarded by produce
 	reading  produceLock // held by who reads keys or streams from the log; taken before produce
 
 	purging produceLock // one purge or seek at a time: what a seek made ready again is not removed

@@ -1,0 +1,118 @@
+package partition
+
+import (
+	"context"
+	"time"
+
+	"github.com/narad-mq/narad/internal/model"
+)
+
+// Bounds of what a partition remembers of searches. Past them a commit that comes late is stored again.
+const (
+	soughtMax  = 1 << 13     // records
+	soughtKeep = time.Minute // after the last search: longer than a connection holds a request back
+)
+
+// inRun is the offset of a record that the running cycle commits.
+const inRun = model.NotStored - 1
+
+// sought are the records that were searched for lately. The commit that their sender gave up on may still be on
+// its way, and arrive after the search: so of all commits of such a record the first is stored, and the others are
+// refused (DSP-9). Guarded by the produce lock; nil = there are none.
+type sought struct {
+	at      map[model.Source]int64 // where each was stored since it was first searched for, or model.NotStored
+	expires time.Time
+}
+
+// findSources is Find for sources without a key.
+func (p *Partition) findSources(ctx context.Context, sources []model.Source, since int64) ([]int64, error) {
+	known := map[int]int64{}             // by place in sources
+	err := p.settled(ctx, func() error { // before the log is read: no commit falls between the two
+		now := p.clk.Now()
+		p.sought = p.sought.unlessExpired(now)
+		for i, s := range sources {
+			if at := p.sought.offset(s); at >= 0 {
+				known[i] = at
+			}
+		}
+		p.sought = p.sought.with(sources, now)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	offsets, err := p.log.Find(ctx, sources, since, clockSkewMax)
+	if err != nil {
+		return nil, err
+	}
+	for i, at := range known { // the log may not show them any more, and each next commit would be refused
+		offsets[i] = at
+	}
+	return offsets, nil
+}
+
+func (s *sought) unlessExpired(now time.Time) *sought {
+	if s == nil || now.After(s.expires) {
+		return nil
+	}
+	return s
+}
+
+func (s *sought) offset(source model.Source) int64 {
+	if s != nil {
+		if at, ok := s.at[source]; ok {
+			return at
+		}
+	}
+	return model.NotStored
+}
+
+// with adds the sources of a search, for which the older ones make room.
+func (s *sought) with(sources []model.Source, now time.Time) *sought {
+	sources = sources[:min(len(sources), soughtMax)]
+	next := s
+	if s == nil || len(s.at)+len(sources) > soughtMax {
+		next = &sought{at: make(map[model.Source]int64, len(sources))}
+	}
+	for _, source := range sources {
+		if source != (model.Source{}) {
+			next.at[source] = s.offset(source)
+		}
+	}
+	next.expires = now.Add(soughtKeep)
+	return next
+}
+
+// admit takes a batch into the running cycle, unless a record of it is stored, or in that already.
+func (s *sought) admit(b *batch) error {
+	for i := range b.recs {
+		if s.offset(b.recs[i].Source) != model.NotStored {
+			return model.ErrRepeated
+		}
+	}
+	for i := range b.recs {
+		if _, ok := s.at[b.recs[i].Source]; ok {
+			s.at[b.recs[i].Source] = inRun
+		}
+	}
+	return nil
+}
+
+// note takes in what became of a cycle. Where it failed and may have stored something, nothing more is committed to
+// this log before that is known, or it is opened anew.
+func (s *sought) note(run []*batch, stored bool) {
+	for _, b := range run {
+		if stored && b.err != nil {
+			continue
+		}
+		for i := range b.recs {
+			switch source := b.recs[i].Source; {
+			case s.at[source] != inRun:
+			case stored:
+				s.at[source] = b.first + int64(i)
+			default:
+				s.at[source] = model.NotStored
+			}
+		}
+	}
+}

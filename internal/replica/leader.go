@@ -35,6 +35,7 @@ type Leader struct {
 
 	marking sync.Mutex    // held while the directory is marked as recovered
 	marked  atomic.Uint64 // with which epoch it was
+	unsure  bool          // a mark that is there may not be durable; guarded by marking
 
 	mu        sync.Mutex // guards what follows; never held while a disk or a node is waited for
 	moved     sync.Cond  // the high watermark, the record, or ended

@@ -35,8 +35,9 @@ func (l *Leader) markRecovered(epoch uint64) error {
 	l.marking.Lock()
 	defer l.marking.Unlock()
 	// A mark that is there is not written again: a disk that takes nothing has to let the partition go (RS-7b).
-	if _, err := l.n.opts.FS.Stat(recoveredMark(l.dir, epoch)); err != nil {
-		if err := markRecovered(l.n.opts.FS, l.dir, epoch); err != nil {
+	if _, err := l.n.opts.FS.Stat(recoveredMark(l.dir, epoch)); err != nil || l.unsure {
+		err := markRecovered(l.n.opts.FS, l.dir, epoch)
+		if l.unsure = err != nil; err != nil {
 			return err
 		}
 	}

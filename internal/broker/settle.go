@@ -28,19 +28,19 @@ func (b *Broker) Settle(ctx context.Context, name string, h model.Handle, op mod
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	err := b.settle(name, h, op)
+	err := b.settle(ctx, name, h, op)
 	if errors.Is(err, model.ErrNoLease) {
 		b.metrics.noLease.Inc()
 	}
 	return err
 }
 
-func (b *Broker) settle(name string, h model.Handle, op model.SettleOp) error {
+func (b *Broker) settle(ctx context.Context, name string, h model.Handle, op model.SettleOp) error {
 	pt, err := b.leasing(name, h)
 	if err != nil {
 		return err
 	}
-	return pt.Settle(h, op)
+	return pt.Settle(ctx, h, op)
 }
 
 // leasing is the partition that a handle names; ErrNoLease when it has none out.

@@ -13,7 +13,7 @@ import (
 )
 
 // withTable calls f under the lock of the queue, once it is known that this node goes on with it.
-func (p *Partition) withTable(f func(*lease.Table)) error {
+func (p *Partition) withTable(ctx context.Context, f func(*lease.Table)) error {
 	if err := p.load(); err != nil {
 		return err
 	}
@@ -21,7 +21,9 @@ func (p *Partition) withTable(f func(*lease.Table)) error {
 	if s == nil {
 		return fmt.Errorf("%w: the consumer position of %s is still being read", model.ErrUnavailable, p.key)
 	}
-	s.lock()
+	if _, err := s.lock(ctx); err != nil {
+		return err
+	}
 	defer s.mu.Unlock()
 	switch {
 	case s.moved:
@@ -59,7 +61,7 @@ func (p *Partition) Peek(ctx context.Context, q model.PeekRequest) (page model.P
 	}
 	var list []lease.Unsettled // one more than is asked for, where the next page begins
 	limit, end := max(0, min(q.Limit, model.PeekMessagesMax)), p.log.HighWatermark()
-	if err := p.withTable(func(t *lease.Table) {
+	if err := p.withTable(ctx, func(t *lease.Table) {
 		if from := max(q.From, p.log.OldestOffset()); q.Leased {
 			list = t.Leased(p.opts.Now(), from, limit+1)
 		} else {
@@ -174,7 +176,7 @@ func (p *Partition) rewrite(ctx context.Context, flush func(context.Context) err
 	if p.log.HighWatermark() == 0 {
 		return nil // nothing to change, and perhaps no directory for a position
 	}
-	if err := p.withTable(f); err != nil {
+	if err := p.withTable(ctx, f); err != nil {
 		return err
 	}
 	p.opts.Wake()

@@ -1,6 +1,10 @@
 package partition
 
-import "github.com/narad-mq/narad/internal/lease"
+import (
+	"context"
+
+	"github.com/narad-mq/narad/internal/lease"
+)
 
 // Freeze stops the partition for a hand-over: no commit is under way and none begins, nothing is
 // handed out, and who settles waits. It answers what another node
@@ -29,15 +33,20 @@ func (p *Partition) Freeze() (left *lease.State, thaw func(moved bool)) {
 	}
 }
 
-// lock takes mu once nothing is in question, and reports whether it waited for a hand-over.
-func (s *queue) lock() (waited bool) {
+// lock takes mu once nothing is in question, and reports whether it waited for a hand-over. Without a Raft leader
+// that is not decided, so it gives up with ctx.
+func (s *queue) lock(ctx context.Context) (waited bool, err error) {
 	s.mu.Lock()
 	for s.frozen != nil {
 		decided := s.frozen
 		s.mu.Unlock()
-		<-decided
+		select {
+		case <-decided:
+		case <-ctx.Done():
+			return true, ctx.Err()
+		}
 		s.mu.Lock()
 		waited = true
 	}
-	return waited
+	return waited, nil
 }

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/narad-mq/narad/internal/lease"
@@ -9,12 +10,12 @@ import (
 
 // Settle applies an ack, extend or nack to the lease the handle names. ErrNoLease: no
 // live lease carries it, whatever the reason.
-func (p *Partition) Settle(h model.Handle, op model.SettleOp) error {
+func (p *Partition) Settle(ctx context.Context, h model.Handle, op model.SettleOp) error {
 	s := p.queue.Load()
 	if s == nil {
 		return model.ErrNoLease // nobody ever took a lease here
 	}
-	if err := p.lockToSettle(s); err != nil {
+	if err := p.lockToSettle(ctx, s); err != nil {
 		return err
 	}
 	var (
@@ -48,17 +49,17 @@ func (p *Partition) Settle(h model.Handle, op model.SettleOp) error {
 }
 
 // lockToSettle takes the lock of the queue, if that is this node's to change.
-func (p *Partition) lockToSettle(s *queue) error {
-	err := p.leads()
-	if err != nil {
+func (p *Partition) lockToSettle(ctx context.Context, s *queue) error {
+	doubt := p.leads() // a hand-over that is under way may end it
+	waited, err := s.lock(ctx)
+	switch {
+	case err != nil:
 		return err
-	}
-	switch waited := s.lock(); {
 	case s.moved:
 		err = fmt.Errorf("%w: %s went to another node", model.ErrNotOwner, p.key)
 	case s.ended:
 		err = model.ErrShuttingDown
-	case waited:
+	case waited || doubt != nil:
 		err = p.leads() // the hand-over may have ended undecided (RS-9)
 	}
 	if err != nil {

@@ -1,10 +1,13 @@
 package nodes
 
 import (
+	"context"
 	"errors"
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/narad-mq/narad/internal/broker"
 	"github.com/narad-mq/narad/internal/disktest"
@@ -56,10 +59,32 @@ func TestRS9RefusedHandOverFailsNoAck(t *testing.T) {
 		w.link("n0", "n1", fault{delay: 5 * time.Millisecond})
 		w.nodes[1].fs.Fail(disktest.Rule{Op: disktest.OpOpen, Path: "handover*", Err: syscall.EMFILE})
 		w.wish(0, "n1", "n0", "n2")
+		var acks errgroup.Group
 		for _, d := range all {
-			must(t, n0.running().Settle(t.Context(), "t", d.Handle, model.Ack))
+			acks.Go(func() error { return n0.running().Settle(t.Context(), "t", d.Handle, model.Ack) })
 			pass(5 * time.Millisecond)
 		}
+		must(t, acks.Wait())
 		w.nodes[1].fs.ClearRules()
+	})
+}
+
+// Without the Raft leader a hand-over is not decided. Who settles does not wait for that longer than it wants to.
+func TestRS9AckLeavesAHandOverThatIsNotDecided(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.copies()
+		n0 := w.nodes[0]
+		all := n0.leased(1)
+		pass(2 * time.Second)
+		w.link("n0", metadata, fault{refuse: true})
+		w.wish(0, "n1", "n0", "n2")
+		pass(500 * time.Millisecond)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		time.AfterFunc(time.Minute, func() { w.link("n0", metadata, fault{}) })
+		if err := n0.running().Settle(ctx, "t", all[0].Handle, model.Ack); !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("answered %v", err)
+		}
+		w.settled(2 * time.Minute)
 	})
 }

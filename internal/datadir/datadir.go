@@ -20,6 +20,7 @@ import (
 const (
 	Lock      = "LOCK"            // held by the running process
 	ResetKey  = "rpc.reset"       // by which peers notice a restart
+	Removed   = "removed"         // empty: a leader has said that this node was removed
 	Restored  = "restored"        // of which backup the directory was made; empty until it is whole
 	Metastore = "metastore"       // replicated metadata
 	WAL       = "ingress/produce" // what this node has accepted

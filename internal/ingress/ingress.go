@@ -74,7 +74,7 @@ type Options struct {
 	Placement Placement
 	Confirmer Confirmer
 
-	// Draining reports whether this node takes no messages, since it is being decommissioned.
+	// Draining reports whether this node takes no messages, since it is being decommissioned or was removed.
 	// nil = it is a part of no cluster.
 	Draining func() bool
 	// HandOn stores records of this WAL in that of another node: while Draining, those that cannot

@@ -101,7 +101,7 @@ func (m *Membership) admit(ctx context.Context, r peer.JoinRequest) (peer.JoinAn
 	record := m.record(r.ID)
 	switch {
 	case removed && !r.Empty:
-		return peer.JoinAnswer{Status: http.StatusConflict, Reason: fmt.Sprintf(
+		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeRemoved, Reason: fmt.Sprintf(
 			"node %q was decommissioned and removed; it may come back with an empty data directory", r.ID)}, nil
 	case server == nil && !removed && record != nil && record.Draining:
 		// Out of the configuration, and the tombstone follows: letting it in now would

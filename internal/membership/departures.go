@@ -6,7 +6,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/telemetry"
 )
 
@@ -71,23 +70,4 @@ func (d *departures) report(m *Membership, now map[departure]string) {
 		}
 	}
 	d.blocked = now
-}
-
-// drainingView is whether this node is being decommissioned, at one version of the members.
-type drainingView struct {
-	version uint64
-	is      bool
-}
-
-// Draining reports whether this node is being decommissioned, as far as it knows. It is asked
-// with each message, and costs two atomic loads while no member changes.
-func (m *Membership) Draining() bool {
-	version := m.store.Version(catalog.DomainMembers)
-	if v := m.draining.Load(); v != nil && v.version == version {
-		return v.is
-	}
-	r := m.record(m.self.ID)
-	v := &drainingView{version, r != nil && r.Draining}
-	m.draining.Store(v)
-	return v.is
 }

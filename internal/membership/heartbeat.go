@@ -87,7 +87,14 @@ func (m *Membership) beat() {
 	m.every(func() time.Duration {
 		ctx, cancel := context.WithTimeout(m.ctx, beatTimeout)
 		defer cancel()
+		removed := m.Removed() // a heartbeat that set out before the word does not end it
 		if err := m.heartbeat(ctx); m.ctx.Err() == nil {
+			switch {
+			case errors.Is(err, model.ErrMemberRemoved):
+				m.noteRemoved()
+			case err == nil && removed:
+				m.noteMember()
+			}
 			m.heartbeats.note(err)
 			if fatal(err) {
 				m.refuse(err)

@@ -10,8 +10,9 @@ import (
 	"github.com/narad-mq/narad/internal/peer"
 )
 
-// Codes of a 409 to a joiner, besides that of a decommissioned id.
+// Codes of a 409 to a joiner.
 const (
+	codeRemoved      = "member_removed" // its id has a tombstone
 	codeOlderRelease = "older_release"
 	codeMemberRuns   = "member_runs"   // another process answers under its id
 	codeOtherCluster = "other_cluster" // its data directory is of another cluster
@@ -67,7 +68,9 @@ func (j *joining) step(ctx context.Context) raftState {
 		j.ask(ctx, s)
 	case leaderless:
 		overdue := j.overdue(own != nil && !own.Voter)
-		if overdue || own != nil && own.Addr != j.m.self.RaftAddr { // no leader finds it where it was
+		// A voter asks at once: it may have been removed, and takes messages until it knows. For
+		// a non-voter the same question asks for the vote, and it may not have caught up.
+		if overdue || own != nil && (own.Voter || own.Addr != j.m.self.RaftAddr) { // or no leader finds it where it was
 			j.ask(ctx, s)
 		}
 		if overdue {
@@ -107,9 +110,8 @@ func find(servers []metastore.Server, id string) *metastore.Server {
 	return nil
 }
 
-// overdue reports whether this node has been without a leader for so long that it joins
-// again, as an initial member too: it may have been removed meanwhile, or moved to
-// another address.
+// overdue reports whether this node has been without a leader for so long that it says so, and
+// joins again whatever it is in its configuration.
 func (j *joining) overdue(nonvoter bool) bool {
 	now := j.m.clock.Now()
 	if j.lost.IsZero() {
@@ -151,6 +153,9 @@ func (j *joining) ask(ctx context.Context, s raftState) {
 	}
 	if err := refusalOf(d.JoinAnswer); d.refused() && fatal(err) {
 		j.m.refuse(err)
+	}
+	if d.refused() && d.Code == codeRemoved {
+		j.m.noteRemoved()
 	}
 	j.logDecision(d, s, req.EntryTypes)
 }

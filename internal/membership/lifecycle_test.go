@@ -164,11 +164,12 @@ func TestDecommissionedIDComesBackOnlyEmpty(t *testing.T) {
 	refusals := func() int {
 		return w.logged(3, "was decommissioned and removed")
 	}
-	w.eventually(func() bool { return refusals() > 0 }, "the running node to be told")
+	lost := func() int { return w.logged(3, "no raft leader for a while; running the cluster join loop") }
+	w.eventually(func() bool { return refusals() > 0 && lost() > 0 }, "the running node to be told")
 	w.stop(3)
 	w.start(3)
-	w.eventually(func() bool { return refusals() > 1 }, "the restarted node to be told")
-	if w.logged(3, "no raft leader for a while; running the cluster join loop") != 2 {
+	w.eventually(func() bool { return refusals() > 1 && lost() > 1 }, "the restarted node to be told")
+	if lost() != 2 {
 		t.Error("want one line about the lost leader for each start")
 	}
 	sent := len(w.joins(3))

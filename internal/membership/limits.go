@@ -5,7 +5,7 @@ import "time"
 // Cadences and bounds.
 const (
 	joinEvery       = 2 * time.Second        // a join attempt, a promotion request
-	leaderlessAfter = 15 * time.Second       // without a leader, a member joins again
+	leaderlessAfter = 15 * time.Second       // without a leader, a member says so, and a non-voter joins again
 	hintsFollowed   = 4                      // leader addresses followed in one attempt
 	leadersKept     = 8                      // leader addresses remembered for later ones
 	foundEvery      = 250 * time.Millisecond // between two looks for the other members of a new cluster

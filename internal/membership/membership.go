@@ -14,6 +14,7 @@ import (
 	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/config"
+	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/metastore"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
@@ -40,6 +41,10 @@ type Options struct {
 	Client   Peers
 	Users    access.Reader // who may forget a server; nil = security is off
 
+	FS      disk.FS       // nil = that this node was removed is forgotten at its end
+	DataDir string        // with slashes
+	Backlog func() uint64 // messages it has accepted and not handed on, asked after Start; nil = none
+
 	Clock    clock.Clock
 	Logger   *slog.Logger
 	Registry prometheus.Registerer // nil = unregistered
@@ -63,6 +68,7 @@ type Membership struct {
 	join       *joining    // owned by the join loop's goroutine
 	leaving    *departures // owned by the goroutine that sees members off
 	draining   atomic.Pointer[drainingView]
+	removal    removal
 
 	// deciding is held while this node, as the leader, changes the configuration: what
 	// one decision counted on must still hold when the next is taken.
@@ -109,6 +115,7 @@ func New(o Options) *Membership {
 			m.founders = append(m.founders, p.ID)
 		}
 	}
+	m.recallRemoval(o)
 	m.join = &joining{m: m, client: newJoinClient(o.Client, o.Self, o.Logger, o.Clock)}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	return m

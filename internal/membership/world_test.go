@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -20,6 +21,7 @@ import (
 	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/config"
+	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/metastore"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/noderpc"
@@ -197,7 +199,7 @@ func (w *world) tryOpen(i int, join bool) error {
 	pace := hurried
 	pace.foundSilence = w.silence
 	member := New(Options{
-		Self: n.self(!state), Peers: w.peers(), Store: store,
+		Self: n.self(!state), Peers: w.peers(), Store: store, FS: disk.OS{}, DataDir: filepath.ToSlash(n.dir),
 		Client: courier{w, i}, Clock: clock.Real(), Logger: n.logger(), pace: pace,
 	})
 	w.mu.Lock()

@@ -116,6 +116,8 @@ func (n *Node) openMembership(context.Context) error {
 	n.members = membership.New(membership.Options{
 		Self: n.self, Peers: n.cfg.Cluster.Peers, Founders: n.cfg.Cluster.InitialMembers, Store: n.store, Client: n.peers,
 		Users: n.callers(), Clock: n.clk, Logger: keepLast(n.log, slog.LevelInfo, &n.lastLogs.membership), Registry: n.reg,
+		FS: disk.OS{}, DataDir: n.dataDir(),
+		Backlog: func() uint64 { return uint64(n.ingress.InFlight()) + n.ingress.Backlog() }, // it opens before the join
 	})
 	s := peer.Server{RPC: n.rpcServer, Leader: n.members.Hint}
 	s.ServeMembers(n.members)

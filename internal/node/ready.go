@@ -20,6 +20,7 @@ var (
 	errUnregistered = errors.New("not ready: the leader has not taken this node's registration since its start")
 	errWALFailed    = errors.New("the ingress WAL has failed: produces are refused until a restart; see the log, mend the volume, restart")
 	errLeaving      = errors.New("this node is being decommissioned: it takes no messages")
+	errRemoved      = errors.New("this node was decommissioned and removed: it takes no messages, and may come back with an empty data directory")
 	// Whoever came now would be refused, with the right password too.
 	errNoUser = errors.New("no user can sign in yet: the leader has not made the first one, or this node has not heard of it. " +
 		"In a new cluster this passes by itself. Only if other nodes still run with security off, this node waits for a leader with security on: restart them with it, without waiting for readiness")
@@ -28,6 +29,9 @@ var (
 // Ready returns nil, or why this node cannot do its part: its startup work first, then whether
 // it can accept messages, follows its cluster, is known to it, and has anybody to let in.
 func (n *Node) Ready() error {
+	if n.members.Removed() { // first: its startup work would wait for ever
+		return errRemoved
+	}
 	if !n.recovered.Load() {
 		return n.lastLogs.explain(cmp.Or(n.store.Ready(), errStarting))
 	}

@@ -1,0 +1,116 @@
+package membership
+
+import (
+	"testing"
+
+	"github.com/narad-mq/narad/internal/catalog"
+)
+
+// cutOff has nothing pass between a node and the others.
+func (w *world) cutOff(i int) {
+	for j := range w.nodes {
+		w.cut(i, j, refused)
+		w.cut(j, i, refused)
+	}
+}
+
+// MEM-11: the removal deletes the record that had the mark. Nobody can be asked here, so the
+// tombstone is all that the node has.
+func TestMEM11TombstoneKeepsANodeFromTakingMessages(t *testing.T) {
+	t.Parallel()
+	w := formed(t, 4, 4)
+	i := w.follower()
+	id := w.nodes[i].id
+	w.backlogOf(id, 1)
+	must(t, w.decommission(id, false))
+	_, self := w.running(i)
+	w.eventually(self.Draining, "the member to know")
+	must(t, self.Close()) // its loops end, its replica goes on
+	w.propose(catalog.RemoveMember{ID: id})
+	w.eventually(func() bool { return self.record(id) == nil }, "its record to go")
+	if !self.Draining() {
+		t.Error("a removed node takes messages again")
+	}
+}
+
+// MEM-11: a node that was removed while it was away has nothing of that in its replica.
+func TestMEM11NodeRemovedWhileAwayTakesNoMessages(t *testing.T) {
+	t.Parallel()
+	w := formed(t, 4, 4)
+	i := w.follower()
+	id := w.nodes[i].id
+	w.stop(i)
+	w.cutOff(i)
+	w.propose(catalog.MarkDead{ID: id})
+	must(t, w.decommission(id, true))
+	w.gone(id)
+
+	w.start(i)
+	_, self := w.running(i)
+	sent := len(w.joins(i))
+	w.eventually(func() bool { return len(w.joins(i)) > sent+6 }, "it to ask in vain")
+	if self.Draining() {
+		t.Fatal("it takes no messages, and nobody has told it anything")
+	}
+	for j := range w.nodes {
+		w.cut(i, j, muted) // it can ask, and Raft brings it nothing
+	}
+	w.eventually(func() bool { return w.logged(i, "was decommissioned and removed") > 0 }, "it to be told")
+	if !self.Draining() {
+		t.Fatal("it was told that it is removed, and takes messages")
+	}
+
+	w.stop(i)
+	w.cutOff(i)
+	w.start(i)
+	if _, self = w.running(i); !self.Draining() {
+		t.Fatal("a restart made it forget")
+	}
+
+	w.stop(i)
+	w.wipe(i)
+	w.heal()
+	w.start(i)
+	w.settled(4)
+	if _, self = w.running(i); self.Draining() {
+		t.Error("it is back with an empty volume, and takes no messages")
+	}
+}
+
+// MEM-11: the refusal of a heartbeat counts too, until the leader takes one again.
+func TestMEM11RefusedHeartbeatHoldsUntilOneIsTaken(t *testing.T) {
+	t.Parallel()
+	w := formed(t, 3, 3)
+	i := w.follower()
+	id := w.nodes[i].id
+	w.propose(catalog.RemoveMember{ID: id})
+	w.eventually(func() bool { return w.logged(i, "member heartbeat refused") > 0 }, "it to be told")
+	_, self := w.running(i)
+	if !self.Draining() {
+		t.Fatal("it was told that it is removed, and takes messages")
+	}
+	w.propose(catalog.ReadmitMember{ID: id})
+	w.eventually(func() bool { return !self.Draining() }, "it to take messages again")
+	w.stop(i)
+	w.cutOff(i)
+	w.start(i)
+	if _, self = w.running(i); self.Draining() {
+		t.Error("a restart brought the removal back")
+	}
+}
+
+// MEM-11: what a node accepts before it is told is at risk, so it does not wait with the question.
+func TestMEM11VoterWithoutALeaderAsksAtOnce(t *testing.T) {
+	t.Parallel()
+	w := formed(t, 3, 3)
+	i := w.follower()
+	_, self := w.running(i)
+	must(t, self.Close()) // the test takes the steps of its loop
+	w.cutOff(i)
+	w.eventually(func() bool { s, _ := self.join.raftState(); return s == leaderless }, "it to lose its leader")
+	sent := len(w.joins(i))
+	(&joining{m: self, client: self.join.client}).step(t.Context())
+	if len(w.joins(i)) == sent {
+		t.Error("it did not ask")
+	}
+}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/partition"
@@ -44,7 +43,7 @@ func (b *Broker) Commit(ctx context.Context, name string, p int, recs []model.Re
 	if b.opts.Replicas != nil {
 		b.opts.Replicas.Working()
 	}
-	err = b.with(name, p, true, func(_ *topic, pt *partition.Partition) error {
+	err = b.with(name, p, func(_ *topic, pt *partition.Partition) error {
 		first, err = pt.Commit(ctx, recs)
 		return err
 	})
@@ -55,25 +54,22 @@ func (b *Broker) Commit(ctx context.Context, name string, p int, recs []model.Re
 // of this node does not have, as far as they were committed since a time (Unix ms); see
 // partition.Partition.Find.
 func (b *Broker) Find(ctx context.Context, name string, p int, sources []model.Source, since int64) (offsets []int64, err error) {
-	err = b.with(name, p, false, func(_ *topic, pt *partition.Partition) error {
+	err = b.with(name, p, func(_ *topic, pt *partition.Partition) error { // also one without records remembers it
 		offsets, err = pt.Find(ctx, sources, since)
 		return err
 	})
-	if errors.Is(err, errNotOpened) {
-		return slices.Repeat([]int64{-1}, len(sources)), nil
-	}
 	return offsets, err
 }
 
 // with calls f for an open partition that this node owns, and again where its log was closed
 // under it.
-func (b *Broker) with(name string, p int, create bool, f func(*topic, *partition.Partition) error) error {
+func (b *Broker) with(name string, p int, f func(*topic, *partition.Partition) error) error {
 	for range resolveTriesMax {
 		t, v, err := b.lookup(name)
 		if err != nil {
 			return err
 		}
-		pt, err := b.get(t, v, p, create)
+		pt, err := b.get(t, v, p, true)
 		if err == nil {
 			err = f(t, pt)
 		}

@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -347,5 +348,19 @@ func TestPumpTopsUpABatch(t *testing.T) {
 	p := receive(t, ch)
 	if got := payloads(p.ds); !slices.Equal(got, []string{"a", "b", "c"}) {
 		t.Fatalf("batch %v, %v", got, p.err)
+	}
+}
+
+func TestDSP9PartitionWithoutRecordsRemembersASearch(t *testing.T) {
+	r := newRig(t)
+	r.create(view("orders", 1))
+	m := []model.Record{{Payload: []byte("m"), Source: model.NumberSource(7, 1)}}
+	if at, err := r.b.Find(t.Context(), "orders", 0, []model.Source{m[0].Source}, 1); err != nil || at[0] != model.NotStored {
+		t.Fatal(at, err)
+	}
+	for _, want := range []error{nil, model.ErrRepeated} {
+		if _, err := r.b.Commit(t.Context(), "orders", 0, m); !errors.Is(err, want) {
+			t.Errorf("got %v, want %v", err, want)
+		}
 	}
 }

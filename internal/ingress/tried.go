@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/binary"
+	"errors"
 	"sync/atomic"
 
 	"github.com/narad-mq/narad/internal/model"
@@ -29,18 +30,25 @@ func (s *scheduler) mayBeStored(r *record) bool { return r.tried || r.Source.Ori
 
 // commit stores the records of a flight, but for those that an earlier try has stored.
 func (f *flight) commit(ctx context.Context, r *result) {
-	topic, partition := f.from.topic.name, int(f.at.partition)
 	if f.since == 0 {
-		r.first, r.err = f.to.Commit(ctx, topic, partition, f.recs)
+		r.first, r.err = f.to.Commit(ctx, f.from.topic.name, int(f.at.partition), f.recs)
 		return
 	}
+	if f.commitRest(ctx, r); errors.Is(r.err, model.ErrRepeated) {
+		// An earlier try came after the search. As a failure it would send the records to another partition too.
+		f.commitRest(ctx, r)
+	}
+}
+
+// commitRest asks the owner what it has, and stores the other records.
+func (f *flight) commitRest(ctx context.Context, r *result) {
+	topic, partition := f.from.topic.name, int(f.at.partition)
 	sources := make([]model.Source, len(f.recs))
 	for i := range f.recs {
 		sources[i] = f.recs[i].Source
 	}
 	offsets, err := f.to.Find(ctx, topic, partition, sources, f.since)
-	if err != nil {
-		r.err = err
+	if r.err = err; err != nil {
 		return
 	}
 	recs := make([]model.Record, 0, len(f.recs))

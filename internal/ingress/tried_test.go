@@ -105,3 +105,30 @@ func TestDSP9LostAnswersStoreNothingTwice(t *testing.T) {
 		}
 	})
 }
+
+// The direct commit is given up. It arrives between the search and the next try, which the partition refuses.
+func TestDSP9RecordWhoseEarlierTryComesLateGoesToNoOtherPartition(t *testing.T) {
+	w := newWorld()
+	w.withCopies("t", 3, 3)
+	n, tries := w.node(self), 0
+	n.refuse = func(_ string, p int, recs []model.Record) error {
+		if p != 0 {
+			return nil
+		}
+		switch tries++; tries {
+		case 1:
+			return errInjected
+		case 2:
+			n.set(func(n *node) { n.logs["t/0"] = append(n.logs["t/0"], recs...) })
+			return model.ErrRepeated
+		}
+		return nil
+	}
+	run(t, w, func(t *testing.T, in *Ingress) {
+		o := commitLater(t.Context(), in, "t", Message{Payload: text("m"), Partition: 0})
+		after(20 * time.Second)
+		if stored := w.all()["m"]; stored != 1 || o.err != nil {
+			t.Errorf("stored %d times: %v", stored, o.err)
+		}
+	})
+}

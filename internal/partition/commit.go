@@ -63,9 +63,8 @@ func (p *Partition) cycle(run []*batch) {
 	began := p.clk.Now()
 	now := began.UnixMilli()
 	var withKey map[model.Source]bool // names of what this run commits; nil = none has one
-	streams := p.streams.unlessExpired(began)
-	p.streams = nil // until the run is stored: after a failure only the log knows
-	p.sought = p.sought.unlessExpired(began)
+	streams, sought := p.streams.unlessExpired(began), p.sought.unlessExpired(began)
+	p.streams, p.sought = nil, nil // until the run is stored: after a failure only the log knows
 	for _, b := range run {
 		b.err = err
 		if b.err == nil {
@@ -81,8 +80,8 @@ func (p *Partition) cycle(run []*batch) {
 			b.recs, b.err = streams.admit(b.recs)
 			p.counters.Repeats.Add(float64(sent - len(b.recs)))
 		}
-		if b.err == nil && p.sought != nil {
-			b.err = p.sought.admit(b)
+		if b.err == nil && sought != nil {
+			b.err = sought.admit(b)
 		}
 		if b.err != nil {
 			continue
@@ -100,8 +99,9 @@ func (p *Partition) cycle(run []*batch) {
 	if stored && streams != nil && len(streams.last) <= streamsMax {
 		p.streams = streams
 	}
-	if p.sought != nil {
-		p.sought.note(run, stored)
+	if sought != nil {
+		sought.note(run, stored)
+		p.sought = sought
 	}
 	if withKey != nil {
 		p.noteKeys(run, now)

@@ -2,6 +2,7 @@ package partition
 
 import (
 	"context"
+	"maps"
 	"time"
 
 	"github.com/narad-mq/narad/internal/model"
@@ -9,7 +10,7 @@ import (
 
 // Bounds of what a partition remembers of searches. Past them a commit that comes late is stored again.
 const (
-	soughtMax  = 1 << 13     // records
+	soughtMax  = 1 << 13     // records: the last so many at least, and twice as many at most
 	soughtKeep = time.Minute // after the last search: longer than a connection holds a request back
 )
 
@@ -20,8 +21,14 @@ const inRun = model.NotStored - 1
 // its way, and arrive after the search: so of all commits of such a record the first is stored, and the others are
 // refused (DSP-9). Guarded by the produce lock; nil = there are none.
 type sought struct {
-	at      map[model.Source]int64 // where each was stored since it was first searched for, or model.NotStored
+	records map[model.Source]soughtRecord
+	asked   int // records so far
 	expires time.Time
+}
+
+type soughtRecord struct {
+	offset int64 // where it was stored since it was first searched for, or model.NotStored
+	asked  int   // when it was last
 }
 
 // findSources is Find for sources without a key.
@@ -60,27 +67,36 @@ func (s *sought) unlessExpired(now time.Time) *sought {
 
 func (s *sought) offset(source model.Source) int64 {
 	if s != nil {
-		if at, ok := s.at[source]; ok {
-			return at
+		if r, ok := s.records[source]; ok {
+			return r.offset
 		}
 	}
 	return model.NotStored
 }
 
-// with adds the sources of a search, for which the older ones make room.
-func (s *sought) with(sources []model.Source, now time.Time) *sought {
-	sources = sources[:min(len(sources), soughtMax)]
-	next := s
-	if s == nil || len(s.at)+len(sources) > soughtMax {
-		next = &sought{at: make(map[model.Source]int64, len(sources))}
+// move changes the offset of a record, if it is one of these.
+func (s *sought) move(source model.Source, offset int64) {
+	if r, ok := s.records[source]; ok {
+		s.records[source] = soughtRecord{offset, r.asked}
 	}
-	for _, source := range sources {
+}
+
+// with adds the sources of a search, for which the oldest make room.
+func (s *sought) with(sources []model.Source, now time.Time) *sought {
+	if s == nil {
+		s = &sought{records: map[model.Source]soughtRecord{}}
+	}
+	for _, source := range sources[:min(len(sources), soughtMax)] {
 		if source != (model.Source{}) {
-			next.at[source] = s.offset(source)
+			s.asked++
+			s.records[source] = soughtRecord{s.offset(source), s.asked}
 		}
 	}
-	next.expires = now.Add(soughtKeep)
-	return next
+	if len(s.records) > 2*soughtMax { // seldom, for it goes through all
+		maps.DeleteFunc(s.records, func(_ model.Source, r soughtRecord) bool { return r.asked <= s.asked-soughtMax })
+	}
+	s.expires = now.Add(soughtKeep)
+	return s
 }
 
 // admit takes a batch into the running cycle, unless a record of it is stored, or in that already.
@@ -91,9 +107,7 @@ func (s *sought) admit(b *batch) error {
 		}
 	}
 	for i := range b.recs {
-		if _, ok := s.at[b.recs[i].Source]; ok {
-			s.at[b.recs[i].Source] = inRun
-		}
+		s.move(b.recs[i].Source, inRun)
 	}
 	return nil
 }
@@ -107,11 +121,11 @@ func (s *sought) note(run []*batch, stored bool) {
 		}
 		for i := range b.recs {
 			switch source := b.recs[i].Source; {
-			case s.at[source] != inRun:
+			case s.offset(source) != inRun:
 			case stored:
-				s.at[source] = b.first + int64(i)
+				s.move(source, b.first+int64(i))
 			default:
-				s.at[source] = model.NotStored
+				s.move(source, model.NotStored)
 			}
 		}
 	}

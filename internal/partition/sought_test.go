@@ -74,12 +74,16 @@ func TestDSP9SearchesAreRememberedWithinBounds(t *testing.T) {
 		later int // records that are searched for after it
 		after time.Duration
 		want  error
-	}{{soughtMax - 1, soughtKeep, model.ErrRepeated}, {soughtMax, 0, nil}, {0, soughtKeep + 1, nil}} {
+	}{{soughtMax - 1, soughtKeep, model.ErrRepeated}, {2 * soughtMax, 0, nil}, {0, soughtKeep + 1, nil}} {
 		r := newRig(t)
+		r.search(-2*soughtMax, -soughtMax)
+		r.search(-soughtMax, -soughtMax/2)
 		r.search(1, 2)
 		_, err := r.Commit(t.Context(), numbered(1))
 		wantErr(t, err, nil)
-		r.search(2, 2+tc.later)
+		for first := 2; first < 2+tc.later; first += soughtMax {
+			r.search(first, min(first+soughtMax, 2+tc.later))
+		}
 		r.clk.Advance(tc.after)
 		_, err = r.Commit(t.Context(), numbered(1))
 		wantErr(t, err, tc.want)

@@ -114,6 +114,8 @@ func (m *Membership) MayAdminister(ctx context.Context, caller access.Identity) 
 func (m *Membership) Departure(id string) (d Departure) {
 	most, topic := 0, "" // copies of a topic, and which that is
 	members := m.store.Members()
+	// One whose metadata stands still is alive on record, and to the planner it is dead.
+	able := slices.DeleteFunc(slices.Clone(members), func(r model.Member) bool { return m.store.Stands(r.ID) })
 	var waiting []model.PartitionKey
 	m.store.Range(func(v *model.TopicView) bool {
 		if v.Copies() > most && len(v.Owners) > 0 {
@@ -127,13 +129,13 @@ func (m *Membership) Departure(id string) (d Departure) {
 			} else if named {
 				d.Copies++
 			}
-			if named && stranded(s, members) {
+			if named && stranded(s, able) {
 				waiting = append(waiting, model.PartitionKey{Topic: v.Name, Partition: p})
 			}
 		}
 		return true
 	})
-	if n := receivers(members, id); n < most {
+	if n := receivers(able, id); n < most {
 		d.block(blockedReceivers, "%d members would be left that are alive and stay, and each partition of topic %q has %d copies", n, topic, most)
 	}
 	if r := m.record(id); r != nil && r.Status != model.MemberAlive && d.Led > 0 {

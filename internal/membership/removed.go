@@ -56,8 +56,9 @@ type removal struct {
 	backlog func() uint64 // see Options.Backlog
 	told    atomic.Bool
 
-	mu    sync.Mutex // held while told and the file change
-	noted bool       // this process has written the file, and counted what it holds
+	mu      sync.Mutex // held while told and the file change
+	counted bool       // this process has said what it holds
+	kept    bool       // and has the word on its disk
 }
 
 // recallRemoval finds what an earlier process was told. A file that cannot be read is no word.
@@ -78,22 +79,23 @@ func (m *Membership) noteRemoved() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.told.Store(true) // first: no message is taken that the count lacks
-	if r.noted {
+	if r.kept {
 		return
 	}
-	r.noted = true
-	if r.backlog != nil {
+	if !r.counted && r.backlog != nil {
 		if n := r.backlog(); n > 0 {
 			m.log.Error("this node was removed from its cluster, and holds accepted messages: it hands them to a member; "+
 				"keep it running until narad_ingress_dispatch_backlog_records is 0", "messages", n)
 		}
 	}
-	if r.file == "" {
-		return
+	err := m.store.ForfeitVote()
+	if r.file != "" {
+		err = errors.Join(err, disk.WriteFileAtomic(r.fs, r.file, nil))
 	}
-	if err := disk.WriteFileAtomic(r.fs, r.file, nil); err != nil {
+	if err != nil && !r.counted {
 		m.log.Error("cannot note that this node was removed: after a restart it takes messages until it is told again", "err", err)
 	}
+	r.counted, r.kept = true, err == nil
 }
 
 // noteMember ends a removal, since a leader has taken a heartbeat: the id was readmitted, or the
@@ -103,12 +105,12 @@ func (m *Membership) noteMember() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.told.Store(false)
-	r.noted = false
-	if r.file == "" {
-		return
+	r.counted, r.kept = false, false
+	err := m.store.KeepVote()
+	if err == nil && r.file != "" {
+		err = r.fs.Remove(r.file) // not synced: should it come back, the first heartbeat removes it again
 	}
-	// Not synced: should it come back, the first heartbeat removes it again.
-	if err := r.fs.Remove(r.file); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		m.log.Warn("cannot remove the note that this node was removed", "err", err)
 	}
 }

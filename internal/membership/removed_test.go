@@ -66,6 +66,9 @@ func TestMEM11NodeRemovedWhileAwayTakesNoMessages(t *testing.T) {
 	if _, self = w.running(i); !self.Draining() {
 		t.Fatal("a restart made it forget")
 	}
+	if self.store.Votes() {
+		t.Error("it would vote for an id that may have come back with another volume (MEM-5)")
+	}
 
 	w.stop(i)
 	w.wipe(i)
@@ -96,6 +99,28 @@ func TestMEM11RefusedHeartbeatHoldsUntilOneIsTaken(t *testing.T) {
 	w.start(i)
 	if _, self = w.running(i); self.Draining() {
 		t.Error("a restart brought the removal back")
+	}
+	if !self.store.Votes() {
+		t.Error("it has lost its vote")
+	}
+}
+
+// MEM-11: the node is told again and again, so a disk that refuses once does not make it forget.
+func TestMEM11RemovalIsNotedAgainWhereThatFailed(t *testing.T) {
+	t.Parallel()
+	w := formed(t, 3, 3)
+	_, self := w.running(0)
+	must(t, self.Close()) // the test tells it
+	file := self.removal.file
+	self.removal.file += "/no/such/directory"
+	self.noteRemoved()
+	self.removal.file = file
+	self.noteRemoved()
+	w.stop(0)
+	w.cutOff(0)
+	w.start(0)
+	if _, self = w.running(0); !self.Draining() {
+		t.Error("it was told twice, and takes messages after a restart")
 	}
 }
 

@@ -113,6 +113,18 @@ func (s *Store) allowVote() error {
 	return s.raft.ReloadConfig(conf)
 }
 
+// ForfeitVote has this volume start without a vote from now on, until it has caught up with a leader. It is for one
+// that was removed: its id may come back with another volume, and agree to what this one never saw.
+func (s *Store) ForfeitVote() error { return s.logs.SetUint64(keyVotes, markNo) }
+
+// KeepVote undoes that for a node that has voted all the time.
+func (s *Store) KeepVote() error {
+	if !s.transport.MayVote() {
+		return nil
+	}
+	return s.logs.SetUint64(keyVotes, s.self.mark())
+}
+
 // complete reports whether a replica that is current may vote, and lets it. Of a leader that
 // led all the time it has whatever was committed; of a new one whatever came before its
 // term, once it has an entry of that term.

@@ -114,8 +114,7 @@ func (m *Membership) MayAdminister(ctx context.Context, caller access.Identity) 
 func (m *Membership) Departure(id string) (d Departure) {
 	most, topic := 0, "" // copies of a topic, and which that is
 	members := m.store.Members()
-	// One whose metadata stands still is alive on record, and to the planner it is dead.
-	able := slices.DeleteFunc(slices.Clone(members), func(r model.Member) bool { return m.store.Stands(r.ID) })
+	leaders := map[string]bool{} // of its partitions
 	var waiting []model.PartitionKey
 	m.store.Range(func(v *model.TopicView) bool {
 		if v.Copies() > most && len(v.Owners) > 0 {
@@ -129,13 +128,16 @@ func (m *Membership) Departure(id string) (d Departure) {
 			} else if named {
 				d.Copies++
 			}
-			if named && stranded(s, able) {
+			if named || owner == id {
+				leaders[owner] = true
+			}
+			if named && stranded(s, members) {
 				waiting = append(waiting, model.PartitionKey{Topic: v.Name, Partition: p})
 			}
 		}
 		return true
 	})
-	if n := receivers(able, id); n < most {
+	if n := receivers(members, id); n < most {
 		d.block(blockedReceivers, "%d members would be left that are alive and stay, and each partition of topic %q has %d copies", n, topic, most)
 	}
 	if r := m.record(id); r != nil && r.Status != model.MemberAlive && d.Led > 0 {
@@ -146,11 +148,26 @@ func (m *Membership) Departure(id string) (d Departure) {
 		d.block(blockedOwner, "%d of its partitions, first %s, cannot move, for each copy that may lead is dead or gone with its volume: bring one back, "+
 			"or give up what only they had with 'narad cluster partitions recover %s %d --from NODE --accept-loss'", len(waiting), first, first.Topic, first.Partition)
 	}
+	if r := m.record(id); r != nil && r.Draining && !d.free() && d.Blocked == nil {
+		d.judgeStanding(members, id, leaders, max(most, 1), m.store.Stands)
+	}
 	servers := m.store.Servers()
 	if s := find(servers, id); s != nil && s.Voter {
 		d.judgeVoters(servers, members, id)
 	}
 	return d
+}
+
+// judgeStanding names the members that a drain waits for because their metadata stands still: they are alive on record,
+// and the planner moves nothing from or to them. Only the leader knows who they are.
+func (d *Departure) judgeStanding(members []model.Member, id string, leaders map[string]bool, copies int, stands func(id string) bool) {
+	able := slices.DeleteFunc(slices.Clone(members), func(r model.Member) bool { return stands(r.ID) })
+	for _, r := range members {
+		if stands(r.ID) && (leaders[r.ID] || r.ID != id && r.Receives() && receivers(able, id) < copies) {
+			d.block(blockedStatus, "partitions wait for member %q, whose metadata stands still: see its log, and mend its disk", r.ID)
+			return
+		}
+	}
 }
 
 // stranded reports whether nobody can lead a partition, so that the planner leaves it alone. One

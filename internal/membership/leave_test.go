@@ -276,3 +276,21 @@ func TestDM9MoveWhoseOnlyVolumeIsGoneIsNamed(t *testing.T) {
 		w.wantStranded(id)
 	}
 }
+
+func TestDM9MemberWhoseMetadataStandsStillIsNamed(t *testing.T) {
+	var members []model.Member
+	for _, id := range []string{"leaves", "leads", "a", "b"} {
+		members = append(members, model.Member{ID: id, Status: model.MemberAlive, Draining: id == "leaves"})
+	}
+	for _, tc := range []struct {
+		stands, leader string
+		copies         int
+		named          bool
+	}{{"leaves", "leaves", 1, true}, {"leaves", "leads", 3, false}, {"leads", "leads", 2, true}, {"a", "leads", 3, true}, {"a", "leads", 2, false}} {
+		var d Departure
+		d.judgeStanding(members, "leaves", map[string]bool{tc.leader: true}, tc.copies, func(id string) bool { return id == tc.stands })
+		if named := len(d.Blocked) == 1 && strings.Contains(d.Blocked[0].Message, `"`+tc.stands+`"`); named != tc.named {
+			t.Errorf("%+v: %+v", tc, d.Blocked)
+		}
+	}
+}

@@ -91,8 +91,8 @@ func (s *Store) Answered(server Server, since time.Time) bool {
 // on.
 func (s *Store) LastAnswer(id string) time.Time { return s.transport.LastAnswer(id) }
 
-// Stands reports whether a server answers the heartbeats of this node with a replica that has stood still for 10 s.
-func (s *Store) Stands(id string) bool { return s.transport.Stands(id) }
+// Stands reports whether a server answers the heartbeats of this node, which leads, with a replica that has stood still for 10 s.
+func (s *Store) Stands(id string) bool { return s.IsLeader() && s.transport.Stands(id) }
 
 // AddNonvoter stages a server: it receives every entry and does not vote. One that
 // is in the configuration already keeps its vote and gets the address. A joiner of

@@ -22,6 +22,7 @@ import (
 	"github.com/narad-mq/narad/internal/position"
 	"github.com/narad-mq/narad/internal/replica"
 	"github.com/narad-mq/narad/internal/telemetry"
+	"github.com/narad-mq/narad/internal/workers"
 )
 
 // Topics is the local replica as the broker reads it, on hot paths too. Views are compared
@@ -92,7 +93,7 @@ type Broker struct {
 	ctx     context.Context // done when Close begins
 	stop    context.CancelFunc
 	workers sync.WaitGroup // they end with ctx
-	visits  sync.WaitGroup // they do too, but for those that wait for a disk
+	visits  workers.Group  // they do too, but for those that wait for a disk
 
 	halt atomic.Pointer[func(topic string, p int) (resume func())] // see HaltWith; nil = nobody reads beside logs
 
@@ -199,7 +200,7 @@ type closers struct {
 
 func (b *Broker) closeLogs() error {
 	c := closers{slots: make(chan struct{}, closersMax), open: map[string]struct{}{}}
-	c.running.Go(b.visits.Wait)
+	c.running.Go(b.visits.Close)
 	for _, e := range b.names.Range {
 		t := e.(*topic)
 		c.mu.Lock()

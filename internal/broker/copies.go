@@ -38,7 +38,9 @@ func (b *Broker) Copy(_ context.Context, steps []peer.CopyStep) []peer.CopyAnswe
 		for j := range s.Files {
 			s.Files[j].Data = bytes.Clone(s.Files[j].Data)
 		}
-		b.visits.Go(func() { made <- answer{i, b.copyStep(&s)} })
+		if !b.visits.Go(func() { made <- answer{i, b.copyStep(&s)} }) {
+			made <- answer{i, peer.CopyAnswer{Status: peer.CopyLeaving}}
+		}
 	}
 	limit := copyStepMax
 	if len(steps) == 1 && replica.HandsOver(&steps[0]) {

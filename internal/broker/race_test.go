@@ -12,6 +12,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/disktest"
 	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/peer"
 	"github.com/narad-mq/narad/internal/testutil"
 )
 
@@ -138,5 +139,24 @@ func TestPartitionsCanGrow(t *testing.T) {
 	r.commit("orders", 2, "a")
 	if p := receive(t, ch); len(p.ds) != 1 || p.ds[0].Partition != 2 {
 		t.Fatalf("%+v", p)
+	}
+}
+
+// Leaders on other nodes do not know that this one closes. The race detector judges, too.
+func TestStepsThatArriveDuringCloseAreRefused(t *testing.T) {
+	for range 50 {
+		r := newRig(t)
+		b := r.b
+		closed := make(chan error, 1)
+		go func() { closed <- b.Close() }()
+		for open := true; open; {
+			open = len(closed) == 0
+			if a := b.Copy(t.Context(), []peer.CopyStep{{Topic: "t"}}); a[0].Status == peer.CopyDone {
+				t.Fatalf("a step is answered with %+v", a[0])
+			}
+		}
+		if err := <-closed; err != nil {
+			t.Fatal(err)
+		}
 	}
 }

@@ -67,6 +67,7 @@ var floors = map[string]floor{
 	"internal/disk":      {level: 1},
 	"internal/rawjson":   {level: 1},
 	"internal/clock":     {level: 1},
+	"internal/workers":   {level: 1},
 	"internal/config":    {level: 1, also: []string{"internal/model"}},
 	"internal/telemetry": {level: 1, also: []string{"internal/clock"}},
 }

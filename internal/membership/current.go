@@ -47,7 +47,7 @@ func (m *Membership) Current(ctx context.Context) error {
 	case errors.Is(err, errAlone) && ctx.Err() == nil:
 		m.log.Warn("no majority of the cluster answers: this node goes on with the metadata it has")
 		isolation := contact.CutOff()
-		m.begin(func() { m.seek(isolation) })
+		m.workers.Go(func() { m.seek(isolation) })
 		return nil
 	case errors.Is(err, errAlone):
 		return ctx.Err()
@@ -74,7 +74,7 @@ func (m *Membership) CatchUpSoon(most time.Duration, done func()) {
 	if !m.spreading.soon.CompareAndSwap(false, true) {
 		return
 	}
-	m.begin(func() {
+	m.workers.Go(func() {
 		defer m.spreading.soon.Store(false)
 		for m.Current(m.ctx) != nil || !m.store.Contact().Follows(most) {
 			if !clock.Sleep(m.ctx, m.clock, catchUpPause) {

@@ -18,6 +18,7 @@ import (
 	"github.com/narad-mq/narad/internal/metastore"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
+	"github.com/narad-mq/narad/internal/workers"
 )
 
 // Self is this node as others know it.
@@ -84,17 +85,7 @@ type background struct {
 	ctx       context.Context
 	cancel    context.CancelFunc
 	startOnce sync.Once
-	mu        sync.Mutex // held where the context ends, and where something begins before that
-	wg        sync.WaitGroup
-}
-
-// begin runs f on a goroutine that Close waits for; not at all once it was called.
-func (b *background) begin(f func()) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.ctx.Err() == nil {
-		b.wg.Go(f)
-	}
+	workers   workers.Group
 }
 
 // New returns a membership that does nothing until Start, but serves others: Join,
@@ -125,11 +116,11 @@ func New(o Options) *Membership {
 // for this node's vote. Close ends them.
 func (m *Membership) Start() {
 	m.startOnce.Do(func() {
-		m.begin(m.beat)
-		m.begin(func() { m.every(m.seeOffAll) })
-		m.begin(m.catchUpAfterSilences)
+		m.workers.Go(m.beat)
+		m.workers.Go(func() { m.every(m.seeOffAll) })
+		m.workers.Go(m.catchUpAfterSilences)
 		if len(m.peers) > 0 {
-			m.begin(m.join.run)
+			m.workers.Go(m.join.run)
 		}
 	})
 }
@@ -149,10 +140,8 @@ func (m *Membership) refuse(err error) {
 // Close ends what Start began, and waits for it. It is idempotent. What is served goes
 // on until its callers leave.
 func (m *Membership) Close() error {
-	m.mu.Lock()
 	m.cancel()
-	m.mu.Unlock()
-	m.wg.Wait()
+	m.workers.Close()
 	return nil
 }
 

@@ -61,7 +61,7 @@ func (m *Membership) askAll(ctx context.Context) {
 			}
 			m.log.Debug("member did not show a change in time", "member", id, "err", err)
 			m.spreading.silent.Store(id, true)
-			m.begin(func() { m.askOn(id) })
+			m.workers.Go(func() { m.askOn(id) })
 		})
 	}
 	all.Wait()

@@ -196,7 +196,7 @@ func (s *Store) TransferLeadership(ctx context.Context) error {
 // cedeLeadership lets another voter lead, if this node does: its disk is full, and every change
 // of metadata would wait for it.
 func (s *Store) cedeLeadership() {
-	s.begin(&s.inflight, func() {
+	s.inflight.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), cedeTimeout)
 		defer cancel()
 		if err := s.TransferLeadership(ctx); err != nil {

@@ -132,9 +132,9 @@ func Open(ctx context.Context, o Options) (_ *Store, err error) {
 		return nil, errors.Join(err, s.stopRaft(), machine.Close())
 	}
 	s.warnOfAddress()
-	s.begin(&s.wg, machine.Notify)
-	s.begin(&s.wg, s.watch)
-	s.begin(&s.wg, s.awaitCurrent)
+	s.loops.Go(machine.Notify)
+	s.loops.Go(s.watch)
+	s.loops.Go(s.awaitCurrent)
 	return s, nil
 }
 

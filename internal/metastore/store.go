@@ -16,6 +16,7 @@ import (
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/raftnet"
+	"github.com/narad-mq/narad/internal/workers"
 )
 
 // Store is the metastore of one node. All methods are safe for concurrent use.
@@ -57,30 +58,11 @@ type ledTerm struct {
 
 // background holds the goroutines of a Store.
 type background struct {
-	mu       sync.Mutex // guards closed, and with it that nothing starts after it
-	closed   bool
-	wg       sync.WaitGroup // the notifier and the leadership watch
-	inflight sync.WaitGroup // waits on futures of Raft
+	loops    workers.Group // the notifier and the leadership watch
+	inflight workers.Group // waits on futures of Raft
 
 	closeOnce, raftOnce sync.Once
 	closeErr, raftErr   error
-}
-
-// begin starts f on a goroutine counted in g; false once closed.
-func (b *background) begin(g *sync.WaitGroup, f func()) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if !b.closed {
-		g.Go(f)
-	}
-	return !b.closed
-}
-
-// refuse lets nothing start any more.
-func (b *background) refuse() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.closed = true
 }
 
 // Propose commits a command on this node, as the leader, and returns once its replica
@@ -153,7 +135,7 @@ const (
 // What ask stores may be read only after nil.
 func (s *Store) await(ctx context.Context, ask func() raft.Future) error {
 	answered := make(chan error, 1)
-	if !s.begin(&s.inflight, func() { answered <- ask().Error() }) {
+	if !s.inflight.Go(func() { answered <- ask().Error() }) {
 		return fmt.Errorf("%w: %w", model.ErrUnavailable, model.ErrShuttingDown)
 	}
 	select {
@@ -189,7 +171,7 @@ func (s *Store) Close() error {
 	s.closeOnce.Do(func() {
 		close(s.quit)
 		err := s.stopRaft()
-		s.wg.Wait()
+		s.loops.Close()
 		if s.collector != nil {
 			s.self.Registry.Unregister(s.collector)
 		}
@@ -205,10 +187,11 @@ func (s *Store) Close() error {
 func (s *Store) stopRaft() error {
 	s.raftOnce.Do(func() {
 		defer close(s.down)
-		s.refuse()
 		switch {
 		case s.raft != nil:
-			s.drain()
+			if !clock.Within(s.clock, drainTimeout, s.inflight.Close) {
+				s.log.Error("metastore: raft did not answer what was in flight; shutting it down all the same")
+			}
 			stopped := s.raft.Shutdown()
 			s.transport.Disconnect()
 			s.raftErr = stopped.Error() // closes the transport too
@@ -217,16 +200,4 @@ func (s *Store) stopRaft() error {
 		}
 	})
 	return s.raftErr
-}
-
-func (s *Store) drain() {
-	drained := make(chan struct{})
-	go func() { s.inflight.Wait(); close(drained) }()
-	timer := s.clock.NewTimer(drainTimeout)
-	defer timer.Stop()
-	select {
-	case <-drained:
-	case <-timer.C():
-		s.log.Error("metastore: raft did not answer what was in flight; shutting it down all the same")
-	}
 }

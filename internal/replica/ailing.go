@@ -75,7 +75,7 @@ func (l *Leader) offer() {
 	l.refusal.offers++
 	l.n.warn.Warn(l.n.opts.Logger, "refused "+l.key.String(), "a disk refuses commits; another copy is offered the partition",
 		"topic", l.key.Topic, "partition", l.key.Partition, "to", to)
-	l.leaving = l.n.spawn(func() { l.handOver(l, to) })
+	l.leaving = l.n.workers.Go(func() { l.handOver(l, to) })
 }
 
 // Ails reports whether this node's disk has just refused a commit to a partition, or to open it. It is not handed back then:
@@ -99,7 +99,7 @@ func (n *Node) watch(l *Leader) {
 	defer a.mu.Unlock()
 	a.leaders[l] = struct{}{}
 	if !a.watching {
-		a.watching = n.spawn(n.watchDisk)
+		a.watching = n.workers.Go(n.watchDisk)
 	}
 }
 
@@ -170,7 +170,7 @@ func (o *Opening) Watch(n *Node, key model.PartitionKey, id model.Incarnation, s
 		cancel()
 		return
 	}
-	n.spawn(func() {
+	n.workers.Go(func() {
 		defer cancel()
 		defer o.cancel.CompareAndSwap(&cancel, nil)
 		patience := hungAfter << min(o.givenUp.Load(), patienceMax)

@@ -29,7 +29,7 @@ func (c *changes) add(n *Node, l *Leader) {
 	defer c.mu.Unlock()
 	c.waiting = append(c.waiting, l)
 	if !c.running {
-		c.running = n.spawn(func() { c.run(n) })
+		c.running = n.workers.Go(func() { c.run(n) })
 	}
 }
 

@@ -162,7 +162,7 @@ func (l *Leader) giveWay(f *follower) bool {
 				return true
 			}
 			l.gaveWay = true
-			l.leaving = l.n.spawn(func() { l.handOver(l, id) })
+			l.leaving = l.n.workers.Go(func() { l.handOver(l, id) })
 			return l.leaving
 		}
 	}
@@ -302,7 +302,7 @@ func (l *Leader) resume(f *follower) {
 		f.kick()
 		l.mu.Unlock()
 	}
-	l.n.spawn(func() {
+	l.n.workers.Go(func() {
 		clock.Sleep(l.n.ctx, l.n.opts.Clock, retryMax)
 		l.mu.Lock()
 		defer l.mu.Unlock()

@@ -253,7 +253,7 @@ func (l *Leader) decide() {
 	case !ok && !l.hidesUse():
 	case next.Leader != l.lead.Set.Leader:
 		if !l.leaving {
-			l.leaving = l.n.spawn(func() { l.handOver(l, next.Leader) })
+			l.leaving = l.n.workers.Go(func() { l.handOver(l, next.Leader) })
 		}
 	default:
 		for _, v := range next.InSync {
@@ -330,7 +330,7 @@ func (l *Leader) Touched() {
 	if l.soon.Load() || !l.soon.CompareAndSwap(false, true) {
 		return
 	}
-	l.n.spawn(func() {
+	l.n.workers.Go(func() {
 		if clock.Sleep(l.n.ctx, l.n.opts.Clock, filesEvery) {
 			l.soon.Store(false) // first: what changes from here on is news again
 			l.mu.Lock()

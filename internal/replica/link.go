@@ -50,7 +50,7 @@ func (k *link) push(f *follower) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	q.waiting = append(q.waiting, f)
-	if q.running < most && k.n.spawn(func() { k.run(q) }) {
+	if q.running < most && k.n.workers.Go(func() { k.run(q) }) {
 		q.running++
 	}
 }
@@ -125,7 +125,7 @@ func (k *link) step(f *follower, until time.Time) (s peer.CopyStep, ok bool, err
 		err error
 	}
 	made, late := make(chan step), make(chan struct{})
-	if !k.n.spawn(func() {
+	if !k.n.workers.Go(func() {
 		var s step
 		s.CopyStep, s.err = read()
 		select {
@@ -146,7 +146,7 @@ func (k *link) step(f *follower, until time.Time) (s peer.CopyStep, ok bool, err
 		return s.CopyStep, s.err == nil, s.err
 	case <-timer.C():
 		close(late)
-		k.n.spawn(func() {
+		k.n.workers.Go(func() {
 			if clock.Sleep(k.n.ctx, k.n.opts.Clock, silentAfter) {
 				f.l.look() // its commits do not wait for ever: the copy is taken out, and may take over
 			}
@@ -195,7 +195,7 @@ func (k *link) send(batch []*follower) int {
 	well := true
 	for i, f := range whose {
 		if a := &answers[i]; a.Status == peer.CopyElsewhere && !f.l.endsAt(a.Place) {
-			k.n.spawn(func() { k.locate(f, a) })
+			k.n.workers.Go(func() { k.locate(f, a) })
 			well = false
 		} else if !k.goOn(f, a, nil) || a.Status != peer.CopyDone { // to say where it is, a disk need take nothing
 			well = false
@@ -291,7 +291,7 @@ func (k *link) rest(f *follower) {
 	}
 	k.pause = min(max(2*k.pause, retryMin), retryMax)
 	pause := k.pause
-	if !k.n.spawn(func() { k.wakeAfter(pause) }) {
+	if !k.n.workers.Go(func() { k.wakeAfter(pause) }) {
 		k.resting = nil
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
 	"github.com/narad-mq/narad/internal/telemetry"
+	"github.com/narad-mq/narad/internal/workers"
 )
 
 // LeadMax is how long a node leads partitions with copies without word from the Raft leader, which may
@@ -78,7 +79,7 @@ type Node struct {
 
 	ctx     context.Context // done from Close on
 	stop    context.CancelFunc
-	workers sync.WaitGroup
+	workers workers.Group
 }
 
 // New makes a node. It starts nothing: what runs, runs while there is something to send or to lead.
@@ -100,19 +101,8 @@ func New(o Options) *Node {
 // Close ends all that is sent and waits for it. Leaders are ended by who began them.
 func (n *Node) Close() error {
 	n.stop()
-	n.workers.Wait()
+	n.workers.Close()
 	return nil
-}
-
-// spawn runs f on a goroutine that Close waits for; false once it was called.
-func (n *Node) spawn(f func()) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if n.ctx.Err() != nil {
-		return false
-	}
-	n.workers.Go(f)
-	return true
 }
 
 // Working says that this node commits something.

@@ -66,7 +66,7 @@ func (l *Leader) refusedBy(node string) {
 		f.refusals = failures{}
 	}
 	if f.refusals.add(l.now(), f.link.backAt()); f.takesNoLead() {
-		l.n.spawn(func() {
+		l.n.workers.Go(func() {
 			if clock.Sleep(l.n.ctx, l.n.opts.Clock, stuckRetry) {
 				l.look()
 			}

@@ -415,7 +415,15 @@ func (l wire) handOn(ctx context.Context, records [][]byte) error {
 		if n == l.from || n.draining.Load() {
 			continue
 		}
-		if err = l.send(ctx, n.id, func(n *node) error { return n.in.TakeOn(ctx, records) }); err == nil {
+		if err = l.send(ctx, n.id, func(n *node) error {
+			n.w.mu.Lock()
+			in := n.in
+			n.w.mu.Unlock()
+			if in == nil {
+				return peer.ErrUnreached
+			}
+			return in.TakeOn(ctx, records)
+		}); err == nil {
 			return nil
 		}
 	}

@@ -402,6 +402,9 @@ func (c courier) Register(ctx context.Context, addr string, r peer.MemberReport)
 	if err != nil {
 		return err
 	}
+	// A sender that stops waits for its heartbeat. Else that could overtake a test's word that the sender is dead.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), beatTimeout)
+	defer cancel()
 	return m.Register(ctx, r)
 }
 

@@ -56,7 +56,8 @@ func benchVerb(r *remote, f *benchFlags, use loadgen.Workload, short, long strin
 	fl.IntVar(&f.size, "size", 1024, "payload size in bytes")
 	fl.IntVarP(&f.Connections, "connections", "c", 64, "requests in flight, each on its own connection")
 	fl.IntVarP(&f.Batch, "batch", "b", 1, "messages per request")
-	fl.DurationVarP(&f.Duration, "duration", "d", 10*time.Second, "how long to run")
+	f.Duration = 10 * time.Second
+	fl.VarP(durationFlag{&f.Duration}, "duration", "d", "how long to run")
 	fl.Float64Var(&f.Rate, "rate", 0, "messages per second over all connections (0 = as fast as possible)")
 	fl.IntVar(&f.Partitions, "partitions", 0, "partitions of the new topic (0 = server default)")
 	switch use {

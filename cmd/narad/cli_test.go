@@ -252,6 +252,19 @@ func TestUsageErrorsExit64(t *testing.T) {
 	}
 }
 
+func TestAFlagSaysWhatItTakes(t *testing.T) {
+	for flag, text := range map[string]string{
+		"--partitions=many":                  `"many" for "--partitions" flag: want a whole number\n`,
+		"--partitions=100000000000000000000": `want a whole number of fewer digits\n`,
+		"--json=maybe":                       `"maybe" for "--json" flag: want true or false\n`,
+	} {
+		code, _, errOut := cli(t, "", "topic", "create", "t", flag)
+		if code != exitUsage || !regexp.MustCompile(text).MatchString(errOut) {
+			t.Errorf("%s: exit code %d, %q", flag, code, errOut)
+		}
+	}
+}
+
 func TestAServerThatIsNotThere(t *testing.T) {
 	code, _, errOut := cli(t, "", "topic", "list", "-s", "http://127.0.0.1:1")
 	if code != exitFailure || !strings.Contains(errOut, "127.0.0.1:1") {

@@ -11,6 +11,8 @@ import (
 	"os"
 	"os/signal"
 	"runtime/debug"
+	"strconv"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -96,8 +98,18 @@ func newRoot(io stdio) *cobra.Command {
 	return root
 }
 
+// flagValues is what the parsers of flags take, whose own errors speak of Go.
+var flagValues = map[string]string{"ParseInt": "a whole number", "ParseFloat": "a number", "ParseBool": "true or false"}
+
 // flagError makes a wrong flag a usage error. After an unknown verb the mistake is the verb.
 func flagError(cmd *cobra.Command, err error) error {
+	if bad, ok := errors.AsType[*strconv.NumError](err); ok {
+		want := "want " + flagValues[bad.Func]
+		if errors.Is(bad, strconv.ErrRange) {
+			want += " of fewer digits"
+		}
+		err = errors.New(strings.TrimSuffix(err.Error(), bad.Error()) + want)
+	}
 	if cmd.HasSubCommands() {
 		err = cmp.Or(cmd.ValidateArgs(cmd.Flags().Args()), err)
 	}

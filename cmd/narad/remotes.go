@@ -34,10 +34,10 @@ func (f *remoteFlags) register(c *cobra.Command) {
 	flags.BoolVar(&f.passwordStdin, "remote-password-stdin", false, "read that user's password, 24 to 72 bytes, from the first line of standard input")
 	flags.StringVar(&f.caFile, "remote-ca-file", "", "PEM file of the CA that the remote is verified against, in place of the system's")
 	flags.IntVar(&l.MaxInFlight, "max-in-flight", 0, "batches under way from each node (at first 32)")
-	flags.DurationVar(&l.RequestTimeout, "request-timeout", 0, "time for one request (at first 30s)")
-	flags.DurationVar(&l.IdleConnTimeout, "idle-conn-timeout", 0, "how long an unused connection is kept (at first 30s)")
-	flags.DurationVar(&l.ConnMaxAge, "conn-max-age", 0, "age at which connections are replaced (at first 5m)")
-	flags.DurationVar(&l.CheckInterval, "check-interval", 0, "how often a link checks its target (at first 1m)")
+	durationVar(c, &l.RequestTimeout, "request-timeout", 0, "time for one request (at first 30s)")
+	durationVar(c, &l.IdleConnTimeout, "idle-conn-timeout", 0, "how long an unused connection is kept (at first 30s)")
+	durationVar(c, &l.ConnMaxAge, "conn-max-age", 0, "age at which connections are replaced (at first 5m)")
+	durationVar(c, &l.CheckInterval, "check-interval", 0, "how often a link checks its target (at first 1m)")
 	flags.StringVar(&l.Compression, "compression", "", "none or zstd (at first none)")
 }
 

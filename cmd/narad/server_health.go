@@ -60,7 +60,7 @@ func serverHealth(r *remote) *cobra.Command {
 	c.Flags().StringVar(&file, "config", "", "the node's JSON file")
 	c.Flags().String("addr", "", "the node's API listen address, if it was given as a flag")
 	c.Flags().BoolVar(&ready, "ready", false, "ask whether it can do its part (/readyz), not only whether it is alive (/healthz)")
-	c.Flags().DurationVar(&wait, "wait", 0, "ask again for this long")
+	durationVar(c, &wait, "wait", 0, "ask again for this long")
 	return c
 }
 

@@ -42,6 +42,7 @@ func (b *Broker) Retire(name string, id model.Incarnation) (stalePath string, er
 	if err != nil {
 		return "", err
 	}
+	defer b.roles.look(name) // the next life may have waited for this
 	t := b.lockEntry(name, id)
 	defer t.guard.Unlock()
 	if t.gone.Load() || !t.id.Differs(id) {

@@ -223,14 +223,15 @@ func (b *Broker) retention(t *topic) time.Duration {
 	return maxAge(v)
 }
 
-// forgetGone forgets the entry of a deleted topic once all its logs are closed.
+// forgetGone forgets the entry of a deleted topic once all its logs are closed. One that nobody could close any
+// more might still write, into the directory of the name's next life.
 func (b *Broker) forgetGone(t *topic) {
 	if !t.gone.Load() || !t.guard.TryLock() { // held across I/O: the next round will do
 		return
 	}
 	defer t.guard.Unlock()
 	for _, s := range t.all() {
-		if s.part.Load() != nil {
+		if s.part.Load() != nil || s.copy.Load() != nil {
 			return
 		}
 	}

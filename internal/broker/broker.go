@@ -162,7 +162,9 @@ func (b *Broker) Close() error {
 		b.ReleaseWaiters()
 		b.closed.Store(true)
 		b.stop()
-		b.workers.Wait()
+		if !clock.Within(b.opts.Clock, closeStallMax, b.workers.Wait) {
+			b.logger.Error("the upkeep of partitions waits for a disk that does not answer; they are closed without it")
+		}
 		for _, e := range b.names.Range {
 			for _, s := range e.(*topic).all() {
 				if pt := s.part.Load(); pt != nil {

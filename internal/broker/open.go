@@ -135,7 +135,10 @@ func (b *Broker) open(t *topic, s *slot, p int, create bool) (*partition.Partiti
 	if err != nil {
 		return nil, err
 	}
-	if err = b.rewindChildren(v, pt); err == nil {
+	if err = b.rewindChildren(v, pt); err == nil && b.closed.Load() {
+		err = model.ErrShuttingDown // no position is written any more, so what was handed over has to stay
+	}
+	if err == nil {
 		err = taken()
 	}
 	if set := v.SetOf(p); err == nil && set != nil {

@@ -7,7 +7,9 @@ import (
 	"fmt"
 	"iter"
 	"sync"
+	"time"
 
+	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/model"
 )
 
@@ -69,6 +71,9 @@ func (n *Node) starting() error {
 // Degraded names what is wrong and does not make the node not ready.
 func (n *Node) Degraded() []string { return n.store.Degraded() }
 
+// recoveryStopMax is how long a stop waits for the partition that is being recovered.
+const recoveryStopMax = 5 * time.Second
+
 // recoverOwned recovers the partitions this node owns. It may take as long as there is no
 // leader, so it runs behind the open routes: produces are accepted meanwhile, and the node is
 // not ready. A node without peers waits for it.
@@ -77,7 +82,12 @@ func (n *Node) recoverOwned(ctx context.Context) error {
 	done := make(chan struct{})
 	var watch sync.WaitGroup
 	watch.Go(func() { n.watchSecurity(work) })
-	n.stopRecovery = func() { cancel(); <-done; watch.Wait() }
+	n.stopRecovery = func() {
+		cancel()
+		if !clock.Within(n.clk, recoveryStopMax, func() { <-done; watch.Wait() }) {
+			n.log.Error("startup recovery waits for a disk that does not answer; it is left behind")
+		}
+	}
 	go func() {
 		defer close(done)
 		err := n.store.WaitReady(work)

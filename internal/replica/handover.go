@@ -219,9 +219,9 @@ func (l *Leader) successor(to string) (*follower, *model.ReplicaSet, error) {
 	}
 }
 
-// A successor that stood still for a moment catches up in the time of a few requests.
+// A successor that stood still for a moment catches up in the time of a few requests. The partition stands still meanwhile.
 const (
-	aloneTries = 10
+	aloneMax   = 200 * time.Millisecond
 	alonePause = 20 * time.Millisecond
 )
 
@@ -247,7 +247,7 @@ func (l *Leader) leaveTo(f *follower, set *model.ReplicaSet, queue *lease.State)
 		}
 	}
 	answers, err := f.link.askToTakeOver(s)
-	for try := 1; err == nil && answers[0].Status == peer.CopyAlone && try < aloneTries && clock.Sleep(l.n.ctx, l.n.opts.Clock, alonePause); try++ {
+	for until := l.now().Add(aloneMax); err == nil && answers[0].Status == peer.CopyAlone && l.now().Before(until) && clock.Sleep(l.n.ctx, l.n.opts.Clock, alonePause); {
 		answers, err = f.link.askToTakeOver(s)
 	}
 	if err != nil || answers[0].Status == peer.CopyUnable {

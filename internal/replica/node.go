@@ -2,6 +2,7 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -98,10 +99,15 @@ func New(o Options) *Node {
 	return n
 }
 
+// closeMax is how long Close waits: only what reads from a disk that hangs takes longer.
+const closeMax = 5 * time.Second
+
 // Close ends all that is sent and waits for it. Leaders are ended by who began them.
 func (n *Node) Close() error {
 	n.stop()
-	n.workers.Close()
+	if !clock.Within(n.opts.Clock, closeMax, n.workers.Close) {
+		return errors.New("the disk does not answer: reads for copies are left behind")
+	}
 	return nil
 }
 

@@ -134,9 +134,10 @@ func (j *joining) overdue(nonvoter bool) bool {
 // ask has the cluster asked once: the leader this node knows, the configured peers, and
 // the leaders it has learned of.
 func (j *joining) ask(ctx context.Context, s raftState) {
-	// Once anything has arrived here the declaration would be a lie that lifts a later
-	// tombstone.
-	req := j.m.self.request(j.m.self.Empty && j.m.store.Blank(), j.m.store.Report().EntryTypes)
+	// Once anything has arrived here the declaration would be a lie that lifts a later tombstone. The first
+	// entry has not: an initial member writes that itself, in this process or an earlier one, where no peer answers.
+	empty := j.m.store.Unfounded() && (j.m.self.Empty || !j.m.self.Topics)
+	req := j.m.self.request(empty, j.m.store.Report().EntryTypes)
 	var targets []string
 	if _, addr := j.m.Hint(); peer.Dialable(addr) {
 		targets = append(targets, addr)

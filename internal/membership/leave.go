@@ -260,6 +260,8 @@ func (m *Membership) emptied(ctx context.Context, r *model.Member) *Blocker {
 	case err != nil:
 		return &Blocker{blockedStatus, fmt.Sprintf(
 			"it does not answer, and may have messages that nobody else has (%v): bring it back, or give them up with --accept-loss", err)}
+	case !s.Draining && m.store.Stands(r.ID):
+		return &Blocker{blockedStatus, "it has not heard that it leaves, for its metadata stands still: see its log, and mend its disk"}
 	case !s.Draining || s.ProduceInFlight > 0 || s.DispatchBacklog > 0:
 		return &Blocker{waitsBacklog, fmt.Sprintf("it hands on %d messages and takes %d", s.DispatchBacklog, s.ProduceInFlight)}
 	}

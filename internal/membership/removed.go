@@ -88,6 +88,10 @@ func (m *Membership) noteRemoved() {
 				"keep it running until narad_ingress_dispatch_backlog_records is 0", "messages", n)
 		}
 	}
+	if n := m.store.OwnedPartitions(m.self.ID); !r.counted && n > 0 {
+		m.log.Error("this node was removed from its cluster while it led partitions: of those without copies, all that it "+
+			"stored, also while it was cut off, is only on this volume and is not handed on", "partitions", n)
+	}
 	err := m.store.ForfeitVote()
 	if r.file != "" {
 		err = errors.Join(err, disk.WriteFileAtomic(r.fs, r.file, nil))

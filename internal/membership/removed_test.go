@@ -139,3 +139,38 @@ func TestMEM11VoterWithoutALeaderAsksAtOnce(t *testing.T) {
 		t.Error("it did not ask")
 	}
 }
+
+// An initial member that hears from no peer at its start writes the first entry itself.
+func TestMEM5EmptyVolumeThatStartsAloneIsLetIn(t *testing.T) {
+	t.Parallel()
+	for _, starts := range []int{1, 2} {
+		w := formed(t, 4, 4)
+		i := w.follower()
+		id := w.nodes[i].id
+		must(t, w.decommission(id, false))
+		w.gone(id)
+		w.cutOff(i)
+		w.stop(i)
+		w.wipe(i)
+		for range starts {
+			w.stop(i)
+			w.start(i)
+		}
+		w.heal()
+		w.settled(4)
+	}
+}
+
+func TestMEM12RemovedNodeNamesWhatItLed(t *testing.T) {
+	t.Parallel()
+	w := formed(t, 3, 3)
+	i := w.follower()
+	create, _ := topicOn("t", nil, w.nodes[i].id)
+	w.propose(create)
+	store, self := w.running(i)
+	w.eventually(func() bool { return store.OwnedPartitions(w.nodes[i].id) == 1 }, "it to lead")
+	self.noteRemoved()
+	if w.logged(i, "is only on this volume and is not handed on") != 1 {
+		t.Error("nothing is said of its partition")
+	}
+}

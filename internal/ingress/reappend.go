@@ -147,6 +147,8 @@ func (s *scheduler) turned(r *result, now time.Time) {
 	f := r.flight
 	if f.move {
 		s.moving.busy = false
+	}
+	if f.move && !f.handOn { // a node that leaves has no producers to leave its disk to
 		s.moving.at = now.Add(restFactor * now.Sub(f.launched))
 	}
 	if r.err != nil {

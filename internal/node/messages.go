@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"path"
 	"runtime"
+	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/narad-mq/narad/internal/broker"
@@ -154,14 +156,22 @@ func (n *Node) openIngress(context.Context) (err error) {
 
 // handOn stores records of this node's WAL in that of a member that stays.
 func (n *Node) handOn(ctx context.Context, records [][]byte) error {
+	stay := slices.DeleteFunc(slices.Clone(n.store.Members()), func(m model.Member) bool {
+		return m.ID == n.cfg.Cluster.NodeID || !m.Receives()
+	})
+	return inTurn(ctx, &n.heir, stay, func(m model.Member) error { return n.peers.TakeOn(ctx, m.Addr, records) })
+}
+
+// inTurn asks members until one agrees. The turn goes on with each failure and outlasts the call, or
+// one that uses up all of its time would be the only one that is ever asked.
+func inTurn(ctx context.Context, turn *atomic.Uint64, members []model.Member, ask func(model.Member) error) error {
 	err := fmt.Errorf("%w: no other member takes messages", model.ErrUnavailable)
-	for _, m := range n.store.Members() {
-		if m.ID == n.cfg.Cluster.NodeID || !m.Receives() {
-			continue
-		}
-		if err = n.peers.TakeOn(ctx, m.Addr, records); err == nil {
+	first := turn.Load()
+	for at := first; at < first+uint64(len(members)) && ctx.Err() == nil; at++ {
+		if err = ask(members[at%uint64(len(members))]); err == nil {
 			return nil
 		}
+		turn.CompareAndSwap(at, at+1)
 	}
 	return err
 }

@@ -87,6 +87,8 @@ type Node struct {
 	backups    *backup.Service
 	poller     *telemetry.Poller // reads what a sick volume may hang on
 
+	heir atomic.Uint64 // whose turn it is, see handOn
+
 	recovered    atomic.Bool // this node serves the partitions it owns
 	stopRecovery func()      // and waits for it
 }

@@ -213,7 +213,7 @@ func (s *scheduler) landed(r *result, now time.Time) {
 			s.load.free = append(s.load.free, buffers{f.items[:0], f.recs[:0]})
 		}
 	} else {
-		s.moving.missed(f)
+		s.missed(f)
 		if o == refused {
 			d.again = now.Add(recheckEvery) // this node's replica is behind, or the owner's
 		}

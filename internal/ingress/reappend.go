@@ -23,7 +23,11 @@ type moving struct {
 
 // missed has records of a failed flight follow those that were appended again while it was under way.
 // Else the one that probes a dead owner, again and again, would keep the checkpoint where it is.
-func (m *moving) missed(f *flight) {
+func (s *scheduler) missed(f *flight) {
+	m := &s.moving
+	if s.leaving() { // no survey finds a record that is on such a flight whenever it looks
+		m.until = s.track.frontier
+	}
 	if f.items[0].seq < m.until && !slices.Contains(m.left, f.from) {
 		m.left = append(m.left, f.from)
 	}

@@ -332,3 +332,21 @@ func TestDrainingNodeHandsOnWhatWaits(t *testing.T) {
 		}
 	})
 }
+
+// The first try uses up all its time; the next does not wait for a multiple of that.
+func TestDSP10HandOnIsTriedAgainSoon(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.create("orders", "n1")
+		n0 := w.nodes[0]
+		w.nodes[1].stop()
+		w.setDead("n1", true)
+		accepted{}.produce(n0, "orders", ingress.Message{Payload: []byte("m"), Partition: ingress.AnyPartition})
+		w.link("n0", "n2", fault{silent: true})
+		n0.draining.Store(true)
+		pass(10 * time.Second)
+		w.link("n0", "n2", fault{})
+		if pass(30 * time.Second); n0.in.Backlog() != 0 {
+			t.Error("the record is not handed on")
+		}
+	})
+}

@@ -15,10 +15,11 @@ import (
 // and says whether the other one does.
 func (p *Partition) Freeze() (left *lease.State, thaw func(moved bool)) {
 	p.produce.Lock()
+	frozen, decided := context.WithTimeout(context.Background(), frozenMax)
 	s := p.queue.Load()
 	if s != nil {
 		s.mu.Lock()
-		s.frozen = make(chan struct{})
+		s.frozen = frozen
 		state := s.table.State(p.opts.Now())
 		left = &state
 		s.mu.Unlock()
@@ -27,16 +28,16 @@ func (p *Partition) Freeze() (left *lease.State, thaw func(moved bool)) {
 		if s != nil {
 			s.mu.Lock()
 			s.moved = moved
-			close(s.frozen)
 			s.frozen = nil
 			s.mu.Unlock()
 		}
+		decided()
 		p.produce.Unlock()
 		p.opts.Wake()
 	}
 }
 
-// frozenMax is how long a request waits for a hand-over: enough for one that is refused.
+// frozenMax is for how long from its beginning requests wait for a hand-over: enough for one that is refused.
 const frozenMax = 5 * time.Second
 
 var errUndecided = fmt.Errorf("%w: a hand-over of the partition is not decided yet", model.ErrUnavailable)
@@ -45,20 +46,19 @@ var errUndecided = fmt.Errorf("%w: a hand-over of the partition is not decided y
 // that is not decided, so it gives up with ctx, or after frozenMax.
 func (s *queue) lock(ctx context.Context) (waited bool, err error) {
 	s.mu.Lock()
-	if s.frozen == nil {
-		return false, nil
-	}
-	ctx, cancel := context.WithTimeoutCause(ctx, frozenMax, errUndecided)
-	defer cancel()
 	for s.frozen != nil {
 		decided := s.frozen
 		s.mu.Unlock()
 		select {
-		case <-decided:
+		case <-decided.Done():
 		case <-ctx.Done():
-			return true, context.Cause(ctx)
+			return true, ctx.Err()
 		}
 		s.mu.Lock()
+		if waited = true; s.frozen == decided {
+			s.mu.Unlock()
+			return true, errUndecided
+		}
 	}
-	return true, nil
+	return waited, nil
 }

@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"context"
 	"crypto/rand"
 	"math"
 	"sync"
@@ -19,8 +20,8 @@ type queue struct {
 	told  int64 // when Options.Due was told to call Expire; never = nobody was told
 	ended bool  // the committer is about to stop: nothing is settled any more
 
-	frozen chan struct{} // closed once it is known who goes on with the queue; nil = it is not in question
-	moved  bool          // another node does
+	frozen context.Context // done once it is known who goes on with the queue, or after frozenMax; nil = it is not in question
+	moved  bool            // another node does
 
 	tracked *position.Tracked // set before the queue is published
 	written func()            // called once the file shows a change

@@ -94,7 +94,7 @@ func TestRS9AckDoesNotWaitOutAnUndecidedHandOver(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {
 		w.copies()
 		n0 := w.nodes[0]
-		all := n0.leased(1)
+		all := n0.leased(3)
 		pass(2 * time.Second)
 		w.link("n0", metadata, fault{refuse: true})
 		w.wish(0, "n1", "n0", "n2")
@@ -102,9 +102,11 @@ func TestRS9AckDoesNotWaitOutAnUndecidedHandOver(t *testing.T) {
 		n0.adrift.Store(true)
 		time.AfterFunc(time.Minute, func() { n0.adrift.Store(false); w.link("n0", metadata, fault{}) })
 		began := time.Now()
-		err := n0.running().Settle(t.Context(), "t", all[0].Handle, model.Ack)
-		if took := time.Since(began); took > 5*time.Second || !errors.Is(err, model.ErrUnavailable) {
-			t.Errorf("answered after %v: %v", took, err)
+		for _, d := range all { // as those of a batch
+			err := n0.running().Settle(t.Context(), "t", d.Handle, model.Ack)
+			if took := time.Since(began); took > 5*time.Second || !errors.Is(err, model.ErrUnavailable) {
+				t.Errorf("answered after %v: %v", took, err)
+			}
 		}
 		pass(2 * time.Minute)
 	})

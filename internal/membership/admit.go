@@ -100,7 +100,7 @@ func (m *Membership) admit(ctx context.Context, r peer.JoinRequest) (peer.JoinAn
 	server := find(servers, r.ID)
 	record := m.record(r.ID)
 	switch {
-	case removed && !r.Empty:
+	case removed && (!r.Empty || !r.Cluster.IsZero()): // a directory that knows its cluster has only lost its metadata
 		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeRemoved, Reason: fmt.Sprintf(
 			"node %q was decommissioned and removed; it may come back with an empty data directory", r.ID)}, nil
 	case server == nil && !removed && record != nil && record.Draining:

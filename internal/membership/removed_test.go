@@ -174,3 +174,21 @@ func TestMEM12RemovedNodeNamesWhatItLed(t *testing.T) {
 		t.Error("nothing is said of its partition")
 	}
 }
+
+func TestMEM5HalfEmptyVolumeLiftsNoTombstone(t *testing.T) {
+	t.Parallel()
+	w := formed(t, 4, 4)
+	i := w.follower()
+	n := w.nodes[i]
+	must(t, w.decommission(n.id, false))
+	w.gone(n.id)
+	w.stop(i)
+	w.wipe(i) // the metastore's directory alone
+	n.topics, n.who.Cluster = true, w.store(w.leader()).Cluster()
+	w.start(i)
+	_, self := w.running(i)
+	w.eventually(self.Removed, "it to be refused")
+	if removed, err := w.store(w.leader()).Removed(n.id); !removed {
+		t.Errorf("the tombstone is lifted: %v", err)
+	}
+}

@@ -195,7 +195,9 @@ func (n *Node) Close() error {
 	closePart(&c, "stop asking other nodes", n.rpcClient)
 	closePart(&c, "close metastore", n.store) // last: everything above reads it
 	if n.unlock != nil {
-		c.do("release the data directory", n.unlock)
+		if len(c.errs) == 0 { // else something may still write there: the lock goes with the process
+			c.do("release the data directory", n.unlock)
+		}
 		n.log.Info("narad serve stopped")
 	}
 	return errors.Join(c.errs...)

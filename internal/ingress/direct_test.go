@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -43,13 +44,13 @@ func TestDirectCommitsAreShared(t *testing.T) {
 // Whatever becomes of a direct commit, the message is stored once, and whoever waits is told where;
 // those that wait behind one that hangs do not wait for long.
 func TestDirectCommitThatFailsIsMadeUpFor(t *testing.T) {
-	for name, ill := range map[string]func(n *node, losing *bool){
-		"refused": func(n *node, _ *bool) {
+	for name, ill := range map[string]func(n *node, losing *atomic.Bool){
+		"refused": func(n *node, _ *atomic.Bool) {
 			n.refuse = func(string, int, []model.Record) error { return errInjected }
 		},
-		"answer lost": func(_ *node, losing *bool) { *losing = true },
-		"hangs":       func(n *node, _ *bool) { n.block = takes(func(int) time.Duration { return 2 * time.Second }) },
-		"is full": func(n *node, _ *bool) {
+		"answer lost": func(_ *node, losing *atomic.Bool) { losing.Store(true) },
+		"hangs":       func(n *node, _ *atomic.Bool) { n.block = takes(func(int) time.Duration { return 2 * time.Second }) },
+		"is full": func(n *node, _ *atomic.Bool) {
 			n.refuse = func(_ string, _ int, recs []model.Record) error {
 				if recs[0].AcceptedAt == 0 {
 					return model.ErrDiskReserve
@@ -62,7 +63,7 @@ func TestDirectCommitThatFailsIsMadeUpFor(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				w := newWorld()
 				w.withCopies("t", 3)
-				losing := false
+				var losing atomic.Bool
 				o := w.options(disktest.NewSim(1), clock.Real())
 				o.Placement = lossy{w, &losing}
 				in := mustOpen(t, o)
@@ -73,7 +74,7 @@ func TestDirectCommitThatFailsIsMadeUpFor(t *testing.T) {
 					all = append(all, commitLater(t.Context(), in, "t", Message{Payload: text("m%d", i), Partition: 0}))
 				}
 				after(1500 * time.Millisecond)
-				losing = false
+				losing.Store(false)
 				w.node(self).set(func(n *node) { n.refuse, n.block = nil, nil })
 				after(10 * time.Second)
 				count := w.all()

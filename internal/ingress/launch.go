@@ -12,6 +12,11 @@ import (
 // launch returns the next flight to start, nil when none is due or no slot free.
 func (s *scheduler) launch(now time.Time) *flight {
 	for s.load.slots < slotsMax {
+		if s.leaving() { // first, or a record that goes from one failing partition to the next would never wait
+			if f := s.move(now); f != nil {
+				return s.started(f, now)
+			}
+		}
 		d := s.turn(now)
 		if d == nil {
 			return s.started(s.move(now), now)

@@ -72,7 +72,7 @@ func fetch(log *wal.Log, items []item) (got, rest []item, failed error) {
 		if bytes >= readBytes {
 			return got, items[i:], failed
 		}
-		one := item{seq: it.seq, n: 1, at: it.at, rec: it.rec}
+		one := item{seq: it.seq, n: 1, at: it.at, rec: it.rec, tried: it.tried}
 		if one.rec != nil {
 			one.bytes = it.bytes
 		} else {

@@ -3,6 +3,7 @@ package ingress
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,12 +17,12 @@ import (
 // for a while.
 type lossy struct {
 	*world
-	losing *bool
+	losing *atomic.Bool
 }
 
 type lossyOwner struct {
 	Owner
-	losing *bool
+	losing *atomic.Bool
 }
 
 func (l lossy) Owner(topic string, p int) (Owner, string, bool, error) {
@@ -31,14 +32,14 @@ func (l lossy) Owner(topic string, p int) (Owner, string, bool, error) {
 
 func (l lossyOwner) Commit(ctx context.Context, topic string, p int, recs []model.Record) (int64, error) {
 	first, err := l.Owner.Commit(ctx, topic, p, recs)
-	if *l.losing && topic == "t" && err == nil {
+	if l.losing.Load() && topic == "t" && err == nil {
 		return 0, errInjected
 	}
 	return first, err
 }
 
 func (l lossyOwner) Find(ctx context.Context, topic string, p int, sources []model.Source, since int64) ([]int64, error) {
-	if *l.losing && topic == "t" {
+	if l.losing.Load() && topic == "t" {
 		clock.Sleep(ctx, clock.Real(), 7*time.Millisecond)
 		return nil, errInjected
 	}
@@ -52,7 +53,7 @@ func TestDSP9LostAnswersStoreNothingTwice(t *testing.T) {
 		w := newWorld()
 		w.create("t", idA, 1) // no other partition to go to
 		w.create("other", idB, 1)
-		losing := false
+		var losing atomic.Bool
 		o := smallSegments(w.options(disktest.NewSim(1), clock.Real()))
 		o.Placement = lossy{w, &losing}
 		in := mustOpen(t, o)
@@ -65,11 +66,11 @@ func TestDSP9LostAnswersStoreNothingTwice(t *testing.T) {
 		}
 		say(3)
 		after(time.Second)
-		losing = true
+		losing.Store(true)
 		say(10)
 		first := commitLater(bg, in, "t", Message{Payload: text("waited for"), Partition: 0})
 		after(2 * time.Second)
-		losing = false
+		losing.Store(false)
 		say(10)
 		after(4 * time.Second)
 		if !first.over.Load() || first.err != nil {
@@ -78,7 +79,7 @@ func TestDSP9LostAnswersStoreNothingTwice(t *testing.T) {
 		if at := first.places[0]; string(w.node(self).logs["t/0"][at.Offset].Payload) != "waited for" {
 			t.Errorf("waited for the record at %+v", at)
 		}
-		losing = true
+		losing.Store(true)
 		say(20)
 		after(2 * time.Second)
 		others := 0
@@ -90,7 +91,7 @@ func TestDSP9LostAnswersStoreNothingTwice(t *testing.T) {
 			t.Error("nothing was appended to the WAL again")
 		}
 		mustClose(t, in)
-		losing = false
+		losing.Store(false)
 		in = mustOpen(t, o)
 		defer mustClose(t, in)
 		after(3 * time.Second)

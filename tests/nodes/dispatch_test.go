@@ -350,3 +350,68 @@ func TestDSP10HandOnIsTriedAgainSoon(t *testing.T) {
 		}
 	})
 }
+
+// Another node has taken the records on and delivered them, and this one never heard of it.
+func TestDSP9HandOnWithoutAnswerStoresNothingTwice(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.create("orders", "n1")
+		a, n0, n1 := accepted{}, w.nodes[0], w.nodes[1]
+		n1.stop()
+		w.setDead("n1", true)
+		for i := range 20 {
+			a.produce(n0, "orders", ingress.Message{Payload: []byte(text("m%03d", i)), Partition: ingress.AnyPartition})
+		}
+		pass(5 * time.Second)
+		w.link("n0", "n2", fault{lose: true})
+		n0.draining.Store(true)
+		for range 500 {
+			if pass(10 * time.Millisecond); w.nodes[2].in.Backlog() > 0 {
+				break
+			}
+		}
+		w.link("n0", "n2", fault{silent: true})
+		w.link("n0", "n1", fault{refuse: true})
+		n1.start()
+		w.setDead("n1", false)
+		pass(150 * time.Second) // longer than an owner remembers searches
+		w.link("n0", "n1", fault{})
+		w.link("n0", "n2", fault{})
+		pass(90 * time.Second)
+		if n := a.judge(w); n != 0 {
+			t.Errorf("%d records are stored twice", n)
+		}
+	})
+}
+
+// n0 hands on to n2 with an answer lost; its decommission is cancelled and it delivers; n2 leaves and hands back.
+func TestDSP9RecordsThatAreHandedBackAreStoredOnce(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.create("orders", "n1")
+		a, n0, n1, n2 := accepted{}, w.nodes[0], w.nodes[1], w.nodes[2]
+		n1.stop()
+		w.setDead("n1", true)
+		for i := range 9000 { // more than go with one that is asked for anyway
+			a.produce(n0, "orders", ingress.Message{Payload: []byte(text("m%03d", i)), Partition: 0})
+		}
+		pass(5 * time.Second)
+		w.link("n0", "n2", fault{lose: true})
+		n0.draining.Store(true)
+		for range 500 {
+			if pass(10 * time.Millisecond); n2.in.Backlog() > 0 {
+				break
+			}
+		}
+		pass(3 * time.Second)
+		n0.draining.Store(false)
+		w.link("n0", "n2", fault{})
+		w.link("n2", "n1", fault{refuse: true})
+		n1.start()
+		w.setDead("n1", false)
+		pass(150 * time.Second)
+		n2.draining.Store(true)
+		pass(time.Minute)
+		if n := a.judge(w); n != 0 {
+			t.Errorf("%d records are stored twice", n)
+		}
+	})
+}

@@ -12,7 +12,8 @@ import (
 // launch returns the next flight to start, nil when none is due or no slot free.
 func (s *scheduler) launch(now time.Time) *flight {
 	for s.load.slots < slotsMax {
-		if s.leaving() { // first, or a record that goes from one failing partition to the next would never wait
+		// First, or a record that goes from one failing partition to the next would never be found waiting.
+		if s.leaving() && !now.Before(s.moving.yields) {
 			if f := s.move(now); f != nil {
 				return s.started(f, now)
 			}

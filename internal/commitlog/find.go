@@ -10,26 +10,33 @@ import (
 
 // Bounds of a search.
 const (
-	findRecordsMax = 1 << 18 // records gone through from its time on
+	findRecordsMax = 1 << 18 // records gone through from its time on, and of the newest
 	findSlab       = 4096    // read at once
 )
 
 // Find answers the offsets of the records that came from sources, model.NotStored for each that is
 // not there. It goes through what was committed since a time (Unix milliseconds), findRecordsMax
 // records of it at most, and through what was in the skew before; what Walk passes over is not there.
+// The time is that of the oldest source, so it goes through as many of the newest records for the others.
 func (l *Log) Find(ctx context.Context, sources []model.Source, since int64, skew time.Duration) ([]int64, error) {
 	at := make(map[model.Source]int64, len(sources))
 	for _, s := range sources {
 		at[s] = model.NotStored
 	}
 	left := len(at)
-	err := l.Walk(ctx, l.Since(since-skew.Milliseconds()), min(l.HighWatermark(), l.Since(since)+findRecordsMax), func(r *Stored) bool {
+	note := func(r *Stored) bool {
 		if o, ok := at[r.Source]; ok && o < 0 && r.Source != (model.Source{}) {
 			at[r.Source] = r.Offset
 			left--
 		}
 		return left > 0
-	})
+	}
+	end := l.HighWatermark()
+	bound := min(end, l.Since(since)+findRecordsMax)
+	err := l.Walk(ctx, l.Since(since-skew.Milliseconds()), bound, note)
+	if err == nil && left > 0 {
+		err = l.Walk(ctx, max(bound, end-findRecordsMax), end, note)
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -55,18 +55,18 @@ func TestFind(t *testing.T) {
 	}
 }
 
-// A search ends after so many records.
-func TestFindAtItsBound(t *testing.T) {
+// A search goes through so many records from its time on, and so many of the newest.
+func TestDSP9FindAtItsBounds(t *testing.T) {
 	l := openTest(t, disktest.NewSim(1))
-	recs := make([]Record, findRecordsMax+1)
+	recs := make([]Record, 2*findRecordsMax+1)
 	for i := range recs {
 		recs[i].Source = model.Source{Origin: 1, Seq: uint64(i)}
 	}
 	if _, err := l.Commit(recs); err != nil {
 		t.Fatal(err)
 	}
-	got, err := l.Find(t.Context(), []model.Source{recs[findRecordsMax-1].Source, recs[findRecordsMax].Source}, 0, 0)
-	if want := []int64{findRecordsMax - 1, -1}; err != nil || !slices.Equal(got, want) {
+	got, err := l.Find(t.Context(), []model.Source{recs[findRecordsMax-1].Source, recs[findRecordsMax].Source, recs[findRecordsMax+1].Source}, 0, 0)
+	if want := []int64{findRecordsMax - 1, -1, findRecordsMax + 1}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("%v %v, want %v", got, err, want)
 	}
 }

@@ -3,6 +3,8 @@ package commitlog
 import (
 	"context"
 	"errors"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/narad-mq/narad/internal/model"
@@ -12,39 +14,80 @@ import (
 const (
 	findRecordsMax = 1 << 18 // records gone through from its time on, and of the newest
 	findSlab       = 4096    // read at once
+	searchesMax    = 8       // that were broken off, and are kept
 )
 
 // Find answers the offsets of the records that came from sources, model.NotStored for each that is
 // not there. It goes through what was committed since a time (Unix milliseconds), findRecordsMax
 // records of it at most, and through what was in the skew before; what Walk passes over is not there.
 // The time is that of the oldest source, so it goes through as many of the newest records for the others.
+// After an error the same question goes on where it was.
 func (l *Log) Find(ctx context.Context, sources []model.Source, since int64, skew time.Duration) ([]int64, error) {
-	at := make(map[model.Source]int64, len(sources))
-	for _, s := range sources {
-		at[s] = model.NotStored
-	}
-	left := len(at)
-	note := func(r *Stored) bool {
-		if o, ok := at[r.Source]; ok && o < 0 && r.Source != (model.Source{}) {
-			at[r.Source] = r.Offset
-			left--
-		}
-		return left > 0
-	}
+	s := l.searches.take(sources, since)
 	end := l.HighWatermark()
 	bound := min(end, l.Since(since)+findRecordsMax)
-	err := l.Walk(ctx, l.Since(since-skew.Milliseconds()), bound, note)
-	if err == nil && left > 0 {
-		err = l.Walk(ctx, max(bound, end-findRecordsMax), end, note)
+	err := l.Walk(ctx, max(s.next, l.Since(since-skew.Milliseconds())), bound, s.note)
+	if err == nil && s.left > 0 && len(sources) > 1 {
+		err = l.Walk(ctx, max(s.next, bound, end-findRecordsMax), end, s.note)
 	}
 	if err != nil {
+		l.searches.keep(s)
 		return nil, err
 	}
 	offsets := make([]int64, len(sources))
-	for i, s := range sources {
-		offsets[i] = at[s]
+	for i, source := range sources {
+		offsets[i] = s.at[source]
 	}
 	return offsets, nil
+}
+
+// search is how far a Find has come. What is committed does not change, so that holds for the next try.
+type search struct {
+	sources []model.Source
+	since   int64
+	at      map[model.Source]int64
+	left    int   // of at, not found yet
+	next    int64 // the first offset that it has not seen
+}
+
+func (s *search) note(r *Stored) (more bool) {
+	if o, ok := s.at[r.Source]; ok && o < 0 && r.Source != (model.Source{}) {
+		s.at[r.Source] = r.Offset
+		s.left--
+	}
+	s.next = r.Offset + 1
+	return s.left > 0
+}
+
+// searches are those that were broken off. One that takes longer than its asker waits would else never end.
+type searches struct {
+	mu   sync.Mutex
+	kept []*search // oldest first
+}
+
+// take is the search for a question: the one that was kept, or a new one.
+func (k *searches) take(sources []model.Source, since int64) *search {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for i, s := range k.kept {
+		if s.since == since && slices.Equal(s.sources, sources) {
+			k.kept = slices.Delete(k.kept, i, i+1)
+			return s
+		}
+	}
+	s := &search{sources: slices.Clone(sources), since: since, at: make(map[model.Source]int64, len(sources))}
+	for _, source := range sources {
+		s.at[source] = model.NotStored
+	}
+	s.left = len(s.at)
+	return s
+}
+
+func (k *searches) keep(s *search) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.kept = append(k.kept, s)
+	k.kept = slices.Delete(k.kept, 0, max(0, len(k.kept)-searchesMax))
 }
 
 // Walk calls f for the committed records from an offset up to another one, until it answers false. What

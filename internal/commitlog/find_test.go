@@ -87,3 +87,43 @@ func TestDSP9BurstBeforeARecordDoesNotHideIt(t *testing.T) {
 		t.Errorf("%v %v, want %v", got, err, want)
 	}
 }
+
+// impatient is an asker who is gone after one slab.
+type impatient struct {
+	context.Context
+	looks int
+}
+
+func (c *impatient) Err() error {
+	if c.looks++; c.looks > 1 {
+		return context.DeadlineExceeded
+	}
+	return nil
+}
+
+func TestDSP9SearchThatOutlastsItsAskerGoesOn(t *testing.T) {
+	l := openTest(t, disktest.NewSim(1))
+	recs := make([]Record, 2*findSlab)
+	for i := range recs {
+		recs[i].Source = model.Source{Origin: 1, Seq: uint64(i)}
+	}
+	if _, err := l.Commit(recs); err != nil {
+		t.Fatal(err)
+	}
+	find := func(i int) ([]int64, error) {
+		return l.Find(&impatient{Context: t.Context()}, []model.Source{recs[i].Source, recs[findSlab].Source, {Origin: 2}}, 0, 0)
+	}
+	for i := range searchesMax + 1 {
+		if got, err := find(i); err == nil {
+			t.Fatalf("%v at the first try", got)
+		}
+	}
+	for i := 1; i <= searchesMax; i++ {
+		if got, err := find(i); err != nil || !slices.Equal(got, []int64{int64(i), findSlab, model.NotStored}) {
+			t.Errorf("search %d at the second try: %v, %v", i, got, err)
+		}
+	}
+	if _, err := find(0); err == nil {
+		t.Errorf("more than %d searches are kept", searchesMax)
+	}
+}

@@ -20,14 +20,14 @@ const (
 // Find answers the offsets of the records that came from sources, model.NotStored for each that is
 // not there. It goes through what was committed since a time (Unix milliseconds), findRecordsMax
 // records of it at most, and through what was in the skew before; what Walk passes over is not there.
-// The time is that of the oldest source, so it goes through as many of the newest records for the others.
+// A source may be much younger than that time, so it goes through as many of the newest records too.
 // After an error the same question goes on where it was.
 func (l *Log) Find(ctx context.Context, sources []model.Source, since int64, skew time.Duration) ([]int64, error) {
 	s := l.searches.take(sources, since)
 	end := l.HighWatermark()
 	bound := min(end, l.Since(since)+findRecordsMax)
 	err := l.Walk(ctx, max(s.next, l.Since(since-skew.Milliseconds())), bound, s.note)
-	if err == nil && s.left > 0 && len(sources) > 1 {
+	if err == nil && s.left > 0 {
 		err = l.Walk(ctx, max(s.next, bound, end-findRecordsMax), end, s.note)
 	}
 	if err != nil {

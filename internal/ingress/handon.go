@@ -16,6 +16,7 @@ func (d *dispatcher) passOn(items []item) error {
 	var records [][]byte
 	for _, it := range items {
 		if it.rec != nil {
+			it.rec.tried = true // where the answer is lost both nodes have it, and either may deliver it first
 			records = append(records, it.rec.AppendTo(nil))
 		}
 	}

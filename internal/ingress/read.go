@@ -25,11 +25,6 @@ func (d *dispatcher) read(r *result) {
 	if f.again {
 		r.got, r.damaged = d.setAside(r.got)
 	}
-	for _, it := range r.got {
-		if f.move && it.rec != nil {
-			it.rec.tried = true // an append that fails may leave it in both places, and either be delivered first
-		}
-	}
 	switch {
 	case f.handOn:
 		r.err = d.passOn(r.got)

@@ -12,14 +12,15 @@ import (
 
 // moving is the work of appending again.
 type moving struct {
-	every  int64          // bytes accepted between two times, besides twice what waits
-	until  uint64         // records accepted before this seq are appended again
-	left   []*destination // that still have such
-	busy   bool
-	at     time.Time // not before
-	yields time.Time // until when commits go first, since a hand-on failed: a partition may take its records
-	taken  int64     // bytes taken from the WAL since the last time
-	runs   int       // as many waited in the WAL after the last time
+	every   int64          // bytes accepted between two times, besides twice what waits
+	until   uint64         // records accepted before this seq are appended again
+	left    []*destination // that still have such
+	busy    bool
+	at      time.Time // not before
+	doubted int64     // accept time of the newest record whose append failed, and may have left a copy; Unix ms
+	yields  time.Time // until when commits go first, since a hand-on failed: a partition may take its records
+	taken   int64     // bytes taken from the WAL since the last time
+	runs    int       // as many waited in the WAL after the last time
 }
 
 // missed has records of a failed flight follow those that were appended again while it was under way.
@@ -159,6 +160,9 @@ func (s *scheduler) turned(r *result, now time.Time) {
 	if r.err != nil {
 		s.moving.left = nil // the checkpoint stands a while longer
 		s.moving.yields = now.Add(commitBudget)
+		for _, it := range r.got {
+			s.moving.doubted = max(s.moving.doubted, it.at)
+		}
 		s.report.warn("produce dispatcher: records that wait could not be appended to a WAL again", "", "another_node", f.handOn, "err", r.err)
 	}
 	if f.from == nil {

@@ -25,8 +25,10 @@ func newNumbers() *numbers {
 func (n *numbers) next() model.Source { return model.NumberSource(n.origin, n.last.Add(1)) }
 
 // mayBeStored reports whether an earlier try may have stored a record, by this process or by one
-// before it.
-func (s *scheduler) mayBeStored(r *record) bool { return r.tried || r.Source.Origin != s.origin }
+// before it, or whether the WAL may have it twice.
+func (s *scheduler) mayBeStored(r *record) bool {
+	return r.tried || r.Source.Origin != s.origin || r.AcceptedAt <= s.moving.doubted
+}
 
 // commit stores the records of a flight, but for those that an earlier try has stored.
 func (f *flight) commit(ctx context.Context, r *result) {

@@ -65,6 +65,9 @@ var errTermOver = errors.New("the answer is to a request of an earlier term")
 func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	heartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
 	if r := t.stream.raft.Load(); heartbeat && r != nil && !t.pace.await(r, id, req.Term) {
+		if r.State() == raft.Leader {
+			return errTermOver // of a later term, which an empty answer would end as a refusal does
+		}
 		return nil // Raft has ended that term, and would only log an error
 	}
 	if err := t.Hung(); err != nil {

@@ -23,14 +23,17 @@ func TestDoubleKillConfirmsNothingBeforeTheBarrier(t *testing.T) {
 	c.snapshotNow(old)
 	c.propose(old, catalog.RemoveTopic{Name: "deleted", ID: idA})
 	c.propose(old, linked("created", idB, nil, nil))
+	witness, third := (old+1)%3, (old+2)%3
+	if witness == c.waitLeader() {
+		witness, third = third, witness
+	}
+	c.converge()
+	c.kill(witness) // first: an election in between must not leave it with the longer log
 	c.converge()
 
 	c.kill(old)
+	c.kill(third)
 	editFSM(t, c.nodes[old].dir, nothing) // so that the snapshot is restored over it
-	leader := c.waitLeader()
-	witness := 3 - old - leader
-	c.kill(leader)
-	c.kill(witness)
 	s := c.start(old)
 	release := c.block(old) // the replay has not begun: nothing is known to be committed
 	c.start(witness, asksNobody)

@@ -49,6 +49,8 @@ func (b *Broker) openOrGiveAway(t *topic, s *slot, p int) (*partition.Partition,
 	pt, err := b.open(t, s, p, true)
 	if err == nil || elsewhere(err) {
 		s.unopened.End(b.opts.Replicas, key, err == nil)
+	} else {
+		s.unopened.Failed()
 	}
 	return pt, err
 }

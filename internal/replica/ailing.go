@@ -160,6 +160,7 @@ func (l *Leader) yield(next model.ReplicaSet) {
 type Opening struct {
 	cancel  atomic.Pointer[context.CancelFunc] // nil = nobody has asked for it in vain
 	givenUp atomic.Int32                       // how often it was given away since it was open last
+	failed  atomic.Bool                        // the disk has refused it since then
 }
 
 // Watch gives the partition to another copy unless End comes in time: its opening may fail or hang. since
@@ -180,16 +181,20 @@ func (o *Opening) Watch(n *Node, key model.PartitionKey, id model.Incarnation, s
 	})
 }
 
+// Failed says that the disk has refused a try.
+func (o *Opening) Failed() { o.failed.Store(true) }
+
 // End says that the partition is open, or else no longer this node's to open: the disk has not refused it.
 func (o *Opening) End(n *Node, key model.PartitionKey, open bool) {
 	if cancel := o.cancel.Swap(nil); cancel != nil {
 		(*cancel)()
 	}
-	if o.givenUp.Load() > 0 {
+	if o.givenUp.Load() > 0 && (open || !o.failed.Load()) { // else a try may have ended before it came to the disk
 		n.refuse(key, 0)
 	}
 	if open {
 		o.givenUp.Store(0)
+		o.failed.Store(false)
 	}
 }
 

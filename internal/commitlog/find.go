@@ -3,8 +3,6 @@ package commitlog
 import (
 	"context"
 	"errors"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/narad-mq/narad/internal/model"
@@ -14,80 +12,55 @@ import (
 const (
 	findRecordsMax = 1 << 18 // records gone through from its time on, and of the newest
 	findSlab       = 4096    // read at once
-	searchesMax    = 8       // that were broken off, and are kept
 )
 
 // Find answers the offsets of the records that came from sources, model.NotStored for each that is
 // not there. It goes through what was committed since a time (Unix milliseconds), findRecordsMax
 // records of it at most, and through what was in the skew before; what Walk passes over is not there.
 // A source may be much younger than that time, so it goes through as many of the newest records too.
-// After an error the same question goes on where it was.
+// What it has read, also before an error, no later search reads again (sourceIndex).
 func (l *Log) Find(ctx context.Context, sources []model.Source, since int64, skew time.Duration) ([]int64, error) {
-	s := l.searches.take(sources, since)
+	if l.closed.Load() {
+		return nil, model.ErrLogClosed
+	}
 	end := l.HighWatermark()
 	bound := min(end, l.Since(since)+findRecordsMax)
-	err := l.Walk(ctx, max(s.next, l.Since(since-skew.Milliseconds())), bound, s.note)
-	if err == nil && s.left > 0 {
-		err = l.Walk(ctx, max(s.next, bound, end-findRecordsMax), end, s.note)
-	}
-	if err != nil {
-		l.searches.keep(s)
-		return nil, err
-	}
+	spans := []span{{l.Since(since - skew.Milliseconds()), bound}, {max(bound, end-findRecordsMax), end}}
+	l.sources.makeRoom(spans)
+	missing := make(map[model.Source][]int, len(sources)) // their places in sources
 	offsets := make([]int64, len(sources))
 	for i, source := range sources {
-		offsets[i] = s.at[source]
+		if offsets[i] = model.NotStored; source != (model.Source{}) {
+			missing[source] = append(missing[source], i)
+		}
+	}
+	for _, s := range spans {
+		for s.from < s.to && len(missing) > 0 {
+			run, err := l.firstRun(ctx, s)
+			if err != nil {
+				return nil, err
+			}
+			for offset, source := range run.all() {
+				if places := missing[source]; places != nil && s.from <= offset && offset < s.to {
+					for _, i := range places {
+						offsets[i] = offset
+					}
+					delete(missing, source)
+				}
+			}
+			s.from = run.to
+		}
 	}
 	return offsets, nil
 }
 
-// search is how far a Find has come. What is committed does not change, so that holds for the next try.
-type search struct {
-	sources []model.Source
-	since   int64
-	at      map[model.Source]int64
-	left    int   // of at, not found yet
-	next    int64 // the first offset that it has not seen
-}
-
-func (s *search) note(r *Stored) (more bool) {
-	if o, ok := s.at[r.Source]; ok && o < 0 && r.Source != (model.Source{}) {
-		s.at[r.Source] = r.Offset
-		s.left--
+// firstRun is the run with the first records of a span, from the index or else from the log.
+func (l *Log) firstRun(ctx context.Context, s span) (run *sourceRun, err error) {
+	if run, s = l.sources.at(s); run == nil {
+		run, err = l.readRun(ctx, s)
+		l.sources.add(run)
 	}
-	s.next = r.Offset + 1
-	return s.left > 0
-}
-
-// searches are those that were broken off. One that takes longer than its asker waits would else never end.
-type searches struct {
-	mu   sync.Mutex
-	kept []*search // oldest first
-}
-
-// take is the search for a question: the one that was kept, or a new one.
-func (k *searches) take(sources []model.Source, since int64) *search {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for i, s := range k.kept {
-		if s.since == since && slices.Equal(s.sources, sources) {
-			k.kept = slices.Delete(k.kept, i, i+1)
-			return s
-		}
-	}
-	s := &search{sources: slices.Clone(sources), since: since, at: make(map[model.Source]int64, len(sources))}
-	for _, source := range sources {
-		s.at[source] = model.NotStored
-	}
-	s.left = len(s.at)
-	return s
-}
-
-func (k *searches) keep(s *search) {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	k.kept = append(k.kept, s)
-	k.kept = slices.Delete(k.kept, 0, max(0, len(k.kept)-searchesMax))
+	return run, err
 }
 
 // Walk calls f for the committed records from an offset up to another one, until it answers false. What

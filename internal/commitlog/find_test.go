@@ -3,6 +3,7 @@ package commitlog
 import (
 	"context"
 	"errors"
+	"path"
 	"slices"
 	"testing"
 	"time"
@@ -101,29 +102,85 @@ func (c *impatient) Err() error {
 	return nil
 }
 
-func TestDSP9SearchThatOutlastsItsAskerGoesOn(t *testing.T) {
+// numbered is a log of so many records, each with its offset as its number.
+func numbered(t *testing.T, n int, origin func(i int) uint64) (*Log, []Record) {
 	l := openTest(t, disktest.NewSim(1))
-	recs := make([]Record, 2*findSlab)
+	recs := make([]Record, n)
 	for i := range recs {
-		recs[i].Source = model.Source{Origin: 1, Seq: uint64(i)}
+		recs[i].Source, recs[i].CommittedAt = model.Source{Origin: origin(i), Seq: uint64(i)}, int64(i)
 	}
 	if _, err := l.Commit(recs); err != nil {
 		t.Fatal(err)
 	}
+	return l, recs
+}
+
+// A dispatcher whose question failed asks for one record next, and then for another batch.
+func TestDSP9SearchThatOutlastsItsAskersEndsWhateverTheyAsk(t *testing.T) {
+	const slabs = 5
+	l, recs := numbered(t, slabs*findSlab, func(i int) uint64 { return uint64(1 + i%3) })
 	find := func(i int) ([]int64, error) {
-		return l.Find(&impatient{Context: t.Context()}, []model.Source{recs[i].Source, recs[findSlab].Source, {Origin: 2}}, 0, 0)
+		return l.Find(&impatient{Context: t.Context()}, []model.Source{recs[i].Source, recs[len(recs)-1-i].Source, {Origin: 9}}, int64(i), 0)
 	}
-	for i := range searchesMax + 1 {
-		if got, err := find(i); err == nil {
-			t.Fatalf("%v at the first try", got)
+	tries := 0
+	for _, err := find(0); err != nil; _, err = find(tries) {
+		if tries++; tries > slabs {
+			t.Fatalf("no end after %d tries: %v", tries, err)
 		}
 	}
-	for i := 1; i <= searchesMax; i++ {
-		if got, err := find(i); err != nil || !slices.Equal(got, []int64{int64(i), findSlab, model.NotStored}) {
-			t.Errorf("search %d at the second try: %v, %v", i, got, err)
+	if tries == 0 {
+		t.Fatal("no asker gave up")
+	}
+	l.Rest()
+	for i := range 100 {
+		if got, err := find(i); err != nil || !slices.Equal(got, []int64{int64(i), int64(len(recs) - 1 - i), model.NotStored}) {
+			t.Fatalf("question %d: %v, %v", i, got, err)
 		}
 	}
+	l.Rest()
+	l.Rest()
 	if _, err := find(0); err == nil {
-		t.Errorf("more than %d searches are kept", searchesMax)
+		t.Error("the sources are kept though nobody asks")
+	}
+}
+
+// Past its bound the index keeps what the search at hand needs, and nothing else.
+func TestDSP9IndexOfSourcesAtItsBound(t *testing.T) {
+	l, recs := numbered(t, 2*findRecordsMax, func(i int) uint64 { return uint64(1 + i) })
+	absent := []model.Source{{Origin: 1, Seq: 1}}
+	if _, err := l.Find(t.Context(), absent, 0, 0); err != nil || l.sources.bytes <= sourcesMax {
+		t.Fatalf("%d bytes, %v", l.sources.bytes, err)
+	}
+	if _, err := l.Find(&impatient{Context: t.Context()}, absent, 0, 0); err != nil {
+		t.Errorf("a search dropped what it needs: %v", err)
+	}
+	last := recs[len(recs)-1]
+	if got, err := l.Find(t.Context(), []model.Source{last.Source}, last.CommittedAt, 0); err != nil || got[0] != int64(len(recs)-1) || len(l.sources.runs) != 1 {
+		t.Errorf("%v, %v; %d runs are kept", got, err, len(l.sources.runs))
+	}
+}
+
+// What the disk did not give is not taken for read.
+func TestDSP9RecordIsFoundOnceTheDiskGivesItAgain(t *testing.T) {
+	const commits, size = 40, 10_000
+	fsys := disktest.NewSim(1)
+	l := openTest(t, fsys)
+	var all []model.Source
+	for i := range commits {
+		all = append(all, model.Source{Origin: 1, Seq: uint64(commits - i)})
+		if _, err := l.Commit([]Record{{Payload: make([]byte, size), Source: all[i]}}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	closeLog(t, l)
+	l = openTest(t, fsys)
+	for _, refused := range []int64{size, 0} {
+		if err := fsys.Refuse(path.Join(l.opt.Dir, segmentName(0)), 10*refused, 12*refused); err != nil {
+			t.Fatal(err)
+		}
+		got, err := l.Find(t.Context(), all, 0, 0)
+		if err != nil || got[5] != 5 || got[commits-1] != commits-1 || slices.Contains(got, model.NotStored) != (refused > 0) {
+			t.Errorf("%d bytes refused: %v, %v", 2*refused, got, err)
+		}
 	}
 }

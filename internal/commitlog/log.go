@@ -65,8 +65,8 @@ type Log struct {
 	unread atomic.Int32 // commits since the last read, see unreadCommitsMax
 	closed atomic.Bool  // set under write and mu
 
-	lender   atomic.Pointer[Lender] // nil = there are no other copies
-	searches searches               // see Find
+	lender  atomic.Pointer[Lender] // nil = there are no other copies
+	sources sourceIndex            // for Find
 
 	write sync.Mutex // serialises whatever changes files; held across I/O; guards tail
 	tail  tail

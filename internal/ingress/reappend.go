@@ -203,6 +203,12 @@ func (s *scheduler) mixed(r *result, now time.Time) {
 	if ahead {
 		s.load.ahead = false // the rest is read next time
 	} else if len(r.rest) > 0 {
+		for i := range r.rest {
+			if it := &r.rest[i]; it.rec != nil { // memory does not count it since the flight left
+				s.addMemory(it.rec)
+				s.leave(it)
+			}
+		}
 		s.unread = append(r.rest, s.unread...)
 		s.retryAt = now // unless some could not be read again
 	}

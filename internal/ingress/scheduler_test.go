@@ -536,3 +536,16 @@ func TestReroutedRecordsLeaveWhileOthersFollow(t *testing.T) {
 		t.Errorf("%d records wait, more than came in a second", n)
 	}
 }
+
+// What a turn at the WAL had no room for is in the WAL only, and so it is counted when it comes back.
+func TestRestOfAMoveLeavesMemoryOnce(t *testing.T) {
+	w := newWorld()
+	w.create("t", idA, 3)
+	d := newDesk(t, w)
+	d.fresh("t", 0, []byte("held"))
+	f := &flight{owner: d.s.owners[0], move: true, buffers: buffers{items: d.s.topic("t").destinations[0].queue.popRecords(1)}}
+	d.s.landed(&result{flight: d.s.started(f, d.now), rest: f.items}, d.now)
+	if d.s.retry(d.now) == nil || d.s.load.records != 0 || d.s.load.bytes != 0 {
+		t.Errorf("%d records and %d bytes in memory", d.s.load.records, d.s.load.bytes)
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path"
 	"path/filepath"
+	"sync"
 
 	"github.com/narad-mq/narad/internal/config"
 	"github.com/narad-mq/narad/internal/datadir"
@@ -25,7 +26,7 @@ func (n *Node) takeDataDir(context.Context) (err error) {
 	if err := disk.MkdirDurable(disk.OS{}, n.dataDir()); err != nil {
 		return fmt.Errorf("data directory: %w", err)
 	}
-	if n.dir, n.unlock, err = lockDataDir(&n.cfg); err != nil {
+	if n.dir, err = lockDataDir(&n.cfg); err != nil {
 		return err
 	}
 	n.log.Info("narad serve starting", "version", n.build.Version, "commit", n.build.Commit, "node", n.cfg.Cluster.NodeID)
@@ -52,16 +53,22 @@ func (n *Node) checkMetadata() error {
 	return n.dir.Save(disk.OS{}, n.dataDir())
 }
 
-// lockDataDir keeps other processes off the data directory of a node until unlock is called.
-func lockDataDir(cfg *config.Config) (id identity.Identity, unlock func() error, err error) {
+// locks are those of data directories that this process holds, by their file. None is released: whichever part
+// of a node has left a call to a hung disk behind, that may write until the process has ended.
+var locks sync.Map
+
+// lockDataDir keeps other processes off the data directory of a node for as long as this one lives.
+func lockDataDir(cfg *config.Config) (identity.Identity, error) {
 	dir := cfg.Storage.DataDir
-	if unlock, err = disk.Lock(filepath.Join(dir, datadir.Lock)); err != nil {
-		return id, nil, fmt.Errorf("data directory %s: %w", dir, err)
+	name := filepath.Join(dir, datadir.Lock)
+	if _, held := locks.Load(name); !held {
+		release, err := disk.Lock(name)
+		if err != nil {
+			return identity.Identity{}, fmt.Errorf("data directory %s: %w", dir, err)
+		}
+		locks.Store(name, release) // else the garbage collector would close the file
 	}
-	if id, err = identity.Open(disk.OS{}, filepath.ToSlash(dir), cfg.Cluster.NodeID); err != nil {
-		return id, nil, errors.Join(err, unlock())
-	}
-	return id, unlock, nil
+	return identity.Open(disk.OS{}, filepath.ToSlash(dir), cfg.Cluster.NodeID)
 }
 
 // introduce makes this process known, and refuses to start it as a second one of a node that

@@ -56,9 +56,8 @@ type Node struct {
 	began   time.Time
 	failed  chan error // why the node cannot go on; see fail
 
-	unlock func() error      // gives the data directory up
-	dir    identity.Identity // of the data directory; learn changes what is on disk alone
-	self   membership.Self
+	dir  identity.Identity // of the data directory; learn changes what is on disk alone
+	self membership.Self
 
 	api       *httpapi.API
 	listeners *listeners
@@ -149,7 +148,7 @@ func (n *Node) fail(err error) {
 }
 
 // Close takes the node down, in the reverse order of who relies on whom. A step that
-// fails is logged and the next still runs.
+// fails is logged and the next still runs. The data directory stays locked until the process ends.
 func (n *Node) Close() error {
 	c := closing{log: n.log}
 	if n.api != nil {
@@ -194,10 +193,7 @@ func (n *Node) Close() error {
 	closePart(&c, "close access", n.auth)
 	closePart(&c, "stop asking other nodes", n.rpcClient)
 	closePart(&c, "close metastore", n.store) // last: everything above reads it
-	if n.unlock != nil {
-		if len(c.errs) == 0 { // else something may still write there: the lock goes with the process
-			c.do("release the data directory", n.unlock)
-		}
+	if !n.dir.Instance.IsZero() {             // it has said that it starts
 		n.log.Info("narad serve stopped")
 	}
 	return errors.Join(c.errs...)

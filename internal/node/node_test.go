@@ -5,12 +5,15 @@ import (
 	"errors"
 	"io"
 	"net/http"
+	"path/filepath"
+	"runtime"
 	"strings"
 	"testing"
 
 	"go.uber.org/goleak"
 
 	"github.com/narad-mq/narad/internal/config"
+	"github.com/narad-mq/narad/internal/datadir"
 	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/telemetry"
 )
@@ -66,13 +69,17 @@ func TestStartAndClose(t *testing.T) {
 	request(t, n, 201, "POST", "/v1/topics", `{"name":"orders"}`)
 	request(t, n, 202, "POST", "/v1/topics/orders/produce", `"kept"`)
 
-	if _, err := start(t.Context(), cfg); !errors.Is(err, disk.ErrLocked) {
-		t.Errorf("a second node on the same data directory: %v", err)
+	checkLocked := func(when string) {
+		runtime.GC()
+		if _, err := disk.Lock(filepath.Join(cfg.Storage.DataDir, datadir.Lock)); !errors.Is(err, disk.ErrLocked) {
+			t.Errorf("the lock of the data directory %s: %v", when, err)
+		}
 	}
-	request(t, n, 200, "GET", "/readyz", "")
+	checkLocked("while the node runs")
 	if err := n.Close(); err != nil {
 		t.Fatal(err)
 	}
+	checkLocked("after a stop, which may leave a hung write behind")
 
 	if n, err = start(t.Context(), cfg); err != nil {
 		t.Fatal(err)

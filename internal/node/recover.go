@@ -16,18 +16,17 @@ import (
 
 // Recover makes the metadata of a stopped node a cluster of this node alone, once confirm has
 // returned nil for what that would lose. by is who decides it, for the record.
-func Recover(cfg *config.Config, by string, log *slog.Logger, confirm func(catalog.Recovery) error) (r catalog.Recovery, err error) {
+func Recover(cfg *config.Config, by string, log *slog.Logger, confirm func(catalog.Recovery) error) (catalog.Recovery, error) {
 	if _, err := (disk.OS{}).List(filepath.Join(cfg.Storage.DataDir, datadir.Metastore)); err != nil {
-		return r, fmt.Errorf("data directory: %w", err)
+		return catalog.Recovery{}, fmt.Errorf("data directory: %w", err)
 	}
-	_, unlock, err := lockDataDir(cfg)
+	_, err := lockDataDir(cfg)
 	if errors.Is(err, disk.ErrLocked) {
 		err = fmt.Errorf("%w: stop the node first", err)
 	}
 	if err != nil {
-		return r, err
+		return catalog.Recovery{}, err
 	}
-	defer func() { err = errors.Join(err, unlock()) }()
 	o := metastoreOptions(cfg)
 	o.Logger = log
 	return metastore.Recover(o, catalog.Recovery{By: by, At: clock.Real().Now().UnixMilli()}, confirm)

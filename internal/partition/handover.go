@@ -16,25 +16,37 @@ import (
 func (p *Partition) Freeze() (left *lease.State, thaw func(moved bool)) {
 	p.produce.Lock()
 	frozen, decided := context.WithTimeout(context.Background(), frozenMax)
-	s := p.queue.Load()
-	if s != nil {
-		s.mu.Lock()
-		s.frozen = frozen
-		state := s.table.State(p.opts.Now())
-		left = &state
-		s.mu.Unlock()
-	}
+	left = p.setFate(fate{frozen: frozen})
 	return left, func(moved bool) {
-		if s != nil {
-			s.mu.Lock()
-			s.moved = moved
-			s.frozen = nil
-			s.mu.Unlock()
-		}
+		p.setFate(fate{moved: moved})
 		decided()
 		p.produce.Unlock()
 		p.opts.Wake()
 	}
+}
+
+// fate is who goes on with the queue of a partition.
+type fate struct {
+	frozen context.Context // done once that is known, or after frozenMax; nil = it is not in question
+	moved  bool            // another node does
+}
+
+// setFate holds for the queue, also for one that is only made later. It answers the state of one that it freezes.
+func (p *Partition) setFate(f fate) *lease.State {
+	p.state.Lock()
+	defer p.state.Unlock()
+	p.fate = f
+	s := p.queue.Load()
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.fate = f; f.frozen == nil {
+		return nil
+	}
+	state := s.table.State(p.opts.Now())
+	return &state
 }
 
 // frozenMax is for how long from its beginning requests wait for a hand-over: enough for one that is refused.

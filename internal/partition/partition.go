@@ -75,6 +75,7 @@ type Partition struct {
 	state sync.Mutex // guards what follows, opts.Caps, and that the queue is set; taken before the queue lock
 	shut  bool       // closed
 	ended bool       // see EndQueue
+	fate  fate       // of the queue, which has a copy under its own lock
 }
 
 // Open opens the partition's log; it creates nothing.

@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"context"
 	"crypto/rand"
 	"math"
 	"sync"
@@ -19,9 +18,7 @@ type queue struct {
 	gone  bool  // dropped; whoever still holds it must not act on it
 	told  int64 // when Options.Due was told to call Expire; never = nobody was told
 	ended bool  // the committer is about to stop: nothing is settled any more
-
-	frozen context.Context // done once it is known who goes on with the queue, or after frozenMax; nil = it is not in question
-	moved  bool            // another node does
+	fate
 
 	tracked *position.Tracked // set before the queue is published
 	written func()            // called once the file shows a change
@@ -101,6 +98,7 @@ func (p *Partition) begin(pos model.Position, from *lease.State) error {
 	} else {
 		s.table = lease.New(p.opts.Caps, pos, nonces)
 	}
+	s.fate = p.fate
 	p.queue.Store(s)
 	if resumed {
 		s.tracked.Dirty()

@@ -253,6 +253,7 @@ func (c *closers) left() error {
 func (b *Broker) takeOut(t *topic) (open []io.Closer) {
 	t.guard.Lock()
 	defer t.guard.Unlock()
+	t.closeEarlier()
 	for _, s := range t.all() {
 		if pt := s.part.Swap(nil); pt != nil {
 			b.openLogs.Add(-1)

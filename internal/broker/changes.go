@@ -16,16 +16,13 @@ func (b *Broker) TopicChanged(name string, v *model.TopicView) {
 	t := b.entry(name)
 	switch {
 	case t == nil:
-		if v != nil && v.Sets != nil {
-			b.roles.look(name)
-		}
 	case v == nil || v.ID != t.id:
 		b.markGone(t)
 	case b.refresh(t):
-		if v.Sets != nil {
-			b.roles.look(name)
-		}
 		b.wake(t) // a gained partition or a raised cap may have something
+	}
+	if v != nil && v.Sets != nil {
+		b.roles.look(name)
 	}
 }
 
@@ -45,6 +42,7 @@ func (b *Broker) Retire(name string, id model.Incarnation) (stalePath string, er
 	defer b.roles.look(name) // the next life may have waited for this
 	t := b.lockEntry(name, id)
 	defer t.guard.Unlock()
+	t.closeEarlier()
 	if t.gone.Load() || !t.id.Differs(id) {
 		b.closeGone(t)
 		defer b.names.CompareAndDelete(name, t)
@@ -66,7 +64,7 @@ func (b *Broker) Retire(name string, id model.Incarnation) (stalePath string, er
 // none, so that nothing opens under the name meanwhile.
 func (b *Broker) lockEntry(name string, id model.Incarnation) *topic {
 	for {
-		gone := &topic{name: name, id: id, guard: new(sync.RWMutex)}
+		gone := &topic{name: name, id: id, guard: new(sync.RWMutex), b: b}
 		b.markGone(gone)
 		e, _ := b.names.LoadOrStore(name, gone)
 		t := e.(*topic)

@@ -5,7 +5,8 @@
 //
 // A topic entry stands for one life (incarnation) of a topic name on this node. It
 // holds a slot per partition and the consumers parked on the topic. A recreated topic
-// gets a new entry; the old one's logs are closed and its consumer state dropped first.
+// gets a new entry; the old one's logs are closed and its consumer state dropped before that
+// opens any.
 //
 // # Locks
 //

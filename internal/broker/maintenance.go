@@ -231,9 +231,11 @@ func (b *Broker) forgetGone(t *topic) {
 		return
 	}
 	defer t.guard.Unlock()
-	for _, s := range t.all() {
-		if s.part.Load() != nil || s.copy.Load() != nil {
-			return
+	for life := t; life != nil; life = life.earlier.Load() {
+		for _, s := range life.all() {
+			if s.part.Load() != nil || s.copy.Load() != nil {
+				return
+			}
 		}
 	}
 	b.names.CompareAndDelete(t.name, t)

@@ -18,12 +18,13 @@ type roles struct {
 	b    *Broker
 	wake chan struct{} // one slot
 
-	mu    sync.Mutex // guards topics
-	names map[string]struct{}
+	mu      sync.Mutex // guards the rest
+	names   map[string]struct{}
+	visited map[*slot]bool // those with a visit under way; true = another was wanted meanwhile
 }
 
 func newRoles(b *Broker) *roles {
-	return &roles{b: b, wake: make(chan struct{}, 1), names: map[string]struct{}{}}
+	return &roles{b: b, wake: make(chan struct{}, 1), names: map[string]struct{}{}, visited: map[*slot]bool{}}
 }
 
 // look has a topic looked at soon. It never blocks.
@@ -88,17 +89,31 @@ func (r *roles) settle(name string) {
 // retryAfter is how long a partition rests that could not take up its part.
 const retryAfter = time.Second
 
-// visit runs f for one partition, and has its topic looked at again if that fails; a disk that
-// hangs holds up nothing else.
+// visit runs f for one partition, unless the last visit to it has not ended; a disk that hangs holds up
+// nothing else. Its topic is looked at again if f fails, or another visit was wanted meanwhile.
 func (r *roles) visit(t *topic, p int, f func() error) {
+	s := t.slot(p)
+	r.mu.Lock()
+	_, busy := r.visited[s]
+	r.visited[s] = busy
+	r.mu.Unlock()
+	if busy {
+		return
+	}
 	r.b.visits.Go(func() {
 		err := f()
-		if err != nil && !elsewhere(err) {
+		again := err != nil && !elsewhere(err)
+		if again {
 			r.b.pump.warn.Warn(r.b.logger, fmt.Sprint("part ", t.name, p), "partition does not take up its part yet",
 				"topic", t.name, "partition", p, "again_in", retryAfter, "err", err)
-			if clock.Sleep(r.b.ctx, r.b.opts.Clock, retryAfter) {
-				r.look(t.name)
-			}
+			clock.Sleep(r.b.ctx, r.b.opts.Clock, retryAfter)
+		}
+		r.mu.Lock()
+		again = again || r.visited[s]
+		delete(r.visited, s)
+		r.mu.Unlock()
+		if again {
+			r.look(t.name)
 		}
 	})
 }

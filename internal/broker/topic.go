@@ -19,6 +19,9 @@ type topic struct {
 	name  string
 	id    model.Incarnation // "" = by name
 	guard *sync.RWMutex     // of the name; see the package comment
+	b     *Broker
+
+	earlier atomic.Pointer[topic] // the life before, until its logs are closed; cleared under the whole guard
 
 	view  atomic.Pointer[model.TopicView]
 	slots atomic.Pointer[[]*slot]
@@ -61,7 +64,7 @@ func (s *slot) touch(now int64) {
 }
 
 func (b *Broker) newTopic(v *model.TopicView, guard *sync.RWMutex) *topic {
-	t := &topic{name: v.Name, id: v.ID, guard: guard, waits: &waitMetrics{m: b.metrics, topic: v.Name}}
+	t := &topic{name: v.Name, id: v.ID, guard: guard, b: b, waits: &waitMetrics{m: b.metrics, topic: v.Name}}
 	t.adopt(v)
 	return t
 }
@@ -140,7 +143,7 @@ func maxAge(v *model.TopicView) time.Duration {
 }
 
 // lookup returns the live topic, its view and its entry: two map loads, no lock, when
-// nothing changed since the last call.
+// nothing changed since the last call. It never waits for a disk.
 func (b *Broker) lookup(name string) (*topic, *model.TopicView, error) {
 	v, ok := b.opts.Topics.Topic(name)
 	if !ok {
@@ -167,11 +170,11 @@ const renewTriesMax = 8
 // when the topic was recreated.
 func (b *Broker) renew(name string) (*topic, *model.TopicView, error) {
 	for range renewTriesMax {
+		t := b.entry(name) // first: it is never of a later life than the view
 		v, ok := b.opts.Topics.Topic(name)
 		if !ok {
 			return nil, nil, fmt.Errorf("%w: %s", model.ErrTopicNotFound, name)
 		}
-		t := b.entry(name)
 		switch {
 		case t == nil:
 			b.names.LoadOrStore(name, b.newTopic(v, new(sync.RWMutex)))
@@ -207,17 +210,22 @@ func (b *Broker) refresh(t *topic) bool {
 	return true
 }
 
-// replace puts an entry for v's life in the place of t, whose topic is gone: its
-// consumers are sent to look again, its logs closed and its consumer state dropped.
-// The directory is set aside when the new life first opens a log.
+// replace puts an entry for v's life in the place of t, whose topic is gone: its consumers are sent to
+// look again. It waits for no disk: t's logs are closed, and its directory set aside, when the new life
+// first opens one. So a log that does not close is to the next life what one that does not open is.
 func (b *Broker) replace(t *topic, v *model.TopicView) {
-	t.guard.Lock()
-	defer t.guard.Unlock()
-	if b.entry(t.name) != t {
-		return
+	b.markGone(t)
+	next := b.newTopic(v, t.guard)
+	next.earlier.Store(t)
+	b.names.CompareAndSwap(t.name, t, next)
+}
+
+// closeEarlier closes the logs of the lives before t's. Caller holds the whole guard.
+func (t *topic) closeEarlier() {
+	if e := t.earlier.Load(); e != nil {
+		t.b.closeGone(e)
+		t.earlier.Store(nil)
 	}
-	b.closeGone(t)
-	b.names.Store(t.name, b.newTopic(v, t.guard))
 }
 
 // closeGone ends a deleted topic's presence in memory. Caller holds the whole guard. Logs are closed
@@ -225,6 +233,7 @@ func (b *Broker) replace(t *topic, v *model.TopicView) {
 // is never served again.
 func (b *Broker) closeGone(t *topic) {
 	b.markGone(t)
+	t.closeEarlier()
 	for p, s := range t.all() {
 		if err := b.closeCopy(t, s); err != nil {
 			b.logger.Warn("close log of a deleted topic", "topic", t.name, "partition", p, "err", err)

@@ -2,14 +2,17 @@ package nodes
 
 import (
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/narad-mq/narad/internal/broker"
+	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/disktest"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/position"
+	"github.com/narad-mq/narad/internal/testutil"
 )
 
 // twoOfThree is t with copies on n0 and n1.
@@ -210,5 +213,59 @@ func TestRS10ManyCursorsOnASlowDiskStopNoCommits(t *testing.T) {
 		must(t, n.store(1))
 		pass(10 * time.Second)
 		must(t, n.store(1))
+	})
+}
+
+// The position could not be read at the opening, and can be while the hand-over is under way.
+func TestRS9QueueThatIsLoadedDuringAHandOverLeasesNothing(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.copies()
+		n0 := w.nodes[0]
+		must(t, n0.running().Settle(t.Context(), "t", n0.leased(1)[0].Handle, model.Ack))
+		must(t, n0.store(1))
+		pass(3 * time.Second)
+		n0.restart(func() {
+			n0.fs.Fail(disktest.Rule{Op: disktest.OpOpen, Path: logDir + "/" + position.FileName, Err: syscall.EMFILE})
+		})
+		must(t, n0.store(1))
+		n0.fs.ClearRules()
+		pass(5 * time.Second)
+		w.link("n0", metadata, fault{delay: 500 * time.Millisecond})
+		w.wish(0, "n1", "n0", "n2")
+		pass(300 * time.Millisecond)
+		if ds, _ := n0.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1}); len(ds) > 0 {
+			t.Errorf("offset %d is leased, and the successor does not know", ds[0].Offset)
+		}
+		pass(3 * time.Second)
+		got := map[int64]bool{}
+		if w.consumeFor(2, got); w.leader().id != "n1" || len(got) != 2 {
+			t.Errorf("%s delivers %v", w.leader().id, got)
+		}
+	})
+}
+
+// A log of a deleted topic that does not close is to the next life what one that does not open is.
+func TestRS7bLifeBehindAHungCopyIsGivenAwayAndHoldsUpNoOther(t *testing.T) {
+	testutil.Long(t)
+	inRealTime(t, 3, func(t *testing.T, w *world) {
+		w.copies()
+		w.createCopied("other", 2) // n1 leads partition 1 of each
+		w.createCopied("x", 2)
+		n0, n1, hang := w.nodes[0], w.nodes[1], make(chan struct{})
+		defer close(hang)
+		must(t, n0.storeIn(t.Context(), "x"))
+		n1.fs.Fail(disktest.Rule{Op: disktest.OpSync, Path: "data/topics/x/p00000/*.log", Hang: hang})
+		must(t, n0.storeIn(t.Context(), "x"))
+		n1.fs.ClearRules() // only that one call hangs
+		w.forget("x")
+		w.createCopied("x", 2)
+		x, _ := w.Topic("x")
+		go n1.running().Commit(t.Context(), "x", 1, []model.Record{{Payload: []byte("x"), Incarnation: x.ID, AcceptedAt: 1}})
+		testutil.Eventually(t, time.Minute, func() bool { x, _ = w.Topic("x"); return x.Sets[1].Leader != "n1" }, "x/1 is given away")
+		other, _ := w.Topic("other")
+		set := *other.Sets[1]
+		set.Replicas = []string{"n2", "n1", "n0"}
+		w.changeReplicas([]catalog.ReplicaChange{{Topic: "other", ID: other.ID, Partition: 1, Epoch: set.Epoch, Set: set}})
+		testutil.Eventually(t, time.Minute, func() bool { other, _ = w.Topic("other"); return other.Sets[1].Leader == "n2" }, "other/1 is handed over")
 	})
 }

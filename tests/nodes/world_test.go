@@ -86,24 +86,27 @@ type node struct {
 // bubble runs f over n nodes in fake time, and closes them at the end.
 func bubble(t *testing.T, n int, f func(t *testing.T, w *world)) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		w := &world{
-			t: t, log: slog.New(slog.DiscardHandler),
-			views: map[string]*model.TopicView{}, dead: map[string]bool{}, links: map[[2]string]fault{},
+	synctest.Test(t, func(t *testing.T) { inRealTime(t, n, f) })
+}
+
+// inRealTime is bubble for what has a goroutine wait long for a mutex, which stops fake time.
+func inRealTime(t *testing.T, n int, f func(t *testing.T, w *world)) {
+	w := &world{
+		t: t, log: slog.New(slog.DiscardHandler),
+		views: map[string]*model.TopicView{}, dead: map[string]bool{}, links: map[[2]string]fault{},
+	}
+	for i := range n {
+		sim := disktest.NewSim(int64(i + 1))
+		sim.SetNow(time.Now)
+		w.nodes = append(w.nodes, &node{w: w, id: fmt.Sprintf("n%d", i), fs: sim})
+		w.nodes[i].start()
+	}
+	defer func() {
+		for _, n := range w.nodes {
+			n.stop()
 		}
-		for i := range n {
-			sim := disktest.NewSim(int64(i + 1))
-			sim.SetNow(time.Now)
-			w.nodes = append(w.nodes, &node{w: w, id: fmt.Sprintf("n%d", i), fs: sim})
-			w.nodes[i].start()
-		}
-		defer func() {
-			for _, n := range w.nodes {
-				n.stop()
-			}
-		}()
-		f(t, w)
-	})
+	}()
+	f(t, w)
 }
 
 // pass lets d go by, and everything that happens in it happen.

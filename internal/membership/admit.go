@@ -45,15 +45,10 @@ func (m *Membership) Join(ctx context.Context, r peer.JoinRequest) peer.JoinAnsw
 	case m.store.Writable() != nil:
 		return m.redirect()
 	}
-	if err := m.vacant(ctx, r.ID, r.APIAddr, r.Identity); err != nil {
-		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeMemberRuns, Reason: err.Error()}
-	}
-	var a peer.JoinAnswer
-	err := m.decide(ctx, func() (err error) {
-		a, err = m.admit(ctx, r)
-		return err
-	})
+	a, err := m.admitAlone(ctx, r)
 	switch {
+	case errors.Is(err, model.ErrMemberRuns):
+		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeMemberRuns, Reason: err.Error()}
 	case errors.Is(err, model.ErrOlderRelease): // the store has logged it
 		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeOlderRelease, Reason: err.Error()}
 	case errors.Is(err, metastore.ErrNotLeader):
@@ -65,6 +60,24 @@ func (m *Membership) Join(ctx context.Context, r peer.JoinRequest) peer.JoinAnsw
 		m.log.Debug("join cluster: promotion deferred", "id", r.ID, "reason", a.Reason)
 	}
 	return a
+}
+
+// admitAlone admits a node unless another process runs under its id.
+func (m *Membership) admitAlone(ctx context.Context, r peer.JoinRequest) (a peer.JoinAnswer, err error) {
+	before, _ := m.joined.Load(r.ID)
+	if err := m.vacant(ctx, r.ID, r.APIAddr, r.Identity); err != nil { // it may take long, so not under decide
+		return a, err
+	}
+	err = m.decide(ctx, func() (err error) {
+		if now, _ := m.joined.Load(r.ID); now != before && now != r.APIAddr {
+			return fmt.Errorf("%w: %q has just joined from %s", model.ErrUnavailable, r.ID, now)
+		}
+		if a, err = m.admit(ctx, r); a.Status == http.StatusOK {
+			m.joined.Store(r.ID, r.APIAddr) // also after an error: the change may be applied
+		}
+		return err
+	})
+	return a, err
 }
 
 // malformed is what is wrong with a request by itself, "" when nothing is.
@@ -105,8 +118,8 @@ func (m *Membership) admit(ctx context.Context, r peer.JoinRequest) (peer.JoinAn
 			"node %q was decommissioned and removed; it may come back with an empty data directory", r.ID)}, nil
 	case server == nil && !removed && record != nil && record.Draining:
 		// Out of the configuration, and the tombstone follows: letting it in now would
-		// undo the decommission.
-		return peer.JoinAnswer{Status: http.StatusConflict, Reason: fmt.Sprintf("node %q is being decommissioned", r.ID)}, nil
+		// undo the decommission. Raft tells it nothing any more, and the tombstone waits until it knows.
+		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeRemoved, Reason: fmt.Sprintf("node %q is being decommissioned", r.ID)}, nil
 	}
 	for _, s := range servers {
 		if s.Addr != r.RaftAddr || s.ID == r.ID {

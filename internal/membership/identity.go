@@ -117,6 +117,9 @@ func (m *Membership) vacant(ctx context.Context, id, addr string, who peer.Ident
 		return nil
 	}
 	known := m.apiAddr(id)
+	if at, ok := m.joined.Load(id); ok && m.record(id) == nil {
+		known = at.(string)
+	}
 	if last, ok := m.passed.Load(id); known == "" || who.Process.IsZero() || ok && last == who.Process && known == addr {
 		return nil
 	}

@@ -12,7 +12,7 @@ import (
 
 // Codes of a 409 to a joiner.
 const (
-	codeRemoved      = "member_removed" // its id has a tombstone
+	codeRemoved      = "member_removed" // its id has a tombstone, or is about to get one
 	codeOlderRelease = "older_release"
 	codeMemberRuns   = "member_runs"   // another process answers under its id
 	codeOtherCluster = "other_cluster" // its data directory is of another cluster
@@ -131,8 +131,8 @@ func (j *joining) overdue(nonvoter bool) bool {
 	return true
 }
 
-// ask has the cluster asked once: the leader this node knows, the configured peers, and
-// the leaders it has learned of.
+// ask has the cluster asked once: the leader this node knows, the configured peers, the
+// leaders it has learned of, and the members on its replica, who may have replaced all of those.
 func (j *joining) ask(ctx context.Context, s raftState) {
 	// Once anything has arrived here the declaration would be a lie that lifts a later tombstone. The first
 	// entry has not: an initial member writes that itself, in this process or an earlier one, where no peer answers.
@@ -148,6 +148,11 @@ func (j *joining) ask(ctx context.Context, s raftState) {
 		}
 	}
 	targets = append(targets, j.client.known...)
+	for _, r := range j.m.store.Members() {
+		if r.ID != req.ID {
+			targets = append(targets, r.Addr)
+		}
+	}
 	d, ok := j.client.attempt(ctx, req, targets, map[string]bool{})
 	if !ok {
 		return

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"context"
 	"testing"
 
 	"github.com/narad-mq/narad/internal/catalog"
@@ -190,5 +191,67 @@ func TestMEM5HalfEmptyVolumeLiftsNoTombstone(t *testing.T) {
 	w.eventually(self.Removed, "it to be refused")
 	if removed, err := w.store(w.leader()).Removed(n.id); !removed {
 		t.Errorf("the tombstone is lifted: %v", err)
+	}
+}
+
+// The word --accept-loss was interrupted between Raft's removal and the tombstone; then the node comes back.
+func TestMEM11NodeThatIsOutOfRaftLearnsItAndItsDecommissionEnds(t *testing.T) {
+	t.Parallel()
+	w := formed(t, 4, 4)
+	i := w.follower()
+	id := w.nodes[i].id
+	w.stop(i)
+	w.propose(catalog.MarkDead{ID: id})
+	w.propose(catalog.MarkDraining{ID: id})
+	must(t, w.led(func(m *Membership) error { return m.store.Remove(context.Background(), id) }))
+	for j := range w.nodes {
+		w.cut(j, i, muted) // Raft makes a last try to reach who is out
+	}
+	w.start(i)
+	_, self := w.running(i)
+	w.eventually(self.Draining, "it to take no messages")
+	w.gone(id)
+}
+
+func TestMEM11RemovedNodeWhosePeersWereAllReplacedLearnsIt(t *testing.T) {
+	t.Parallel()
+	w := formed(t, 7, 3)
+	for i := 3; i < 7; i++ {
+		w.start(i)
+	}
+	w.settled(7)
+	w.stop(6)
+	w.propose(catalog.MarkDead{ID: "n6"})
+	must(t, w.decommission("n6", true))
+	w.gone("n6")
+	for i := range 3 {
+		must(t, w.decommission(w.nodes[i].id, false))
+		w.gone(w.nodes[i].id)
+		w.stop(i)
+	}
+	w.start(6)
+	_, self := w.running(6)
+	w.eventually(self.Removed, "it to be told")
+}
+
+// The removed process still runs, and an empty volume takes its id at another address. That has no record yet.
+func TestMEM9RemovedVolumeStaysOutWhileItsSuccessorRuns(t *testing.T) {
+	t.Parallel()
+	w := formed(t, 5, 3)
+	w.start(3)
+	w.settled(4)
+	must(t, w.decommission("n3", false))
+	w.gone("n3")
+	_, old := w.running(3)
+	w.eventually(old.Removed, "it to be told")
+	w.nodes[4].id = "n3"
+	for j := range 3 {
+		w.cut(j, 4, muted) // Raft takes a while to reach the new one
+	}
+	w.start(4)
+	_, heir := w.running(4)
+	w.eventually(func() bool { return len(old.refused)+len(heir.refused) > 0 }, "one of the two to be refused")
+	if len(heir.refused) > 0 {
+		t.Error("the new process is told to end")
 	}
 }

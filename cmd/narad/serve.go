@@ -40,6 +40,9 @@ func serve(ctx context.Context, cfg config.Config, io stdio) error {
 	}
 	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE)
 	setMemoryLimit(log)
+	if err := node.Lock(cfg.Storage.DataDir); err != nil {
+		return err
+	}
 	n, err := node.Start(ctx, cfg, secrets, node.Build{Version: version(), Commit: commit()}, log)
 	if err != nil {
 		if ctx.Err() != nil && errors.Is(err, ctx.Err()) {

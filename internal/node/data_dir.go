@@ -7,9 +7,7 @@ import (
 	"io/fs"
 	"path"
 	"path/filepath"
-	"sync"
 
-	"github.com/narad-mq/narad/internal/config"
 	"github.com/narad-mq/narad/internal/datadir"
 	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/identity"
@@ -23,10 +21,7 @@ import (
 func (n *Node) dataDir() string { return filepath.ToSlash(n.cfg.Storage.DataDir) }
 
 func (n *Node) takeDataDir(context.Context) (err error) {
-	if err := disk.MkdirDurable(disk.OS{}, n.dataDir()); err != nil {
-		return fmt.Errorf("data directory: %w", err)
-	}
-	if n.dir, err = lockDataDir(&n.cfg); err != nil {
+	if n.dir, err = identity.Open(disk.OS{}, n.dataDir(), n.cfg.Cluster.NodeID); err != nil {
 		return err
 	}
 	n.log.Info("narad serve starting", "version", n.build.Version, "commit", n.build.Commit, "node", n.cfg.Cluster.NodeID)
@@ -53,22 +48,16 @@ func (n *Node) checkMetadata() error {
 	return n.dir.Save(disk.OS{}, n.dataDir())
 }
 
-// locks are those of data directories that this process holds, by their file. None is released: whichever part
-// of a node has left a call to a hung disk behind, that may write until the process has ended.
-var locks sync.Map
-
-// lockDataDir keeps other processes off the data directory of a node for as long as this one lives.
-func lockDataDir(cfg *config.Config) (identity.Identity, error) {
-	dir := cfg.Storage.DataDir
-	name := filepath.Join(dir, datadir.Lock)
-	if _, held := locks.Load(name); !held {
-		release, err := disk.Lock(name)
-		if err != nil {
-			return identity.Identity{}, fmt.Errorf("data directory %s: %w", dir, err)
-		}
-		locks.Store(name, release) // else the garbage collector would close the file
+// Lock makes a data directory if need be, and keeps other processes off it for as long as this one lives:
+// whichever part of a node has left a call to a hung disk behind, that may write until then.
+func Lock(dir string) error {
+	if err := disk.MkdirDurable(disk.OS{}, filepath.ToSlash(dir)); err != nil {
+		return fmt.Errorf("data directory: %w", err)
 	}
-	return identity.Open(disk.OS{}, filepath.ToSlash(dir), cfg.Cluster.NodeID)
+	if _, err := disk.Lock(filepath.Join(dir, datadir.Lock)); err != nil {
+		return fmt.Errorf("data directory %s: %w", dir, err)
+	}
+	return nil
 }
 
 // introduce makes this process known, and refuses to start it as a second one of a node that

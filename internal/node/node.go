@@ -92,8 +92,8 @@ type Node struct {
 	stopRecovery func()      // and waits for it
 }
 
-// Start brings a node up with settings that were validated. When it fails, or ctx ends first,
-// what was opened is closed again.
+// Start brings a node up with settings that were validated, on a data directory that Lock has taken.
+// When it fails, or ctx ends first, what was opened is closed again.
 func Start(ctx context.Context, cfg config.Config, secrets Secrets, build Build, log *slog.Logger) (*Node, error) {
 	n := &Node{
 		cfg: cfg, secrets: secrets, build: build, log: log, clk: clock.Real(), reg: prometheus.NewRegistry(),
@@ -101,7 +101,7 @@ func Start(ctx context.Context, cfg config.Config, secrets Secrets, build Build,
 	}
 	n.began = n.clk.Now()
 	for _, step := range []func(context.Context) error{
-		n.takeDataDir,    // before anything reads or writes data: one process at a time
+		n.takeDataDir,    // before anything reads or writes data: whose it is
 		n.listen,         // health answers from here on, so that liveness never waits for a recovery
 		n.openClient,     // before the metastore: an empty node asks its peers whether there is a cluster
 		n.introduce,      // before the metastore: a second process of a running node must not take part
@@ -148,7 +148,7 @@ func (n *Node) fail(err error) {
 }
 
 // Close takes the node down, in the reverse order of who relies on whom. A step that
-// fails is logged and the next still runs. The data directory stays locked until the process ends.
+// fails is logged and the next still runs.
 func (n *Node) Close() error {
 	c := closing{log: n.log}
 	if n.api != nil {

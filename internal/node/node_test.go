@@ -5,7 +5,6 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"path/filepath"
 	"runtime"
 	"strings"
 	"testing"
@@ -13,7 +12,6 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/narad-mq/narad/internal/config"
-	"github.com/narad-mq/narad/internal/datadir"
 	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/telemetry"
 )
@@ -61,6 +59,9 @@ func request(t *testing.T, n *Node, status int, method, path, body string) strin
 // has its messages after the next Start.
 func TestStartAndClose(t *testing.T) {
 	cfg := settings(t)
+	if err := Lock(cfg.Storage.DataDir); err != nil {
+		t.Fatal(err)
+	}
 	n, err := start(t.Context(), cfg)
 	if err != nil {
 		t.Fatal(err)
@@ -71,7 +72,7 @@ func TestStartAndClose(t *testing.T) {
 
 	checkLocked := func(when string) {
 		runtime.GC()
-		if _, err := disk.Lock(filepath.Join(cfg.Storage.DataDir, datadir.Lock)); !errors.Is(err, disk.ErrLocked) {
+		if err := Lock(cfg.Storage.DataDir); !errors.Is(err, disk.ErrLocked) {
 			t.Errorf("the lock of the data directory %s: %v", when, err)
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/narad-mq/narad/internal/config"
 	"github.com/narad-mq/narad/internal/datadir"
 	"github.com/narad-mq/narad/internal/disk"
+	"github.com/narad-mq/narad/internal/identity"
 	"github.com/narad-mq/narad/internal/metastore"
 )
 
@@ -20,9 +21,12 @@ func Recover(cfg *config.Config, by string, log *slog.Logger, confirm func(catal
 	if _, err := (disk.OS{}).List(filepath.Join(cfg.Storage.DataDir, datadir.Metastore)); err != nil {
 		return catalog.Recovery{}, fmt.Errorf("data directory: %w", err)
 	}
-	_, err := lockDataDir(cfg)
+	err := Lock(cfg.Storage.DataDir)
 	if errors.Is(err, disk.ErrLocked) {
 		err = fmt.Errorf("%w: stop the node first", err)
+	}
+	if err == nil {
+		_, err = identity.Open(disk.OS{}, filepath.ToSlash(cfg.Storage.DataDir), cfg.Cluster.NodeID)
 	}
 	if err != nil {
 		return catalog.Recovery{}, err

@@ -23,9 +23,10 @@ func (l *Log) Find(ctx context.Context, sources []model.Source, since int64, ske
 	if l.closed.Load() {
 		return nil, model.ErrLogClosed
 	}
-	end := l.HighWatermark()
-	bound := min(end, l.Since(since)+findRecordsMax)
-	spans := []span{{l.Since(since - skew.Milliseconds()), bound}, {max(bound, end-findRecordsMax), end}}
+	spans, err := l.searched(ctx, since, skew)
+	if err != nil {
+		return nil, err
+	}
 	l.sources.makeRoom(spans)
 	missing := make(map[model.Source][]int, len(sources)) // their places in sources
 	offsets := make([]int64, len(sources))
@@ -54,6 +55,32 @@ func (l *Log) Find(ctx context.Context, sources []model.Source, since int64, ske
 	return offsets, nil
 }
 
+// searched is what a Find goes through.
+func (l *Log) searched(ctx context.Context, since int64, skew time.Duration) ([]span, error) {
+	probe := func(offset, end int64) (first Stored, ok bool, err error) {
+		err = l.walk(ctx, span{offset, end}, 1, &l.sources.refused, func(r *Stored) bool {
+			first, ok = *r, true
+			return false
+		})
+		return first, ok, err
+	}
+	end := l.HighWatermark()
+	early, err := l.bisect(since-skew.Milliseconds(), probe)
+	if err != nil {
+		return nil, err
+	}
+	from, err := l.bisect(since, probe)
+	if err != nil {
+		return nil, err
+	}
+	first, ok, err := probe(from, end) // what is passed over does not use the search up
+	if ok {
+		from = first.Offset
+	}
+	bound := min(end, from+findRecordsMax)
+	return []span{{early, bound}, {max(bound, end-findRecordsMax), end}}, err
+}
+
 // firstRun is the run with the first records of a span, from the index or else from the log.
 func (l *Log) firstRun(ctx context.Context, s span) (run *sourceRun, err error) {
 	if run, s = l.sources.at(s); run == nil {
@@ -67,12 +94,17 @@ func (l *Log) firstRun(ctx context.Context, s span) (run *sourceRun, err error) 
 // is gone, damaged or unreadable is passed over; any other failure, like a want of descriptors, is an
 // error. A record is f's for the time of the call.
 func (l *Log) Walk(ctx context.Context, next, end int64, f func(*Stored) bool) error {
+	return l.walk(ctx, span{next, end}, findSlab, new(refusals), f)
+}
+
+// walk is Walk in slabs of so many records. It does not ask the disk for what that has refused, and adds to it.
+func (l *Log) walk(ctx context.Context, in span, records int64, refused *refusals, f func(*Stored) bool) error {
 	var recs []Stored
-	for next < end {
+	for next := refused.behind(in.from); next < in.to; next = refused.behind(next) {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
-		slab, err := l.Slab(recs[:0], next, SlabLimit{MaxRecords: int(min(findSlab, end-next)), MaxBytes: blockBytesMax})
+		slab, err := l.Slab(recs[:0], next, SlabLimit{MaxRecords: int(min(records, in.to-next)), MaxBytes: blockBytesMax})
 		var aged *model.AgedOutError
 		var unread *ReadError
 		switch {
@@ -80,7 +112,10 @@ func (l *Log) Walk(ctx context.Context, next, end int64, f func(*Stored) bool) e
 			next = max(next+1, aged.Oldest)
 			continue
 		case errors.As(err, &unread) && (unread.Unreadable() || errors.Is(err, model.ErrNotEnoughReplicas)): // no commit waits for a Lender
-			next = max(next+1, unread.Next)
+			passed := span{next, max(next+1, unread.Next)}
+			if next = passed.to; unread.Unreadable() {
+				refused.add(passed)
+			}
 			continue
 		case err != nil:
 			return err

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"path"
 	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -89,14 +90,17 @@ func TestDSP9BurstBeforeARecordDoesNotHideIt(t *testing.T) {
 	}
 }
 
-// impatient is an asker who is gone after one slab.
+// impatient is an asker who is gone once the index has changed.
 type impatient struct {
 	context.Context
-	looks int
+	l     *Log
+	bytes int
 }
 
+func impatientAt(t *testing.T, l *Log) *impatient { return &impatient{t.Context(), l, l.sources.bytes} }
+
 func (c *impatient) Err() error {
-	if c.looks++; c.looks > 1 {
+	if c.l.sources.bytes != c.bytes {
 		return context.DeadlineExceeded
 	}
 	return nil
@@ -120,7 +124,7 @@ func TestDSP9SearchThatOutlastsItsAskersEndsWhateverTheyAsk(t *testing.T) {
 	const slabs = 5
 	l, recs := numbered(t, slabs*findSlab, func(i int) uint64 { return uint64(1 + i%3) })
 	find := func(i int) ([]int64, error) {
-		return l.Find(&impatient{Context: t.Context()}, []model.Source{recs[i].Source, recs[len(recs)-1-i].Source, {Origin: 9}}, int64(i), 0)
+		return l.Find(impatientAt(t, l), []model.Source{recs[i].Source, recs[len(recs)-1-i].Source, {Origin: 9}}, int64(i), 0)
 	}
 	tries := 0
 	for _, err := find(0); err != nil; _, err = find(tries) {
@@ -151,7 +155,7 @@ func TestDSP9IndexOfSourcesAtItsBound(t *testing.T) {
 	if _, err := l.Find(t.Context(), absent, 0, 0); err != nil || l.sources.bytes <= sourcesMax {
 		t.Fatalf("%d bytes, %v", l.sources.bytes, err)
 	}
-	if _, err := l.Find(&impatient{Context: t.Context()}, absent, 0, 0); err != nil {
+	if _, err := l.Find(impatientAt(t, l), absent, 0, 0); err != nil {
 		t.Errorf("a search dropped what it needs: %v", err)
 	}
 	last := recs[len(recs)-1]
@@ -160,8 +164,8 @@ func TestDSP9IndexOfSourcesAtItsBound(t *testing.T) {
 	}
 }
 
-// What the disk did not give is not taken for read.
-func TestDSP9RecordIsFoundOnceTheDiskGivesItAgain(t *testing.T) {
+// A disk may take longer to refuse a sector than any asker waits. It is asked again once the searches have ended.
+func TestDSP9SearchesDoNotAskAgainForWhatTheDiskRefused(t *testing.T) {
 	const commits, size = 40, 10_000
 	fsys := disktest.NewSim(1)
 	l := openTest(t, fsys)
@@ -174,13 +178,67 @@ func TestDSP9RecordIsFoundOnceTheDiskGivesItAgain(t *testing.T) {
 	}
 	closeLog(t, l)
 	l = openTest(t, fsys)
-	for _, refused := range []int64{size, 0} {
-		if err := fsys.Refuse(path.Join(l.opt.Dir, segmentName(0)), 10*refused, 12*refused); err != nil {
+	name := path.Join(l.opt.Dir, segmentName(0))
+	if err := fsys.Refuse(name, 19*size, 22*size); err != nil { // where a bisection begins
+		t.Fatal(err)
+	}
+	find := func(whole bool) (calls int64) {
+		t.Helper()
+		before := fsys.Calls()
+		got, err := l.Find(t.Context(), all, 0, 0)
+		if err != nil || got[5] != 5 || got[commits-1] != commits-1 || slices.Contains(got, model.NotStored) == whole {
+			t.Errorf("%v, %v", got, err)
+		}
+		return int64(fsys.Calls() - before)
+	}
+	find(false)
+	if calls := find(false); calls != 0 {
+		t.Errorf("%d calls to the disk by the second search", calls)
+	}
+	if err := fsys.Refuse(name, 0, 0); err != nil {
+		t.Fatal(err)
+	}
+	l.Rest()
+	l.Rest()
+	find(true)
+}
+
+func TestDSP9RefusalsAtTheirBound(t *testing.T) {
+	var r refusals
+	for i := range int64(refusalsMax + 1) {
+		r.add(span{i, i + 1})
+	}
+	if first, second := r.behind(0), r.behind(1); first != 0 || second != refusalsMax+1 {
+		t.Errorf("behind 0: %d, behind 1: %d", first, second)
+	}
+}
+
+// The record is the first one since its time, and far from both ends of the log.
+func TestDSP9FailedReadDoesNotMoveASearch(t *testing.T) {
+	const n, at = 6 * findRecordsMax, 9 * findRecordsMax / 2
+	fsys := disktest.NewSim(1)
+	l := openTest(t, fsys)
+	recs := make([]Record, 1024)
+	for first := 0; first < n; first += len(recs) {
+		for i := range recs {
+			recs[i] = Record{Source: model.Source{Origin: 1, Seq: uint64(first + i)}, CommittedAt: int64(first + i)}
+		}
+		if _, err := l.Commit(recs); err != nil {
 			t.Fatal(err)
 		}
-		got, err := l.Find(t.Context(), all, 0, 0)
-		if err != nil || got[5] != 5 || got[commits-1] != commits-1 || slices.Contains(got, model.NotStored) != (refused > 0) {
-			t.Errorf("%d bytes refused: %v, %v", 2*refused, got, err)
-		}
+	}
+	closeLog(t, l)
+	l = openTest(t, fsys)
+	fsys.Fail(disktest.Rule{Op: disktest.OpRead, N: 1, Err: syscall.EMFILE})
+	ask := []model.Source{{Origin: 1, Seq: at}}
+	if got, err := l.Find(t.Context(), ask, at, 0); !errors.Is(err, syscall.EMFILE) {
+		t.Errorf("for want of descriptors: %v, %v", got, err)
+	}
+	closeLog(t, l)
+	if err := fsys.Corrupt(path.Join(l.opt.Dir, segmentName(0)), func(b []byte) []byte { b[len(b)/2+2000] ^= 1; return b }); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := openTest(t, fsys).Find(t.Context(), ask, at, 0); err != nil || got[0] != at {
+		t.Errorf("with damage before it: %v, %v", got, err)
 	}
 }

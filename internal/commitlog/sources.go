@@ -17,6 +17,7 @@ const (
 	runPayloadMax = 16 << 20 // bytes read for one, and one record more
 	runOverhead   = 96       // what one costs besides its content, in bytes
 	sourcesMax    = 4 << 20  // bytes of all; past it a search drops those that it does not need
+	refusalsMax   = 1024     // the newest
 )
 
 // span is the offsets [from, to).
@@ -49,12 +50,12 @@ func (r *sourceRun) all() iter.Seq2[int64, model.Source] {
 	}
 }
 
-// readRun reads the first run of a span: it begins behind what Walk passes over, and ends before more of that,
-// which the disk may give next time. With an error it has what was read until then.
+// readRun reads the first run of a span: it begins behind what Walk passes over, and ends before more of that.
+// With an error it has what was read until then.
 func (l *Log) readRun(ctx context.Context, in span) (*sourceRun, error) {
 	run, payload := &sourceRun{span: span{in.to, in.to}}, 0
 	place, last := map[uint64]int{}, []uint64(nil)
-	err := l.Walk(ctx, in.from, in.to, func(r *Stored) bool {
+	err := l.walk(ctx, in, findSlab, &l.sources.refused, func(r *Stored) bool {
 		if run.coded == nil {
 			run.from = r.Offset
 		} else if r.Offset != run.to {
@@ -77,6 +78,8 @@ func (l *Log) readRun(ctx context.Context, in span) (*sourceRun, error) {
 // it serves whoever asks next, whatever for: a backlog is delivered batch by batch with one reading of the log,
 // and a search that takes longer than its askers wait comes to an end. It may forget anything at any time.
 type sourceIndex struct {
+	refused refusals
+
 	mu    sync.Mutex   // guards the rest; not held across I/O
 	runs  []*sourceRun // ascending, none overlaps another
 	bytes int
@@ -134,6 +137,38 @@ func (l *Log) Rest() {
 	defer x.mu.Unlock()
 	if !x.used {
 		x.runs, x.bytes = nil, 0
+		x.refused.forget()
 	}
 	x.used = false
+}
+
+// refusals are stretches that the disk did not give. It may take longer to say so than an asker waits.
+type refusals struct {
+	mu    sync.Mutex
+	spans []span // oldest first
+}
+
+func (r *refusals) add(s span) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.spans = append(r.spans[max(0, len(r.spans)+1-refusalsMax):], s)
+}
+
+// behind is the first offset from one on that was not refused.
+func (r *refusals) behind(offset int64) int64 {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for {
+		i := slices.IndexFunc(r.spans, span{offset, offset + 1}.overlaps)
+		if i < 0 {
+			return offset
+		}
+		offset = r.spans[i].to
+	}
+}
+
+func (r *refusals) forget() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.spans = nil
 }

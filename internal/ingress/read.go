@@ -218,6 +218,7 @@ func (d *dispatcher) landing(f *flight, timer clock.Timer) (r result, ok bool) {
 // undone takes all that was taken from the WAL and is not done, wherever it is but among what
 // could not be read: the oldest first, so that each turn moves the checkpoint.
 func (s *scheduler) undone() (left []item) {
+	left, s.rest = s.rest, nil
 	for _, t := range s.topics {
 		for _, d := range t.destinations {
 			left = append(left, d.queue.popRecords(^uint64(0))...)

@@ -138,8 +138,12 @@ func (s *scheduler) lose(damaged []item) {
 	}
 }
 
-// retry returns records that could not be read, to be tried again.
+// retry returns records that a turn had no room for, or else those that could not be read, to be tried again.
 func (s *scheduler) retry(now time.Time) *flight {
+	if rest := s.rest; len(rest) > 0 {
+		s.rest = nil
+		return s.started(&flight{owner: s.owners[0], buffers: buffers{items: rest}}, now)
+	}
 	if len(s.unread) == 0 || now.Before(s.retryAt) {
 		return nil
 	}
@@ -200,15 +204,18 @@ func (s *scheduler) readOn(to uint64, now time.Time) *flight {
 // read before, and some that were appended to the WAL again, if that succeeded.
 func (s *scheduler) mixed(r *result, now time.Time) {
 	ahead, moved := r.flight.ahead, r.flight.move && r.err == nil
-	if ahead {
+	switch {
+	case ahead:
 		s.load.ahead = false // the rest is read next time
-	} else if len(r.rest) > 0 {
-		for i := range r.rest {
-			if it := &r.rest[i]; it.rec != nil { // memory does not count it since the flight left
+	case !r.flight.again:
+		for _, it := range r.rest {
+			if it.rec != nil { // memory does not count it since the flight left
 				s.addMemory(it.rec)
-				s.leave(it)
+				s.leave(&it)
 			}
+			s.rest = append(s.rest, it)
 		}
+	case len(r.rest) > 0:
 		s.unread = append(r.rest, s.unread...)
 		s.retryAt = now // unless some could not be read again
 	}

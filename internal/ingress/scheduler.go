@@ -25,6 +25,7 @@ type scheduler struct {
 	load    load
 	moving  moving
 	survey  survey
+	rest    []item    // records of any destinations that a turn at the WAL had no room for
 	unread  []item    // records that could not be read from the WAL
 	retryAt time.Time // when they are tried again
 }

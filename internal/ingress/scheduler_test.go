@@ -537,7 +537,8 @@ func TestReroutedRecordsLeaveWhileOthersFollow(t *testing.T) {
 	}
 }
 
-// What a turn at the WAL had no room for is in the WAL only, and so it is counted when it comes back.
+// What a turn at the WAL had no room for is in the WAL only, and so it is counted when it comes back. Its
+// reading is a first one: nothing of it is set aside.
 func TestRestOfAMoveLeavesMemoryOnce(t *testing.T) {
 	w := newWorld()
 	w.create("t", idA, 3)
@@ -545,7 +546,7 @@ func TestRestOfAMoveLeavesMemoryOnce(t *testing.T) {
 	d.fresh("t", 0, []byte("held"))
 	f := &flight{owner: d.s.owners[0], move: true, buffers: buffers{items: d.s.topic("t").destinations[0].queue.popRecords(1)}}
 	d.s.landed(&result{flight: d.s.started(f, d.now), rest: f.items}, d.now)
-	if d.s.retry(d.now) == nil || d.s.load.records != 0 || d.s.load.bytes != 0 {
-		t.Errorf("%d records and %d bytes in memory", d.s.load.records, d.s.load.bytes)
+	if f = d.s.retry(d.now); f == nil || f.again || d.s.load.records != 0 || d.s.load.bytes != 0 {
+		t.Errorf("%+v with %d records and %d bytes in memory", f, d.s.load.records, d.s.load.bytes)
 	}
 }

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"fmt"
-	"sync"
 
 	"github.com/narad-mq/narad/internal/datadir"
 	"github.com/narad-mq/narad/internal/model"
@@ -40,13 +39,7 @@ func (b *Broker) Retire(name string, id model.Incarnation) (stalePath string, er
 		return "", err
 	}
 	defer b.roles.look(name) // the next life may have waited for this
-	t := b.lockEntry(name, id)
-	defer t.guard.Unlock()
-	t.closeEarlier()
-	if t.gone.Load() || !t.id.Differs(id) {
-		b.closeGone(t)
-		defer b.names.CompareAndDelete(name, t)
-	}
+	defer b.holdName(name, id)()
 	marker, err := b.marker(name, dir)
 	if err != nil {
 		return "", err
@@ -60,18 +53,32 @@ func (b *Broker) Retire(name string, id model.Incarnation) (stalePath string, er
 	return stalePath, nil
 }
 
-// lockEntry returns the entry of a name with its whole guard taken, making a dead one when there is
-// none, so that nothing opens under the name meanwhile.
-func (b *Broker) lockEntry(name string, id model.Incarnation) *topic {
+// holdName closes the logs of a deleted life, and keeps any other from claiming the directory of its name until
+// the answer is called. A life that runs is not held up in what it has claimed already.
+func (b *Broker) holdName(name string, id model.Incarnation) (release func()) {
 	for {
-		gone := &topic{name: name, id: id, guard: new(sync.RWMutex), b: b}
-		b.markGone(gone)
-		e, _ := b.names.LoadOrStore(name, gone)
+		dead := &topic{name: name, id: id, b: b} // where there is no entry: one that comes waits for this
+		dead.gone.Store(true)
+		dead.waiters.close(true)
+		e, _ := b.names.LoadOrStore(name, dead)
 		t := e.(*topic)
-		t.guard.Lock()
-		if b.entry(name) == t {
-			return t
+		if t.gone.Load() || !t.id.Differs(id) {
+			t.guard.Lock()
+			b.closeGone(t)
+			release = func() { b.names.CompareAndDelete(name, t); t.guard.Unlock() }
+		} else {
+			t.closeEarlier()
+			t.guard.RLock()
+			t.marking.Lock()
+			release = func() { t.marking.Unlock(); t.guard.RUnlock() }
+			if t.marked { // the directory is its own for as long as the guard is shared
+				t.marking.Unlock()
+				release = t.guard.RUnlock
+			}
 		}
-		t.guard.Unlock() // replaced or dropped while waiting
+		if b.entry(name) == t {
+			return release
+		}
+		release() // replaced or dropped while waiting
 	}
 }

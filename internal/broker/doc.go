@@ -12,8 +12,8 @@
 //
 // In this order, and never in another:
 //
-//	topic guard     a share of it for opening and closing a log, all of it for renames of the
-//	                directory; held across I/O
+//	topic guard     a share of it for opening and closing a log, all of it to end a life; a later
+//	                life's before an earlier one's; held across I/O
 //	slot lock       one open or close of a partition; held across I/O
 //	marker lock     the look at the directory's marker; held across I/O
 //	produce lock    (package partition) one commit cycle
@@ -22,7 +22,8 @@
 //	queue lock      (package partition) the lease table
 //	map lock        look-up, install and drop of topic entries
 //
-// The guard belongs to the name, not to the entry: successive lives share it. A commit
+// Nobody asks for the whole guard of a life that goes on, for one hung open would then hold up all
+// others. A life touches no file before it has had the whole guard of the one before it. A commit
 // cycle never takes a guard, so a close may wait for a cycle while holding one. The
 // waiter, queue and map locks are never held across I/O.
 //

@@ -227,11 +227,14 @@ func (b *Broker) retention(t *topic) time.Duration {
 // forgetGone forgets the entry of a deleted topic once all its logs are closed. One that nobody could close any
 // more might still write, into the directory of the name's next life.
 func (b *Broker) forgetGone(t *topic) {
-	if !t.gone.Load() || !t.guard.TryLock() { // held across I/O: the next round will do
+	if !t.gone.Load() {
 		return
 	}
-	defer t.guard.Unlock()
 	for life := t; life != nil; life = life.earlier.Load() {
+		if !life.guard.TryLock() { // held across I/O: the next round will do
+			return
+		}
+		defer life.guard.Unlock()
 		for _, s := range life.all() {
 			if s.part.Load() != nil || s.copy.Load() != nil {
 				return

@@ -68,11 +68,7 @@ func hasSuccessors(set *model.ReplicaSet) bool {
 // lock keeps a slot from being opened or closed, and its topic's directory from being renamed,
 // until the answer is called. Other slots go their own ways: a disk may take long over one.
 func (t *topic) lock(s *slot) (unlock func()) {
-	if t.earlier.Load() != nil {
-		t.guard.Lock()
-		t.closeEarlier()
-		t.guard.Unlock()
-	}
+	t.closeEarlier()
 	t.guard.RLock()
 	s.opening.Lock()
 	return func() {
@@ -83,9 +79,8 @@ func (t *topic) lock(s *slot) (unlock func()) {
 
 // tryLock is lock where nobody has to be waited for.
 func (t *topic) tryLock(s *slot) (unlock func(), ok bool) {
-	if t.earlier.Load() != nil && t.guard.TryLock() {
-		t.closeEarlier()
-		t.guard.Unlock()
+	if e := t.earlier.Load(); e != nil && e.guard.TryLock() {
+		t.closeLocked(e)
 	}
 	if t.earlier.Load() != nil || !t.guard.TryRLock() {
 		return nil, false

@@ -18,10 +18,10 @@ import (
 type topic struct {
 	name  string
 	id    model.Incarnation // "" = by name
-	guard *sync.RWMutex     // of the name; see the package comment
+	guard sync.RWMutex      // see the package comment
 	b     *Broker
 
-	earlier atomic.Pointer[topic] // the life before, until its logs are closed; cleared under the whole guard
+	earlier atomic.Pointer[topic] // the life before, until its logs are closed
 
 	view  atomic.Pointer[model.TopicView]
 	slots atomic.Pointer[[]*slot]
@@ -63,8 +63,8 @@ func (s *slot) touch(now int64) {
 	}
 }
 
-func (b *Broker) newTopic(v *model.TopicView, guard *sync.RWMutex) *topic {
-	t := &topic{name: v.Name, id: v.ID, guard: guard, b: b, waits: &waitMetrics{m: b.metrics, topic: v.Name}}
+func (b *Broker) newTopic(v *model.TopicView) *topic {
+	t := &topic{name: v.Name, id: v.ID, b: b, waits: &waitMetrics{m: b.metrics, topic: v.Name}}
 	t.adopt(v)
 	return t
 }
@@ -177,7 +177,7 @@ func (b *Broker) renew(name string) (*topic, *model.TopicView, error) {
 		}
 		switch {
 		case t == nil:
-			b.names.LoadOrStore(name, b.newTopic(v, new(sync.RWMutex)))
+			b.names.LoadOrStore(name, b.newTopic(v))
 		case t.gone.Load() || t.id != v.ID:
 			b.replace(t, v)
 		case b.refresh(t):
@@ -215,17 +215,24 @@ func (b *Broker) refresh(t *topic) bool {
 // first opens one. So a log that does not close is to the next life what one that does not open is.
 func (b *Broker) replace(t *topic, v *model.TopicView) {
 	b.markGone(t)
-	next := b.newTopic(v, t.guard)
+	next := b.newTopic(v)
 	next.earlier.Store(t)
 	b.names.CompareAndSwap(t.name, t, next)
 }
 
-// closeEarlier closes the logs of the lives before t's. Caller holds the whole guard.
+// closeEarlier closes the logs of the lives before t's, and waits for whoever else has to do with their files.
 func (t *topic) closeEarlier() {
 	if e := t.earlier.Load(); e != nil {
-		t.b.closeGone(e)
-		t.earlier.Store(nil)
+		e.guard.Lock()
+		t.closeLocked(e)
 	}
+}
+
+// closeLocked is closeEarlier with the whole guard of the earlier life taken, which it gives back.
+func (t *topic) closeLocked(earlier *topic) {
+	defer earlier.guard.Unlock()
+	t.b.closeGone(earlier)
+	t.earlier.Store(nil)
 }
 
 // closeGone ends a deleted topic's presence in memory. Caller holds the whole guard. Logs are closed

@@ -35,16 +35,16 @@ func (m *Membership) seeOffAll() time.Duration {
 		m.leaving.metric.Reset()
 		return m.pace.leave
 	}
-	ctx, cancel := context.WithTimeout(m.ctx, leaveTimeout)
-	defer cancel()
 	now := map[departure]string{}
 	for _, r := range m.store.Members() {
 		if !r.Draining {
 			continue
 		}
+		ctx, cancel := context.WithTimeout(m.ctx, leaveTimeout) // of its own: those before it may be silent
 		for _, b := range m.seeOff(ctx, &r) {
 			now[departure{r.ID, b.Code}] = b.Message
 		}
+		cancel()
 	}
 	m.leaving.report(m, now)
 	return m.pace.leave

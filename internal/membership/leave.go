@@ -32,6 +32,7 @@ const (
 	blockedReceivers = "no_receivers"
 	blockedOwner     = "owner_dead"
 	blockedStatus    = "node_status_unavailable"
+	blockedHeldBack  = "held_back"
 	waitsBacklog     = "dispatch_backlog"
 	waitsLeader      = "leader_transfer"
 )
@@ -150,6 +151,9 @@ func (m *Membership) Departure(id string) (d Departure) {
 	}
 	if r := m.record(id); r != nil && r.Draining && !d.free() && d.Blocked == nil {
 		d.judgeStanding(members, id, leaders, max(most, 1), m.store.Stands)
+		if err := m.store.Applies(catalog.ChangeReplicas{}); err != nil {
+			d.block(blockedHeldBack, "no partition can move, since %v: upgrade that node, or if it never joined, 'narad cluster members forget' it", err)
+		}
 	}
 	servers := m.store.Servers()
 	if s := find(servers, id); s != nil && s.Voter {

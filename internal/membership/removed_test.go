@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/narad-mq/narad/internal/catalog"
+	"github.com/narad-mq/narad/internal/model"
 )
 
 // cutOff has nothing pass between a node and the others.
@@ -253,5 +254,28 @@ func TestMEM9RemovedVolumeStaysOutWhileItsSuccessorRuns(t *testing.T) {
 	w.eventually(func() bool { return len(old.refused)+len(heir.refused) > 0 }, "one of the two to be refused")
 	if len(heir.refused) > 0 {
 		t.Error("the new process is told to end")
+	}
+}
+
+// The leader's list of peers has the address of the removed process, which still answers there.
+func TestMEM5EmptyVolumeTakesTheIDOfARemovedPeerThatStillRuns(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t, 5, 4)
+	for i := range 4 {
+		w.open(i, false)
+	}
+	w.settled(4)
+	must(t, w.decommission("n3", false))
+	w.gone("n3")
+	_, old := w.running(3)
+	w.eventually(old.Removed, "it to be told")
+	w.nodes[4].id = "n3"
+	must(t, w.tryStart(4))
+	w.eventually(func() bool { return len(old.refused) > 0 }, "the removed process to be told to end")
+	w.stop(3)
+	var r *model.Member
+	w.eventually(func() bool { _, m := w.running(w.leader()); r = m.record("n3"); return r != nil }, "a record")
+	if r.Instance != w.nodes[4].who.Instance {
+		t.Error("the removed volume is a member again")
 	}
 }

@@ -64,6 +64,11 @@ func (s *Store) Applies(c catalog.Command) error {
 	if t <= newest30 || t <= s.gateView().newest {
 		return nil
 	}
+	if t > newest32 && t <= min(s.machine.Newest(), s.gate.newest) {
+		// The log has such entries, so whoever follows it applies them (CheckJoiner). These have no older
+		// ones to stand in: a joiner that never reports would stop every takeover.
+		return nil
+	}
 	held := &model.HeldBackError{EntryType: int(t), Name: t.String(), Remotes: t > newest31 && t <= newest32}
 	for _, h := range holders(s.Servers(), s.Members(), s.self.NodeID, s.gate.newest) {
 		if h.newest >= t {

@@ -245,3 +245,19 @@ func TestJoinersOfAnOlderRelease(t *testing.T) {
 		}
 	}
 }
+
+// A joiner that never reports holds replica sets back only in a cluster that has never used them.
+func TestMETA3ServerWithoutRecordStopsNoTakeover(t *testing.T) {
+	for _, used := range []bool{false, true} {
+		s, _, _ := gatedStore(t, memberAt("other", "v", int(catalog.NewestType)))
+		if used {
+			_ = s.Propose(t.Context(), catalog.CreateReplicatedTopic{}) // refused counts: the type is in the log
+		}
+		if err := s.AddNonvoter(t.Context(), "stray", "127.0.0.1:1", int(catalog.NewestType)); err != nil {
+			t.Fatal(err)
+		}
+		if err := s.Applies(catalog.ChangeReplicas{}); errors.Is(err, model.ErrHeldBack) == used {
+			t.Errorf("used before: %t; now: %v", used, err)
+		}
+	}
+}

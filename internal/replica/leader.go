@@ -156,7 +156,8 @@ func (l *Leader) enlist() {
 		}
 	}
 	for _, v := range l.lead.Set.Eligible {
-		if !slices.Contains(want, v) {
+		// One that was exchanged answers no more, and what it once confirmed must not bring it back into sync.
+		if m, ok := l.n.member(v.Node); !slices.Contains(want, v) && !(ok && m.Instance.Differs(v.Instance)) {
 			want = append(want, v)
 		}
 	}

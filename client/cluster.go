@@ -86,6 +86,7 @@ type Placement struct {
 	Replicas  []string `json:"replicas"` // members meant to have a copy, the preferred leader first
 	InSync    []string `json:"in_sync"`  // members that have every committed message
 	Epoch     uint64   `json:"epoch"`
+	Wanted    int      `json:"wanted"` // copies that its topic is to have; Replicas follows a change of that within seconds
 }
 
 // Members lists the cluster's members by id; with detail every one is asked about itself,

@@ -82,7 +82,7 @@ func clusterLacks(ctx context.Context, cl *client.Client) (lacks string, former 
 		return "", nil, err
 	}
 	partitions, err := cl.Placements(ctx)
-	if lacks = cmp.Or(membersLack(members), copiesLack(partitions)); lacks != "" || err != nil {
+	if lacks = cmp.Or(membersLack(members), copiesLack(partitions, members)); lacks != "" || err != nil {
 		return lacks, nil, err
 	}
 	for _, node := range former { // asked again: a member that goes by another name may just have started there
@@ -114,7 +114,13 @@ func membersLack(members []client.Member) string {
 	return ""
 }
 
-func copiesLack(partitions []client.Placement) string {
+func copiesLack(partitions []client.Placement, members []client.Member) string {
+	staying := 0
+	for _, m := range members {
+		if !m.Draining {
+			staying++
+		}
+	}
 	for _, p := range partitions {
 		if p.Leader == "" {
 			return fmt.Sprintf("%s/%d has no leader", p.Topic, p.Partition)
@@ -123,6 +129,9 @@ func copiesLack(partitions []client.Placement) string {
 			if !slices.Contains(p.InSync, node) {
 				return fmt.Sprintf("the copy of %s/%d on %s is not in sync", p.Topic, p.Partition, node)
 			}
+		}
+		if len(p.InSync) < min(p.Wanted, staying) { // the planner has yet to say where
+			return fmt.Sprintf("%s/%d has %d of its %d copies", p.Topic, p.Partition, len(p.InSync), p.Wanted)
 		}
 	}
 	return ""

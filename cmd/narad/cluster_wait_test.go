@@ -11,8 +11,9 @@ import (
 func TestCLI20WhatClusterWaitWaitsFor(t *testing.T) {
 	up := client.Member{ID: "n1", Status: "alive", Voter: true, NodeStatus: &client.NodeStatus{}}
 	copies := func(leader string, inSync ...string) string {
-		return copiesLack([]client.Placement{{Topic: "t", Leader: leader, Replicas: []string{"n1", "n2"}, InSync: inSync}})
+		return copiesLack([]client.Placement{{Topic: "t", Leader: leader, Replicas: []string{"n1", "n2"}, InSync: inSync}}, nil)
 	}
+	raised := []client.Placement{{Topic: "t", Leader: "n1", Replicas: []string{"n1"}, InSync: []string{"n1"}, Wanted: 3}}
 	for _, tc := range [][2]string{
 		{membersLack([]client.Member{up}), ""},
 		{membersLack([]client.Member{up, {ID: "n2", Status: "dead"}}), "member n2 is dead"},
@@ -22,6 +23,8 @@ func TestCLI20WhatClusterWaitWaitsFor(t *testing.T) {
 		{copies("n1", "n2", "n1"), ""},
 		{copies("n1", "n1", "n3"), "the copy of t/0 on n2 is not in sync"},
 		{copies(""), "t/0 has no leader"},
+		{copiesLack(raised, []client.Member{up, {ID: "n2"}}), "t/0 has 1 of its 3 copies"},
+		{copiesLack(raised, []client.Member{up, {ID: "n2", Draining: true}}), ""},
 	} {
 		want(t, "the reason", tc[0], tc[1])
 	}

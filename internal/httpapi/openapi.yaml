@@ -1969,7 +1969,7 @@ components:
       properties:
         code:
           type: string
-          enum: [below_min_voters, no_healthy_majority, no_receivers, owner_dead]
+          enum: [below_min_voters, no_healthy_majority, no_receivers, owner_dead, node_status_unavailable, held_back]
         message:
           type: string
           description: for people, with the numbers
@@ -2059,7 +2059,7 @@ components:
             $ref: "#/components/schemas/PartitionPlace"
     PartitionPlace:
       type: object
-      required: [topic, partition, leader, replicas, in_sync, epoch]
+      required: [topic, partition, leader, replicas, in_sync, epoch, wanted]
       properties:
         topic:
           type: string
@@ -2081,6 +2081,9 @@ components:
         epoch:
           type: integer
           description: grows with every change
+        wanted:
+          type: integer
+          description: copies that its topic is to have; `replicas` follows a change of that within seconds
     Error:
       type: object
       required: [error, code]

@@ -178,6 +178,7 @@ type partitionView struct {
 	Replicas  []string `json:"replicas"` // meant to have a copy, the preferred leader first
 	InSync    []string `json:"in_sync"`  // have every committed message
 	Epoch     uint64   `json:"epoch"`
+	Wanted    int      `json:"wanted"` // copies that its topic is to have
 }
 
 // listPartitions serves GET /v1/cluster/partitions (MV-2): of a page of topics at a time.
@@ -199,9 +200,13 @@ func (a *API) listPartitions(c *call, be *Backends) error {
 		NextPageToken string          `json:"next_page_token"`
 		Partitions    []partitionView `json:"partitions"`
 	}{Partitions: []partitionView{}}
+	volumes := map[string]model.ID{}
+	for _, m := range be.Members.Members() {
+		volumes[m.ID] = m.Instance
+	}
 	for _, v := range page {
 		for i, leader := range v.Owners {
-			answer.Partitions = append(answer.Partitions, placeOf(v, i, leader))
+			answer.Partitions = append(answer.Partitions, placeOf(v, i, leader, volumes))
 		}
 	}
 	if more && len(page) > 0 {
@@ -210,14 +215,17 @@ func (a *API) listPartitions(c *call, be *Backends) error {
 	return a.sendJSON(c, 200, answer)
 }
 
-func placeOf(v *model.TopicView, p int, leader string) partitionView {
-	out := partitionView{Topic: v.Name, Partition: p, Leader: leader, Replicas: []string{}, InSync: []string{}}
+// placeOf leaves out of those in sync who has another volume by now than the record says.
+func placeOf(v *model.TopicView, p int, leader string, volumes map[string]model.ID) partitionView {
+	out := partitionView{Topic: v.Name, Partition: p, Leader: leader, Replicas: []string{}, InSync: []string{}, Wanted: v.Copies()}
 	set := v.SetOf(p)
 	switch {
 	case set != nil:
 		out.Replicas, out.Epoch = set.Replicas, set.Epoch
 		for _, volume := range set.InSync {
-			out.InSync = append(out.InSync, volume.Node)
+			if !volumes[volume.Node].Differs(volume.Instance) {
+				out.InSync = append(out.InSync, volume.Node)
+			}
 		}
 	case leader != "":
 		out.Replicas, out.InSync = []string{leader}, []string{leader}

@@ -110,12 +110,12 @@ func TestDM2DryRun(t *testing.T) {
 func TestMV2ListPartitions(t *testing.T) {
 	s := serveRoster(t, nil)
 	got := s.do(t, "GET", "/v1/cluster/partitions", "")
-	const want = `{"next_page_token":"a","partitions":[{"topic":"a","partition":0,"leader":"n1","replicas":["n1"],"in_sync":["n1"],"epoch":0},`
+	const want = `{"next_page_token":"a","partitions":[{"topic":"a","partition":0,"leader":"n1","replicas":["n1"],"in_sync":["n1"],"epoch":0,"wanted":1},`
 	if got.status != 200 || !strings.HasPrefix(got.body, want) {
 		t.Errorf("%d %s, want %s", got.status, got.body, want)
 	}
 	got = s.do(t, "GET", "/v1/cluster/partitions?page_token=a&limit=1", "")
-	if !strings.Contains(got.body, `{"topic":"b","partition":0,"leader":"n2","replicas":["n1"],"in_sync":["n2"],"epoch":7}`) {
+	if !strings.Contains(got.body, `{"topic":"b","partition":0,"leader":"n2","replicas":["n1"],"in_sync":["n2"],"epoch":7,"wanted":1}`) {
 		t.Error(got.body)
 	}
 	s.do(t, "GET", "/v1/cluster/partitions?limit=0", "").expect(t, 400, "limit")
@@ -129,5 +129,13 @@ func TestDM7OlderLeader(t *testing.T) {
 	there.api.Begin(be)
 	for _, line := range []string{"rebalance", "rebalance?dry_run=true", "members/n1/decommission"} {
 		there.do(t, "POST", "/v1/cluster/"+line, "").expect(t, 501, "upgrade it first")
+	}
+}
+
+func TestMV2ExchangedVolumeIsNotInSync(t *testing.T) {
+	a, b := model.Volume{Node: "a", Instance: model.ID{1}}, model.Volume{Node: "b", Instance: model.ID{2}}
+	v := &model.TopicView{Sets: []*model.ReplicaSet{{Leader: "a", InSync: []model.Volume{a, b}}}}
+	if got := placeOf(v, 0, "a", map[string]model.ID{"a": {1}, "b": {3}}).InSync; len(got) != 1 || got[0] != "a" {
+		t.Errorf("in sync: %v", got)
 	}
 }

@@ -23,6 +23,7 @@ func (l *Log) Find(ctx context.Context, sources []model.Source, since int64, ske
 	if l.closed.Load() {
 		return nil, model.ErrLogClosed
 	}
+	defer l.sources.use()()
 	spans, err := l.searched(ctx, since, skew)
 	if err != nil {
 		return nil, err
@@ -97,13 +98,14 @@ func (l *Log) Walk(ctx context.Context, next, end int64, f func(*Stored) bool) e
 	return l.walk(ctx, span{next, end}, findSlab, new(refusals), f)
 }
 
-// walk is Walk in slabs of so many records. It does not ask the disk for what that has refused, and adds to it.
+// walk is Walk in slabs of so many records. It does not ask the disk for what that was slow to refuse, and adds to it.
 func (l *Log) walk(ctx context.Context, in span, records int64, refused *refusals, f func(*Stored) bool) error {
 	var recs []Stored
 	for next := refused.behind(in.from); next < in.to; next = refused.behind(next) {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
+		asked := l.opt.Clock.Now()
 		slab, err := l.Slab(recs[:0], next, SlabLimit{MaxRecords: int(min(records, in.to-next)), MaxBytes: blockBytesMax})
 		var aged *model.AgedOutError
 		var unread *ReadError
@@ -113,7 +115,7 @@ func (l *Log) walk(ctx context.Context, in span, records int64, refused *refusal
 			continue
 		case errors.As(err, &unread) && (unread.Unreadable() || errors.Is(err, model.ErrNotEnoughReplicas)): // no commit waits for a Lender
 			passed := span{next, max(next+1, unread.Next)}
-			if next = passed.to; unread.Unreadable() {
+			if next = passed.to; unread.Unreadable() && l.opt.Clock.Now().Sub(asked) >= slowRefusal {
 				refused.add(passed)
 			}
 			continue

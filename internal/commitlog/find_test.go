@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/clock"
+	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/disktest"
 	"github.com/narad-mq/narad/internal/model"
 )
@@ -164,12 +165,38 @@ func TestDSP9IndexOfSourcesAtItsBound(t *testing.T) {
 	}
 }
 
-// A disk may take longer to refuse a sector than any asker waits. It is asked again once the searches have ended.
-func TestDSP9SearchesDoNotAskAgainForWhatTheDiskRefused(t *testing.T) {
+// refusingSlowly is a disk that takes its time over a bad sector.
+type refusingSlowly struct {
+	disk.FS
+	refuse func()
+}
+
+type slowFile struct {
+	disk.File
+	refuse func()
+}
+
+func (f refusingSlowly) Open(name string, flag int) (disk.File, error) {
+	file, err := f.FS.Open(name, flag)
+	if err != nil {
+		return nil, err
+	}
+	return slowFile{file, f.refuse}, nil
+}
+
+func (f slowFile) ReadAt(b []byte, at int64) (int, error) {
+	n, err := f.File.ReadAt(b, at)
+	if disk.IsMediumError(err) {
+		f.refuse()
+	}
+	return n, err
+}
+
+// badSectors is a log with records that the disk refuses, where a bisection begins, until they are mended.
+func badSectors(t *testing.T, fake *clock.Fake, refuse func()) (l *Log, all []model.Source, mend func()) {
 	const commits, size = 40, 10_000
 	fsys := disktest.NewSim(1)
-	l := openTest(t, fsys)
-	var all []model.Source
+	l = openTest(t, fsys)
 	for i := range commits {
 		all = append(all, model.Source{Origin: 1, Seq: uint64(commits - i)})
 		if _, err := l.Commit([]Record{{Payload: make([]byte, size), Source: all[i]}}); err != nil {
@@ -177,30 +204,51 @@ func TestDSP9SearchesDoNotAskAgainForWhatTheDiskRefused(t *testing.T) {
 		}
 	}
 	closeLog(t, l)
-	l = openTest(t, fsys)
-	name := path.Join(l.opt.Dir, segmentName(0))
-	if err := fsys.Refuse(name, 19*size, 22*size); err != nil { // where a bisection begins
-		t.Fatal(err)
-	}
-	find := func(whole bool) (calls int64) {
-		t.Helper()
-		before := fsys.Calls()
-		got, err := l.Find(t.Context(), all, 0, 0)
-		if err != nil || got[5] != 5 || got[commits-1] != commits-1 || slices.Contains(got, model.NotStored) == whole {
-			t.Errorf("%v, %v", got, err)
+	l = openTest(t, refusingSlowly{fsys, refuse}, func(o *Options) { o.Clock = fake })
+	bad := func(from, to int64) {
+		if err := fsys.Refuse(path.Join(l.opt.Dir, segmentName(0)), from, to); err != nil {
+			t.Fatal(err)
 		}
-		return int64(fsys.Calls() - before)
 	}
-	find(false)
-	if calls := find(false); calls != 0 {
-		t.Errorf("%d calls to the disk by the second search", calls)
+	bad(19*size, 22*size)
+	return l, all, func() { bad(0, 0) }
+}
+
+// A quick refusal is not remembered; a slow one is, until the searches have ended.
+func TestDSP9WhenTheDiskIsAskedAgainForWhatItRefused(t *testing.T) {
+	for _, takes := range []time.Duration{0, slowRefusal} {
+		fake := clock.NewFake(time.Unix(0, 0))
+		l, all, mend := badSectors(t, fake, func() { fake.Advance(takes) })
+		find := func(whole bool) {
+			t.Helper()
+			got, err := l.Find(t.Context(), all, 0, 0)
+			if err != nil || got[5] != 5 || got[len(all)-1] != int64(len(all)-1) || slices.Contains(got, model.NotStored) == whole {
+				t.Errorf("refused in %v: %v, %v", takes, got, err)
+			}
+		}
+		find(false)
+		mend()
+		find(takes == 0)
+		l.Rest()
+		l.Rest()
+		find(true)
 	}
-	if err := fsys.Refuse(name, 0, 0); err != nil {
-		t.Fatal(err)
+}
+
+// Each asker is gone after the first refusal, and a round of maintenance comes between two.
+func TestDSP9SearchEndsOnADiskThatIsSlowerThanItsAskers(t *testing.T) {
+	fake, leave := clock.NewFake(time.Unix(0, 0)), func() {}
+	l, all, _ := badSectors(t, fake, func() { fake.Advance(time.Minute); leave() })
+	for range len(all) {
+		var ctx context.Context
+		ctx, leave = context.WithCancel(t.Context())
+		_, err := l.Find(ctx, all, 0, 0)
+		if leave(); err == nil {
+			return
+		}
+		l.Rest()
 	}
-	l.Rest()
-	l.Rest()
-	find(true)
+	t.Error("no search has ended")
 }
 
 func TestDSP9RefusalsAtTheirBound(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sort"
 	"sync"
+	"time"
 
 	"github.com/narad-mq/narad/internal/model"
 )
@@ -80,17 +81,28 @@ func (l *Log) readRun(ctx context.Context, in span) (*sourceRun, error) {
 type sourceIndex struct {
 	refused refusals
 
-	mu    sync.Mutex   // guards the rest; not held across I/O
-	runs  []*sourceRun // ascending, none overlaps another
-	bytes int
-	used  bool // since the last Rest
+	mu       sync.Mutex   // guards the rest; not held across I/O
+	runs     []*sourceRun // ascending, none overlaps another
+	bytes    int
+	searches int  // under way
+	used     bool // since the last Rest
+}
+
+// use notes a search, until the answer is called.
+func (x *sourceIndex) use() (done func()) {
+	count := func(n int) {
+		x.mu.Lock()
+		defer x.mu.Unlock()
+		x.searches, x.used = x.searches+n, true
+	}
+	count(1)
+	return func() { count(-1) }
 }
 
 // at answers the run that has the first offset of a span, or else how much of the span no run has.
 func (x *sourceIndex) at(s span) (*sourceRun, span) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	x.used = true
 	if i := x.after(s.from); i < len(x.runs) {
 		if x.runs[i].from <= s.from {
 			return x.runs[i], span{}
@@ -135,14 +147,18 @@ func (l *Log) Rest() {
 	x := &l.sources
 	x.mu.Lock()
 	defer x.mu.Unlock()
-	if !x.used {
+	if !x.used && x.searches == 0 {
 		x.runs, x.bytes = nil, 0
 		x.refused.forget()
 	}
 	x.used = false
 }
 
-// refusals are stretches that the disk did not give. It may take longer to say so than an asker waits.
+// slowRefusal is how long the disk takes over a refusal that is remembered. A quick one may not last, and
+// to ask again costs little.
+const slowRefusal = 100 * time.Millisecond
+
+// refusals are stretches that the disk was slow to refuse: it may take longer than an asker waits.
 type refusals struct {
 	mu    sync.Mutex
 	spans []span // oldest first

@@ -294,6 +294,9 @@ func (k *maintenance) sweepClosed(v *model.TopicView, p int, now time.Time) erro
 	if err != nil || !expired {
 		return err
 	}
+	if ours, err := k.b.holdsFiles(v.Name, v.ID); err == nil && !ours {
+		return nil // an earlier life's: the visits to all partitions would wait for one log of it that does not close
+	}
 	t, cur, err := k.b.lookup(v.Name)
 	if err != nil || k.b.retention(t) == 0 {
 		return err

@@ -68,3 +68,19 @@ func TestDEL1PurgeKeepsTheSeriesOfTheNextLife(t *testing.T) {
 		t.Errorf("%v produced, %v", produced, err)
 	}
 }
+
+// To open a partition is to wait for the logs of the earlier life, and one of them may hang.
+func TestRET5ColdWalkLeavesTheSegmentsOfAnEarlierLifeAlone(t *testing.T) {
+	r := newRig(t)
+	r.create(view("t", 1))
+	r.commit("t", 0, "old")
+	r.remove("t")
+	v := r.create(view("t", 1, func(v *model.TopicView) { v.RetentionMS = 3_600_000 }))
+	now, _, _ := r.b.lookup("t")
+	if err := r.b.maintenance.sweepClosed(v, 0, r.clk.Now().Add(2*time.Hour)); err != nil {
+		t.Fatal(err)
+	}
+	if now.earlier.Load() == nil {
+		t.Error("the walk has waited for the earlier life")
+	}
+}

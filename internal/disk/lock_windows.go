@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"sync"
 
 	"golang.org/x/sys/windows"
 )
@@ -15,17 +16,18 @@ var ErrLocked = errors.New("locked by another process")
 // returned release is called or the process ends, however it ends. It does not wait:
 // a held lock is ErrLocked.
 func Lock(name string) (release func() error, err error) {
-	f, err := os.OpenFile(name, os.O_RDWR|os.O_CREATE, fileMode)
+	h, err := windows.Open(name, windows.O_RDWR|windows.O_CREAT|windows.O_CLOEXEC, uint32(fileMode)) // an os.File is closed when it is collected
 	if err != nil {
-		return nil, err
+		return nil, &os.PathError{Op: "open", Path: name, Err: err}
 	}
+	release = sync.OnceValue(func() error { return windows.Close(h) })
 	const flags = windows.LOCKFILE_EXCLUSIVE_LOCK | windows.LOCKFILE_FAIL_IMMEDIATELY
-	if err := windows.LockFileEx(windows.Handle(f.Fd()), flags, 0, 1, 0, &windows.Overlapped{}); err != nil {
-		f.Close()
+	if err := windows.LockFileEx(h, flags, 0, 1, 0, &windows.Overlapped{}); err != nil {
+		_ = release() // nothing was written
 		if errors.Is(err, windows.ERROR_LOCK_VIOLATION) {
 			return nil, fmt.Errorf("%s: %w", name, ErrLocked)
 		}
 		return nil, fmt.Errorf("lock %s: %w", name, err)
 	}
-	return f.Close, nil
+	return release, nil
 }

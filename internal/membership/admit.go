@@ -65,7 +65,7 @@ func (m *Membership) Join(ctx context.Context, r peer.JoinRequest) peer.JoinAnsw
 // admitAlone admits a node unless another process runs under its id.
 func (m *Membership) admitAlone(ctx context.Context, r peer.JoinRequest) (a peer.JoinAnswer, err error) {
 	before, _ := m.joined.Load(r.ID)
-	if err := m.vacant(ctx, r.ID, r.APIAddr, r.Identity); err != nil { // it may take long, so not under decide
+	if err := m.vacant(ctx, r.ID, r.APIAddr, r.RaftAddr, r.Identity); err != nil { // it may take long, so not under decide
 		return a, err
 	}
 	err = m.decide(ctx, func() (err error) {

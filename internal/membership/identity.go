@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/narad-mq/narad/internal/metastore"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/noderpc"
 	"github.com/narad-mq/narad/internal/peer"
@@ -112,13 +113,18 @@ func (m *Membership) isSelf(id, addr string, who peer.Identity) error {
 
 // vacant is CheckVacant of where a member answers, or a Raft server that has no record yet. The process
 // that passed it last is not asked about again: a node is, once after each start, and of a new leader.
-func (m *Membership) vacant(ctx context.Context, id, addr string, who peer.Identity) error {
-	if m.record(id) == nil && find(m.store.Servers(), id) == nil {
-		return nil
-	}
+func (m *Membership) vacant(ctx context.Context, id, addr, raftAddr string, who peer.Identity) error {
 	known := m.apiAddr(id)
-	if at, ok := m.joined.Load(id); ok && m.record(id) == nil {
+	switch at, joined := m.joined.Load(id); {
+	case m.record(id) != nil:
+	case find(m.store.Servers(), id) == nil:
+		return nil
+	case joined:
 		known = at.(string)
+	default:
+		if s := find(m.store.Servers(), id); s != nil && !s.Voter {
+			return m.checkStaged(*s, raftAddr)
+		}
 	}
 	if last, ok := m.passed.Load(id); known == "" || who.Process.IsZero() || ok && last == who.Process && known == addr {
 		return nil
@@ -128,6 +134,16 @@ func (m *Membership) vacant(ctx context.Context, id, addr string, who peer.Ident
 		m.passed.Store(id, who.Process)
 	}
 	return err
+}
+
+// checkStaged is vacant for a server that an earlier leader admitted: only its Raft address says where it is.
+// At the address in the list of peers its removed predecessor may answer.
+func (m *Membership) checkStaged(s metastore.Server, raftAddr string) error {
+	if raftAddr == s.Addr || m.store.AnswersAt(s.ID, s.Addr) != nil {
+		return nil
+	}
+	return fmt.Errorf("%w: %q has joined with the raft address %s and answers there, and the process with %s is a second one: stop one of them",
+		model.ErrMemberRuns, s.ID, s.Addr, raftAddr)
 }
 
 // refusalOf is a 409 to a join as an error.

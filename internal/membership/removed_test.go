@@ -2,10 +2,12 @@ package membership
 
 import (
 	"context"
+	"errors"
 	"testing"
 
 	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/peer"
 )
 
 // cutOff has nothing pass between a node and the others.
@@ -278,4 +280,23 @@ func TestMEM5EmptyVolumeTakesTheIDOfARemovedPeerThatStillRuns(t *testing.T) {
 	if r.Instance != w.nodes[4].who.Instance {
 		t.Error("the removed volume is a member again")
 	}
+}
+
+// The leader has changed between the successor's admission and its first heartbeat.
+func TestMEM9ServerThatAnEarlierLeaderAdmittedKeepsItsID(t *testing.T) {
+	t.Parallel()
+	w := formed(t, 4, 3)
+	for j := range 3 {
+		w.cut(3, j, unanswered)
+	}
+	n := w.nodes[3]
+	w.open(3, true)
+	must(t, w.led(func(m *Membership) error {
+		return m.store.AddNonvoter(t.Context(), n.id, n.raft, int(catalog.NewestType))
+	}))
+	_, m := w.running(w.leader())
+	if err := m.vacant(t.Context(), n.id, "old.test:7942", "old.test:7943", peer.Identity{Process: model.NewID()}); !errors.Is(err, model.ErrMemberRuns) {
+		t.Errorf("another process: %v", err)
+	}
+	must(t, m.vacant(t.Context(), n.id, n.api, n.raft, n.who))
 }

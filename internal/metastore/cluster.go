@@ -162,6 +162,18 @@ func (s *Store) reconfigure(ctx context.Context, change func() raft.IndexFuture)
 // answeredLately is how recent an answer to a heartbeat shows that a voter can take over.
 const answeredLately = time.Second
 
+// preferStaying is those of some servers that are not being decommissioned, or all if there are none: two
+// that leave would pass the lead back and forth.
+func preferStaying(servers []Server, members []model.Member) []Server {
+	stay := slices.DeleteFunc(slices.Clone(servers), func(s Server) bool {
+		return slices.ContainsFunc(members, func(m model.Member) bool { return m.ID == s.ID && m.Draining })
+	})
+	if len(stay) == 0 {
+		return servers
+	}
+	return stay
+}
+
 // TransferLeadership hands leadership to a voter that answers: the one that is furthest
 // along while they all do. Raft by itself would choose by what it has sent, and so may
 // wait for one that is gone. A node that does not lead, or is the only voter, has nothing
@@ -171,7 +183,7 @@ func (s *Store) TransferLeadership(ctx context.Context) error {
 	if !s.IsLeader() || len(voters) == 0 {
 		return nil
 	}
-	answering := s.answering(ctx, voters)
+	answering := preferStaying(s.answering(ctx, voters), s.Members())
 	ask := []func() raft.Future{func() raft.Future { return s.raft.LeadershipTransfer() }}
 	if n := len(answering); n > 0 && n < len(voters) {
 		ask = ask[:0]

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/narad-mq/narad/internal/catalog"
@@ -42,26 +41,18 @@ const gateLineEvery = time.Minute
 // gate decides which entry types a leader may propose.
 type gate struct {
 	level  model.ReleaseLevel
-	newest catalog.EntryType // of the level
-	cached atomic.Pointer[gateView]
+	newest catalog.EntryType  // of the level
 	lines  *telemetry.Limiter // once a minute per type, and per joiner
 
 	mu   sync.Mutex                 // guards used
 	used map[catalog.EntryType]bool // types this process has proposed
 }
 
-// gateView is the newest type every server and member applies, as of both lists.
-type gateView struct {
-	members uint64 // version of the member domain
-	config  uint64 // index of the configuration
-	newest  catalog.EntryType
-}
-
 // Applies is nil when every server and member applies the entry type of a command, so
 // that the leader may propose it; otherwise it is a *model.HeldBackError.
 func (s *Store) Applies(c catalog.Command) error {
 	t := catalog.TypeOf(c)
-	if t <= newest30 || t <= s.gateView().newest {
+	if t <= newest30 {
 		return nil
 	}
 	if t > newest32 && t <= min(s.machine.Newest(), s.gate.newest) {
@@ -80,24 +71,9 @@ func (s *Store) Applies(c catalog.Command) error {
 		held.Members = append(held.Members, h.id)
 	}
 	if held.Members == nil {
-		return nil // the last one registered just now
+		return nil
 	}
 	return held
-}
-
-// gateView computes the gate, or takes it from the cache while nothing moved.
-func (s *Store) gateView() *gateView {
-	config := s.raft.GetConfiguration()
-	members, index := s.Version(catalog.DomainMembers), config.Index()
-	if v := s.gate.cached.Load(); v != nil && v.members == members && v.config == index {
-		return v
-	}
-	v := &gateView{members: members, config: index, newest: s.gate.newest}
-	for _, h := range holders(s.Servers(), s.Members(), s.self.NodeID, s.gate.newest) {
-		v.newest = min(v.newest, h.newest)
-	}
-	s.gate.cached.Store(v)
-	return v
 }
 
 // holder is one server or member and the newest type it is known to apply.

@@ -261,3 +261,13 @@ func TestMETA3ServerWithoutRecordStopsNoTakeover(t *testing.T) {
 		}
 	}
 }
+
+func TestDM3LeadGoesToAVoterThatStays(t *testing.T) {
+	members := []model.Member{{ID: "leaves", Draining: true}, {ID: "stays"}}
+	if got := preferStaying([]Server{{ID: "leaves"}, {ID: "stays"}}, members); len(got) != 1 || got[0].ID != "stays" {
+		t.Errorf("%v", got)
+	}
+	if got := preferStaying([]Server{{ID: "leaves"}}, members); len(got) != 1 {
+		t.Errorf("where only one that leaves answers: %v", got)
+	}
+}

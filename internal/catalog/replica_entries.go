@@ -76,7 +76,11 @@ func (t *txn) changeReplicas(c *ReplicaChange) error {
 	if set.Settled() {
 		set.Reason, set.Since = "", 0
 	}
-	if len(set.InSync) >= rec.MinCopies() {
+	enough := rec.MinCopies()
+	if set.MinInSync > 1 && rec.MinInSync == 0 {
+		enough = min(enough+1, rec.Copies()) // three that are to be five go on without one of them meanwhile
+	}
+	if len(set.InSync) >= enough {
 		set.MinInSync = 0
 	}
 	return t.putPlacement(c.Topic, c.Partition, placement{Owner: set.Leader, Set: &set})

@@ -165,9 +165,9 @@ func TestRS13CommitsDoNotWaitForNewCopies(t *testing.T) {
 		}
 		before := r.view("t").MinCopies()
 		alter(step.replicas)
-		needs(min(step.had, step.needs), step.had)
+		needs(before, step.had)
 		r.pass(2 * time.Second)
-		needs(min(step.had, step.needs), step.replicas)
+		needs(before, step.replicas)
 		r.arrive("t")
 		needs(step.needs, step.replicas)
 		if before >= step.needs {

@@ -94,7 +94,7 @@ type takeover struct {
 // failOver gives partitions another leader whose own fell silent (RS-7).
 func (c *Controller) failOver(ctx context.Context) {
 	w := &c.term.watched
-	version := c.store.Version(catalog.DomainAssignments)
+	version := c.store.Version(catalog.DomainTopics) // not the assignments alone: min_in_sync is the topic's
 	now := c.listen()
 	if !w.again && version == w.version && maps.Equal(now, w.present) && (w.due == 0 || c.term.ran < w.due) {
 		return

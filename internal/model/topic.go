@@ -115,6 +115,8 @@ func (t *Topic) MinCopiesOf(s *ReplicaSet) int {
 		return 1
 	case s.MinInSync > 0:
 		return min(s.MinInSync, t.MinCopies())
+	case t.MinInSync == 0:
+		return min(len(s.Replicas)/2+1, t.MinCopies())
 	}
 	return min(len(s.Replicas), t.MinCopies())
 }

@@ -156,8 +156,7 @@ func (l *Leader) enlist() {
 		}
 	}
 	for _, v := range l.lead.Set.Eligible {
-		// One that was exchanged answers no more, and what it once confirmed must not bring it back into sync.
-		if m, ok := l.n.member(v.Node); !slices.Contains(want, v) && !(ok && m.Instance.Differs(v.Instance)) {
+		if !slices.Contains(want, v) {
 			want = append(want, v)
 		}
 	}
@@ -238,6 +237,9 @@ func (l *Leader) decide() {
 	for _, f := range l.copies {
 		if f.confirmed >= 0 && f.confirmed < l.lead.Committed {
 			l.lead.Lacking = append(l.lead.Lacking, f.volume)
+		}
+		if !f.inSync() && l.n.exchanged(f.volume) {
+			continue // what it once confirmed must not bring it back into sync
 		}
 		if !f.busy || f.awaited() { // else it waits its turn among those that catch up, and so would commits
 			known = append(known, f.volume)

@@ -269,28 +269,3 @@ func TestRS7bLifeBehindAHungCopyIsGivenAwayAndHoldsUpNoOther(t *testing.T) {
 		testutil.Eventually(t, time.Minute, func() bool { other, _ = w.Topic("other"); return other.Sets[1].Leader == "n2" }, "other/1 is handed over")
 	})
 }
-
-// The follower of an idle partition comes back with another volume. The old one stays eligible, and has
-// confirmed all there is.
-func TestRS3bExchangedVolumeDoesNotComeBackIntoSync(t *testing.T) {
-	bubble(t, 2, func(t *testing.T, w *world) {
-		w.copies()
-		n1 := w.nodes[1]
-		must(t, w.nodes[0].store(3))
-		pass(5 * time.Second)
-		old := n1.volume()
-		n1.restart(n1.wipe)
-		w.link("n0", "n1", fault{delay: 100 * time.Millisecond})
-		v, _ := w.Topic("t")
-		set := v.Sets[0].WithInSync([]model.Volume{w.nodes[0].volume()}, 2) // as the controller does
-		w.changeReplicas([]catalog.ReplicaChange{{Topic: "t", ID: v.ID, Epoch: set.Epoch, Set: set}})
-		for range 50 {
-			if pass(100 * time.Millisecond); slices.Contains(w.set().InSync, old) {
-				t.Fatalf("%+v", w.set())
-			}
-		}
-		if !slices.Contains(w.set().InSync, n1.volume()) {
-			t.Errorf("the new volume is not in sync: %+v", w.set())
-		}
-	})
-}

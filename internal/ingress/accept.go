@@ -43,7 +43,7 @@ func (e *MessageError) Unwrap() error { return e.Err }
 //
 // Refusals, nothing stored: model.ErrTopicNotFound, ErrDelayedChild, ErrInvalid
 // (`partition out of range`, a payload the topic's schema refuses), ErrTooLarge,
-// ErrSchemaBusy, ErrDiskReserve, ErrNodeDraining, and the context's
+// ErrSchemaBusy, ErrDiskReserve, ErrNodeDraining, ErrUnavailable, and the context's
 // error while the message was not staged. model.ErrWALFailed leaves the outcome
 // open: the record may be delivered after a restart.
 func (in *Ingress) Accept(ctx context.Context, topic string, m Message) error {
@@ -117,6 +117,12 @@ func (in *Ingress) open(topic string) (*model.TopicView, error) {
 		return nil, model.ErrNodeDraining
 	}
 	view, ok := in.dir.Topic(topic)
+	if !ok {
+		if in.caughtUp != nil && !in.caughtUp() {
+			return nil, fmt.Errorf("%w: this node has not caught up since its start, and does not know topic %q yet", model.ErrUnavailable, topic)
+		}
+		view, ok = in.dir.Topic(topic) // it may have caught up just now
+	}
 	if !ok {
 		return nil, model.ErrTopicNotFound
 	}

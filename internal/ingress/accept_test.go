@@ -255,3 +255,19 @@ func TestP25DrainingNodeTakesNoMessages(t *testing.T) {
 		mustAccept(t, in, "t", m)
 	})
 }
+
+// A client takes a 404 for good, and gives its message up.
+func TestP7UnknownTopicIsNotRefusedBeforeTheNodeHasCaughtUp(t *testing.T) {
+	w := newWorld()
+	w.create("t", idA, 3)
+	run(t, w, func(t *testing.T, in *Ingress) {
+		m := Message{Payload: []byte("m"), Partition: AnyPartition}
+		for caughtUp, want := range map[bool]error{false: model.ErrUnavailable, true: model.ErrTopicNotFound} {
+			in.caughtUp = func() bool { return caughtUp }
+			if err := in.Accept(bg, "unknown", m); !errors.Is(err, want) {
+				t.Errorf("caught up %t: %v", caughtUp, err)
+			}
+			mustAccept(t, in, "t", m)
+		}
+	})
+}

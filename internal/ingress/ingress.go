@@ -61,7 +61,7 @@ type Schemas interface {
 	Check(ctx context.Context, view *model.TopicView, payload []byte) error
 }
 
-// Options of an Ingress. All but Registry and the last four are required.
+// Options of an Ingress. Those that do not say what their zero value means are required.
 type Options struct {
 	FS        disk.FS
 	Dir       string // <data>/ingress/produce
@@ -73,6 +73,10 @@ type Options struct {
 	Schemas   Schemas
 	Placement Placement
 	Confirmer Confirmer
+
+	// CaughtUp reports whether Directory has been current since the start: until then a topic that it lacks
+	// may be there. nil = yes.
+	CaughtUp func() bool
 
 	// Draining reports whether this node takes no messages, since it is being decommissioned or was removed.
 	// nil = it is a part of no cluster.
@@ -89,18 +93,19 @@ type Options struct {
 // Ingress accepts messages on this node and dispatches them to their owners.
 // All methods are safe for concurrent use.
 type Ingress struct {
-	clock   clock.Clock
-	dir     Directory
-	schemas Schemas
-	leaves  func() bool // see Options.Draining
-	log     *wal.Log
-	metrics *metrics
-	turns   *rotations
-	waits   *waits
-	disp    *dispatcher
-	numbers *numbers
-	where   Placement
-	direct  *direct
+	clock    clock.Clock
+	dir      Directory
+	schemas  Schemas
+	leaves   func() bool // see Options.Draining
+	caughtUp func() bool // see Options
+	log      *wal.Log
+	metrics  *metrics
+	turns    *rotations
+	waits    *waits
+	disp     *dispatcher
+	numbers  *numbers
+	where    Placement
+	direct   *direct
 
 	accepting atomic.Int64 // messages and batches that are being accepted
 
@@ -124,7 +129,7 @@ func Open(o Options) (*Ingress, error) {
 	}
 	h.start(log.Next())
 	in := &Ingress{
-		clock: o.Clock, dir: o.Directory, schemas: o.Schemas, leaves: o.Draining, log: log,
+		clock: o.Clock, dir: o.Directory, schemas: o.Schemas, leaves: o.Draining, caughtUp: o.CaughtUp, log: log,
 		metrics: newMetrics(), turns: newRotations(), waits: waits, numbers: newNumbers(), where: o.Placement,
 	}
 	in.direct = newDirect(in)

@@ -91,6 +91,9 @@ func readVote(o Options, rd raftDisk) (votes, back bool, err error) {
 	return is != markNo && is != markBack, is == markBack, err
 }
 
+// PutBack reports whether this node started on older metadata that was put back. Its messages may be as old.
+func (s *Store) PutBack() bool { return s.putBack }
+
 // never is how long a node without vote waits for its leader before it stands for election.
 // The transport keeps its requests for votes back, but where it is the only server that it knows
 // of, it needs none but its own.

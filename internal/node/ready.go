@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"sync"
 	"time"
 
@@ -95,7 +94,10 @@ func (n *Node) recoverOwned(ctx context.Context) error {
 			err = n.checkDowngrade()
 		}
 		if err == nil {
-			err = n.broker.Recover(work, iter.Seq[*model.TopicView](func(yield func(*model.TopicView) bool) { n.store.Range(yield) }))
+			err = n.broker.Recover(work, n.store.Range)
+		}
+		if err == nil { // before it is ready: whoever waits for that trusts its copies
+			err = n.broker.CheckCopies(work, n.store.Range, n.store.PutBack())
 		}
 		switch {
 		case err == nil:

@@ -218,9 +218,3 @@ func (n *Node) giveUp(ctx context.Context, key model.PartitionKey, id model.Inca
 	since.Store(max(since.Load(), set.Epoch)) // should it open after all, this change may be applied yet
 	return n.Change(ctx, []catalog.ReplicaChange{{Topic: key.Topic, ID: id, Partition: key.Partition, Epoch: set.Epoch, Set: next}}) == nil
 }
-
-// exchanged reports whether a volume's member has another one, as far as this node knows.
-func (n *Node) exchanged(v model.Volume) bool {
-	m, ok := n.member(v.Node)
-	return ok && m.Instance.Differs(v.Instance)
-}

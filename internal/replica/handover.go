@@ -177,6 +177,12 @@ func Resign(v *model.TopicView, p int, to string) catalog.ReplicaChange {
 	return catalog.ReplicaChange{Topic: v.Name, ID: v.ID, Partition: p, Epoch: set.Epoch, Set: set}
 }
 
+// StepAside is the change by which a copy that does not lead leaves those in sync, until its leader has looked at it.
+func StepAside(v *model.TopicView, p int, self model.Volume) catalog.ReplicaChange {
+	set := v.SetOf(p)
+	return catalog.ReplicaChange{Topic: v.Name, ID: v.ID, Partition: p, Epoch: set.Epoch, Set: without(*set, self, v.MinCopiesOf(set))}
+}
+
 func without(s model.ReplicaSet, gone model.Volume, minInSync int) model.ReplicaSet {
 	return s.WithInSync(slices.DeleteFunc(slices.Clone(s.InSync), func(v model.Volume) bool { return v == gone }), minInSync)
 }

@@ -112,11 +112,22 @@ func (l *Leader) Update() {
 	if l.lead.Set == nil || set.Epoch > l.lead.Set.Epoch+1 {
 		l.begin(set)
 	} else if set.Epoch == l.lead.Set.Epoch+1 {
+		l.forgetOusted(set)
 		l.lead.Set, l.lead.Pending, l.lead.Undecided, l.asked = set, nil, false, nil
 	}
 	l.enlist()
 	l.decide()
 	l.moved.Broadcast()
+}
+
+// forgetOusted forgets the copies that another than this leader has taken out of sync: their volume is gone or in
+// doubt, and what they once confirmed must not bring them back. Caller holds mu.
+func (l *Leader) forgetOusted(next *model.ReplicaSet) {
+	l.copies = slices.DeleteFunc(l.copies, func(f *follower) bool {
+		byLeader := l.asked != nil && !slices.Contains(l.asked.InSync, f.volume)
+		f.gone = f.inSync() && !slices.Contains(next.InSync, f.volume) && !byLeader
+		return f.gone
+	})
 }
 
 // Deposed reports whether the leader ended because it saw another lead. It stays so, whoever leads by now.
@@ -237,9 +248,6 @@ func (l *Leader) decide() {
 	for _, f := range l.copies {
 		if f.confirmed >= 0 && f.confirmed < l.lead.Committed {
 			l.lead.Lacking = append(l.lead.Lacking, f.volume)
-		}
-		if !f.inSync() && l.n.exchanged(f.volume) {
-			continue // what it once confirmed must not bring it back into sync
 		}
 		if !f.busy || f.awaited() { // else it waits its turn among those that catch up, and so would commits
 			known = append(known, f.volume)

@@ -135,3 +135,21 @@ func TestRS7OthersLeadForANodeWhoseMetadataStandsStill(t *testing.T) {
 		return err == nil && !slices.ContainsFunc(d.PartitionStats, func(p client.PartitionStats) bool { return p.OwnerNode == stands.ID })
 	}, "other copies to take over from "+stands.ID)
 }
+
+// Each node in turn loses its messages while it is down, and the operator goes on once all is in sync. The topic is idle.
+func TestRS3cCopiesAreRemovedOneAfterTheOther(t *testing.T) {
+	c := formCopied(t, 3)
+	c.stored("orders", 60)
+	for _, n := range c.initial {
+		over := c.stop(n)
+		if err := os.RemoveAll(filepath.Join(n.Dir, "topics")); err != nil {
+			t.Fatal(err)
+		}
+		c.revive(over, n)
+		c.whole("orders")
+		if logs, _ := filepath.Glob(filepath.Join(n.Dir, "topics", "orders", "p*")); len(logs) != 6 {
+			t.Fatalf("%s is in sync, and has %d of 6 partitions", n.ID, len(logs))
+		}
+	}
+	c.take(c.initial[0], "orders", 60)
+}

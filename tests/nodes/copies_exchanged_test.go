@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/catalog"
+	"github.com/narad-mq/narad/internal/commitlog"
+	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/model"
 )
 
@@ -93,4 +95,38 @@ func TestRS3bExchangedVolumeDoesNotComeBackIntoSync(t *testing.T) {
 			t.Errorf("the new volume is not in sync: %+v", w.set())
 		}
 	})
+}
+
+// Nobody asks for anything, and the partition's leader has what the copy once confirmed.
+func TestRS3cIdleCopyInDoubtIsBroughtUpToDate(t *testing.T) {
+	for _, tc := range []struct {
+		name  string
+		node  int
+		older bool
+	}{{"follower without directory", 1, false}, {"leader without directory", 0, false}, {"follower that was put back", 1, true}} {
+		t.Run(tc.name, func(t *testing.T) {
+			bubble(t, 3, func(t *testing.T, w *world) {
+				w.copies()
+				n := w.nodes[tc.node]
+				must(t, w.nodes[0].store(8))
+				pass(5 * time.Second)
+				n.restart(func() {
+					if n.loseDirectory(); tc.older {
+						must(t, disk.MkdirDurable(n.fs, logDir))
+					}
+				})
+				must(t, n.running().CheckCopies(t.Context(), records{n}.Range, tc.older))
+				pass(time.Minute)
+				if st, _, err := commitlog.Describe(n.fs, logDir); err != nil || st.SizeBytes == 0 || !w.set().Settled() {
+					t.Errorf("%+v, %v; %+v", st, err, w.set())
+				}
+				epoch := w.set().Epoch
+				w.nodes[2].restart(func() {})
+				must(t, w.nodes[2].running().CheckCopies(t.Context(), records{w.nodes[2]}.Range, false))
+				if pass(time.Minute); w.set().Epoch != epoch {
+					t.Errorf("the start of a sound copy has changed the set: %+v", w.set())
+				}
+			})
+		})
+	}
 }

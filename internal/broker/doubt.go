@@ -1,0 +1,70 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"iter"
+	"slices"
+
+	"github.com/narad-mq/narad/internal/catalog"
+	"github.com/narad-mq/narad/internal/clock"
+	"github.com/narad-mq/narad/internal/datadir"
+	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/replica"
+)
+
+// doubtTries bounds how often a copy steps aside whose record another changes at the same time.
+const doubtTries = 5
+
+// CheckCopies is for a start. Nobody looks at the copies of an idle partition, so one that lost files while its
+// node was down would count as in sync until it is needed (RS-3c). In doubt are those without a directory, and
+// all on a volume that is known to be older than it was. One that leads is opened, and so asks the others; one
+// that follows leaves the set until its leader has looked at it. The error is the context's.
+func (b *Broker) CheckCopies(ctx context.Context, views iter.Seq[*model.TopicView], older bool) error {
+	for try := range doubtTries {
+		var aside []catalog.ReplicaChange
+		for v := range views {
+			for p, set := range v.Sets {
+				switch {
+				case ctx.Err() != nil || !b.doubts(v, p, older):
+				case !set.LedBy(b.self()):
+					aside = append(aside, replica.StepAside(v, p, b.self()))
+				case try == 0:
+					if t, now, err := b.lookupLife(v.Name, v.ID); err == nil {
+						b.roles.visit(t, p, func() error { return b.lead(t, now, t.slot(p), p) })
+					}
+				}
+			}
+		}
+		if len(aside) == 0 {
+			break
+		}
+		b.logger.Warn("copies on this volume are missing or may be old: they leave their sets until they are up to date", "partitions", len(aside))
+		if b.opts.Replicas.Change(ctx, aside) != nil || !clock.Sleep(ctx, b.opts.Clock, retryAfter) {
+			break
+		}
+	}
+	return ctx.Err()
+}
+
+// doubts reports whether others rely on this node's copy of a partition, and it may lack what they believe it has.
+func (b *Broker) doubts(v *model.TopicView, p int, older bool) bool {
+	set := v.SetOf(p)
+	if !hasSuccessors(set) || !set.Used || !slices.Contains(set.InSync, b.self()) {
+		return false
+	}
+	if t := b.entry(v.Name); t != nil && t.id == v.ID {
+		if s := t.slot(p); s != nil && (s.copy.Load() != nil || s.led.Load()) {
+			return false // it has been held against another since the start
+		}
+	}
+	if older {
+		return true
+	}
+	dir, err := datadir.PartitionDir(b.opts.DataDir, v.Name, p)
+	if err == nil {
+		_, err = b.opts.FS.Stat(dir)
+	}
+	return errors.Is(err, fs.ErrNotExist)
+}

@@ -14,34 +14,34 @@ import (
 	"github.com/narad-mq/narad/internal/replica"
 )
 
-// doubtTries bounds how often a copy steps aside whose record another changes at the same time.
+// doubtTries bounds how often a start asks for its copies to be looked at: their leader may be away.
 const doubtTries = 5
 
 // CheckCopies is for a start. Nobody looks at the copies of an idle partition, so one that lost files while its
 // node was down would count as in sync until it is needed (RS-3c). In doubt are those without a directory, and
 // all on a volume that is known to be older than it was. One that leads is opened, and so asks the others; one
-// that follows leaves the set until its leader has looked at it. The error is the context's.
+// that follows has its leader do that. The error is the context's.
 func (b *Broker) CheckCopies(ctx context.Context, views iter.Seq[*model.TopicView], older bool) error {
-	for try := range doubtTries {
-		var aside []catalog.ReplicaChange
+	for range doubtTries {
+		doubted, changes := 0, []catalog.ReplicaChange(nil)
 		for v := range views {
 			for p, set := range v.Sets {
-				switch {
-				case ctx.Err() != nil || !b.doubts(v, p, older):
-				case !set.LedBy(b.self()):
-					aside = append(aside, replica.StepAside(v, p, b.self()))
-				case try == 0:
-					if t, now, err := b.lookupLife(v.Name, v.ID); err == nil {
-						b.roles.visit(t, p, func() error { return b.lead(t, now, t.slot(p), p) })
-					}
+				if ctx.Err() != nil || !b.doubts(v, p, older) {
+					continue
+				}
+				doubted++
+				if !set.LedBy(b.self()) {
+					changes = append(changes, replica.Doubt(v, p))
+				} else if t, now, err := b.lookupLife(v.Name, v.ID); err == nil {
+					b.roles.visit(t, p, func() error { return b.lead(t, now, t.slot(p), p) })
 				}
 			}
 		}
-		if len(aside) == 0 {
+		if doubted == 0 {
 			break
 		}
-		b.logger.Warn("copies on this volume are missing or may be old: they leave their sets until they are up to date", "partitions", len(aside))
-		if b.opts.Replicas.Change(ctx, aside) != nil || !clock.Sleep(ctx, b.opts.Clock, retryAfter) {
+		b.logger.Warn("copies on this volume are missing or may be old: they are held against the others", "partitions", doubted)
+		if b.opts.Replicas.Change(ctx, changes) != nil || !clock.Sleep(ctx, b.opts.Clock, retryAfter) {
 			break
 		}
 	}

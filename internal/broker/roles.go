@@ -70,12 +70,16 @@ func (r *roles) settle(name string) {
 			s.seen.CompareAndSwap(0, set.Epoch)
 		}
 		pt, leads := s.part.Load(), set.LedBy(r.b.self())
+		doubted := s.ledAt != 0 && s.ledAt != set.Epoch // if it is closed, another has changed the record: replica.Doubt
+		if s.ledAt = 0; leads {
+			s.ledAt = set.Epoch
+		}
 		if pt != nil && pt.Leader() != nil {
 			pt.Leader().Update()
 			leads, woken = leads && !pt.Leader().Deposed(), true
 		}
 		switch {
-		case leads && pt == nil && (t.handed(p) || !set.Settled()), leads && pt != nil && pt.Leader() == nil:
+		case leads && pt == nil && (t.handed(p) || !set.Settled() || doubted), leads && pt != nil && pt.Leader() == nil:
 			r.visit(t, p, func() error { return r.b.lead(t, v, s, p) })
 		case !leads && pt != nil:
 			r.visit(t, p, func() error { return r.b.leave(t, s, pt) })

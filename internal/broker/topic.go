@@ -45,6 +45,7 @@ type slot struct {
 	copy     atomic.Pointer[replica.Copy]        // nil unless another node leads, and has copied here; changed likewise
 	named    atomic.Uint64                       // newest epoch by which a leader copied here
 	seen     atomic.Uint64                       // epoch of its replica set when this process first saw it; 0 = it has not
+	ledAt    uint64                              // epoch at which roles last found it led here, 0 = elsewhere; that goroutine's
 	used     atomic.Int64                        // monotonic ns of the last use
 	avoid    atomic.Int64                        // monotonic ns until which consumers are served from others: its disk failed
 	absent   atomic.Bool                         // the directory is known not to exist; cleared under opening when a commit makes it

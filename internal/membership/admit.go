@@ -69,11 +69,11 @@ func (m *Membership) admitAlone(ctx context.Context, r peer.JoinRequest) (a peer
 		return a, err
 	}
 	err = m.decide(ctx, func() (err error) {
-		if now, _ := m.joined.Load(r.ID); now != before && now != r.APIAddr {
-			return fmt.Errorf("%w: %q has just joined from %s", model.ErrUnavailable, r.ID, now)
+		if now, _ := m.joined.Load(r.ID); now != before && now.(joinedAt).api != r.APIAddr {
+			return fmt.Errorf("%w: %q has just joined from %s", model.ErrUnavailable, r.ID, now.(joinedAt).api)
 		}
 		if a, err = m.admit(ctx, r); a.Status == http.StatusOK {
-			m.joined.Store(r.ID, r.APIAddr) // also after an error: the change may be applied
+			m.joined.Store(r.ID, joinedAt{r.APIAddr, r.RaftAddr}) // also after an error: the change may be applied
 		}
 		return err
 	})

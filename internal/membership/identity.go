@@ -7,6 +7,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/metastore"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/noderpc"
@@ -115,14 +116,14 @@ func (m *Membership) isSelf(id, addr string, who peer.Identity) error {
 // that passed it last is not asked about again: a node is, once after each start, and of a new leader.
 func (m *Membership) vacant(ctx context.Context, id, addr, raftAddr string, who peer.Identity) error {
 	known := m.apiAddr(id)
-	switch at, joined := m.joined.Load(id); {
-	case m.record(id) != nil:
-	case find(m.store.Servers(), id) == nil:
-		return nil
-	case joined:
-		known = at.(string)
-	default:
-		if s := find(m.store.Servers(), id); s != nil && !s.Voter {
+	if m.record(id) == nil {
+		s := find(m.store.Servers(), id)
+		switch at, ok := m.joined.Load(id); {
+		case s == nil:
+			return nil
+		case ok && at.(joinedAt).raft == s.Addr:
+			known = at.(joinedAt).api
+		case !s.Voter:
 			return m.checkStaged(*s, raftAddr)
 		}
 	}
@@ -136,14 +137,18 @@ func (m *Membership) vacant(ctx context.Context, id, addr, raftAddr string, who 
 	return err
 }
 
+// joinedAt is where a node was that this one admitted. Another leader may have admitted another since.
+type joinedAt struct{ api, raft string }
+
 // checkStaged is vacant for a server that an earlier leader admitted: only its Raft address says where it is.
 // At the address in the list of peers its removed predecessor may answer.
 func (m *Membership) checkStaged(s metastore.Server, raftAddr string) error {
-	if raftAddr == s.Addr || m.store.AnswersAt(s.ID, s.Addr) != nil {
+	var silent error
+	if raftAddr == s.Addr || !clock.Within(m.clock, answerWait, func() { silent = m.store.AnswersAt(s.ID, s.Addr) }) || silent != nil {
 		return nil
 	}
-	return fmt.Errorf("%w: %q has joined with the raft address %s and answers there, and the process with %s is a second one: stop one of them",
-		model.ErrMemberRuns, s.ID, s.Addr, raftAddr)
+	return fmt.Errorf("%w: %q has joined with the raft address %s and answers there, and the process with %s is a second one: "+
+		"stop one of them, or if both addresses are of one, run 'narad cluster members forget %[2]s'", model.ErrMemberRuns, s.ID, s.Addr, raftAddr)
 }
 
 // refusalOf is a 409 to a join as an error.

@@ -76,7 +76,7 @@ type Membership struct {
 	deciding  chan struct{}
 	refused   chan error // see Refused
 	passed    sync.Map   // member id -> process (model.ID) that is known to be the only one; see vacant
-	joined    sync.Map   // by id, the API address of whom this node admitted last: a record says it only after a heartbeat
+	joined    sync.Map   // id -> joinedAt: a record says it only after a heartbeat
 	spreading spreading
 	background
 }

@@ -295,6 +295,7 @@ func TestMEM9ServerThatAnEarlierLeaderAdmittedKeepsItsID(t *testing.T) {
 		return m.store.AddNonvoter(t.Context(), n.id, n.raft, int(catalog.NewestType))
 	}))
 	_, m := w.running(w.leader())
+	m.joined.Store(n.id, joinedAt{"old.test:7942", "old.test:7943"}) // it has led before, and admitted the predecessor
 	if err := m.vacant(t.Context(), n.id, "old.test:7942", "old.test:7943", peer.Identity{Process: model.NewID()}); !errors.Is(err, model.ErrMemberRuns) {
 		t.Errorf("another process: %v", err)
 	}

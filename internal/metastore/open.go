@@ -322,7 +322,7 @@ func (s *Store) startRaft(o Options, rd raftDisk, action restartAction, logger h
 	if s.raft, err = raft.NewRaft(conf, s.machine, cache, rd.logs, rd.snaps, s.transport); err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
-	if s.putBack = back; back {
+	if back {
 		o.Logger.Warn("metastore: older metadata was put back, and may lack what this node agreed to since: the node elects nobody until it has "+
 			"caught up with a leader; if that was done on most nodes, stop one and run 'narad cluster recover'", "dir", o.Dir)
 	}

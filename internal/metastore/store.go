@@ -29,7 +29,6 @@ type Store struct {
 	self      Options
 	started   time.Time
 	gate      gate
-	putBack   bool // see PutBack
 
 	raft      *raft.Raft
 	logs      *raftboltdb.BoltStore

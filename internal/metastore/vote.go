@@ -82,7 +82,10 @@ func readVote(o Options, rd raftDisk) (votes, back bool, err error) {
 			is = now
 		}
 	}
-	if is != had {
+	if is == markBack {
+		err = rd.logs.SetUint64(keyPutBack, 1)
+	}
+	if err == nil && is != had {
 		err = rd.logs.SetUint64(keyVotes, is)
 	}
 	if err == nil {
@@ -91,8 +94,23 @@ func readVote(o Options, rd raftDisk) (votes, back bool, err error) {
 	return is != markNo && is != markBack, is == markBack, err
 }
 
-// PutBack reports whether this node started on older metadata that was put back. Its messages may be as old.
-func (s *Store) PutBack() bool { return s.putBack }
+// keyPutBack outlasts markBack, which goes with the first catching up.
+var keyPutBack = []byte("NaradPutBack")
+
+// PutBack reports whether older metadata was put back, at this start or an earlier one, and MessagesChecked was
+// not called since: the node's messages may be as old.
+func (s *Store) PutBack() bool {
+	is, _ := s.logs.GetUint64(keyPutBack)
+	return is != 0
+}
+
+// MessagesChecked ends PutBack.
+func (s *Store) MessagesChecked() error {
+	if !s.PutBack() {
+		return nil
+	}
+	return s.logs.SetUint64(keyPutBack, 0)
+}
 
 // never is how long a node without vote waits for its leader before it stands for election.
 // The transport keeps its requests for votes back, but where it is the only server that it knows

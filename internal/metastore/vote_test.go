@@ -391,3 +391,19 @@ func TestDirectoryOfAnotherClusterIsRefused(t *testing.T) {
 		t.Errorf("it stopped with %v, current %v", joiner.Err(), joiner.CaughtUp())
 	}
 }
+
+// RS-3c: the vote comes back with the first catching up, before anybody has looked at the messages.
+func TestRS3cPutBackHoldsUntilTheMessagesAreChecked(t *testing.T) {
+	dir := t.TempDir()
+	s := openStore(t, dir)
+	must(t, s.logs.SetUint64(keyPutBack, 1))
+	must(t, s.allowVote())
+	must(t, s.Close())
+	for _, want := range []bool{true, false} {
+		if s = openStore(t, dir); s.PutBack() != want {
+			t.Errorf("put back: %t", !want)
+		}
+		must(t, s.MessagesChecked())
+		must(t, s.Close())
+	}
+}

@@ -99,6 +99,9 @@ func (n *Node) recoverOwned(ctx context.Context) error {
 		if err == nil { // before it is ready: whoever waits for that trusts its copies
 			err = n.broker.CheckCopies(work, n.store.Range, n.store.PutBack())
 		}
+		if err == nil {
+			err = n.store.MessagesChecked()
+		}
 		switch {
 		case err == nil:
 			n.recovered.Store(true)

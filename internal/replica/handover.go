@@ -177,10 +177,10 @@ func Resign(v *model.TopicView, p int, to string) catalog.ReplicaChange {
 	return catalog.ReplicaChange{Topic: v.Name, ID: v.ID, Partition: p, Epoch: set.Epoch, Set: set}
 }
 
-// StepAside is the change by which a copy that does not lead leaves those in sync, until its leader has looked at it.
-func StepAside(v *model.TopicView, p int, self model.Volume) catalog.ReplicaChange {
-	set := v.SetOf(p)
-	return catalog.ReplicaChange{Topic: v.Name, ID: v.ID, Partition: p, Epoch: set.Epoch, Set: without(*set, self, v.MinCopiesOf(set))}
+// Doubt is the change of nothing by which a copy has its leader look at all of them anew. It does not leave the
+// set by itself: the others may have lost more.
+func Doubt(v *model.TopicView, p int) catalog.ReplicaChange {
+	return Resign(v, p, v.SetOf(p).Leader)
 }
 
 func without(s model.ReplicaSet, gone model.Volume, minInSync int) model.ReplicaSet {

@@ -112,7 +112,7 @@ func (l *Leader) Update() {
 	if l.lead.Set == nil || set.Epoch > l.lead.Set.Epoch+1 {
 		l.begin(set)
 	} else if set.Epoch == l.lead.Set.Epoch+1 {
-		l.forgetOusted(set)
+		l.forgetDoubted(set)
 		l.lead.Set, l.lead.Pending, l.lead.Undecided, l.asked = set, nil, false, nil
 	}
 	l.enlist()
@@ -120,12 +120,14 @@ func (l *Leader) Update() {
 	l.moved.Broadcast()
 }
 
-// forgetOusted forgets the copies that another than this leader has taken out of sync: their volume is gone or in
-// doubt, and what they once confirmed must not bring them back. Caller holds mu.
-func (l *Leader) forgetOusted(next *model.ReplicaSet) {
+// forgetDoubted forgets what copies once confirmed, where a change by another than this leader says that it may
+// not hold: of those that it takes out of sync, or of all if it changes nothing (Doubt). Caller holds mu.
+func (l *Leader) forgetDoubted(next *model.ReplicaSet) {
+	now := l.lead.Set
+	all := l.asked == nil && slices.Equal(next.InSync, now.InSync) && slices.Equal(next.Replicas, now.Replicas)
 	l.copies = slices.DeleteFunc(l.copies, func(f *follower) bool {
 		byLeader := l.asked != nil && !slices.Contains(l.asked.InSync, f.volume)
-		f.gone = f.inSync() && !slices.Contains(next.InSync, f.volume) && !byLeader
+		f.gone = f.inSync() && (all || !slices.Contains(next.InSync, f.volume) && !byLeader)
 		return f.gone
 	})
 }

@@ -100,16 +100,23 @@ func TestRS3bExchangedVolumeDoesNotComeBackIntoSync(t *testing.T) {
 // Nobody asks for anything, and the partition's leader has what the copy once confirmed.
 func TestRS3cIdleCopyInDoubtIsBroughtUpToDate(t *testing.T) {
 	for _, tc := range []struct {
-		name  string
-		node  int
-		older bool
-	}{{"follower without directory", 1, false}, {"leader without directory", 0, false}, {"follower that was put back", 1, true}} {
+		name   string
+		node   int
+		older  bool
+		closed bool // the leader's log
+	}{
+		{"follower without directory", 1, false, false}, {"the same of a closed leader", 1, false, true},
+		{"leader without directory", 0, false, true}, {"follower that was put back", 1, true, false},
+	} {
 		t.Run(tc.name, func(t *testing.T) {
 			bubble(t, 3, func(t *testing.T, w *world) {
 				w.copies()
 				n := w.nodes[tc.node]
 				must(t, w.nodes[0].store(8))
 				pass(5 * time.Second)
+				if tc.closed {
+					w.nodes[0].restart(func() {})
+				}
 				n.restart(func() {
 					if n.loseDirectory(); tc.older {
 						must(t, disk.MkdirDurable(n.fs, logDir))
@@ -129,4 +136,22 @@ func TestRS3cIdleCopyInDoubtIsBroughtUpToDate(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A volume counts as put back when it was copied to another disk. Here it is the only one that is whole.
+func TestRS3cCopyInDoubtIsNotGivenUpForOneThatLostMore(t *testing.T) {
+	bubble(t, 2, func(t *testing.T, w *world) {
+		w.copies()
+		w.alter(func(v *model.Topic) { v.MinInSync = 1 })
+		n0, n1 := w.nodes[0], w.nodes[1]
+		must(t, n0.store(8))
+		pass(5 * time.Second)
+		n0.restart(n0.loseDirectory)
+		n1.restart(func() {})
+		must(t, n1.running().CheckCopies(t.Context(), records{n1}.Range, true))
+		got := map[int64]bool{}
+		if w.consumeFor(10, got); len(got) != 8 {
+			t.Errorf("%d of 8 messages: %+v", len(got), w.set())
+		}
+	})
 }

@@ -20,8 +20,8 @@ const doubtTries = 5
 // CheckCopies is for a start. Nobody looks at the copies of an idle partition, so one that lost files while its
 // node was down would count as in sync until it is needed (RS-3c). In doubt are those without a directory, and
 // all on a volume that is known to be older than it was. One that leads is opened, and so asks the others; one
-// that follows has its leader do that. The error is the context's.
-func (b *Broker) CheckCopies(ctx context.Context, views iter.Seq[*model.TopicView], older bool) error {
+// that follows has its leader do that. It reports whether none is left in doubt.
+func (b *Broker) CheckCopies(ctx context.Context, views iter.Seq[*model.TopicView], older bool) (checked bool) {
 	for range doubtTries {
 		doubted, changes := 0, []catalog.ReplicaChange(nil)
 		for v := range views {
@@ -38,14 +38,14 @@ func (b *Broker) CheckCopies(ctx context.Context, views iter.Seq[*model.TopicVie
 			}
 		}
 		if doubted == 0 {
-			break
+			return ctx.Err() == nil
 		}
 		b.logger.Warn("copies on this volume are missing or may be old: they are held against the others", "partitions", doubted)
 		if b.opts.Replicas.Change(ctx, changes) != nil || !clock.Sleep(ctx, b.opts.Clock, retryAfter) {
 			break
 		}
 	}
-	return ctx.Err()
+	return false
 }
 
 // doubts reports whether others rely on this node's copy of a partition, and it may lack what they believe it has.

@@ -96,13 +96,11 @@ func (n *Node) recoverOwned(ctx context.Context) error {
 		if err == nil {
 			err = n.broker.Recover(work, n.store.Range)
 		}
-		if err == nil { // before it is ready: whoever waits for that trusts its copies
-			err = n.broker.CheckCopies(work, n.store.Range, n.store.PutBack())
-		}
-		if err == nil {
+		// Before it is ready: whoever waits for that trusts its copies.
+		if err == nil && n.broker.CheckCopies(work, n.store.Range, n.store.PutBack()) {
 			err = n.store.MessagesChecked()
 		}
-		switch {
+		switch err = cmp.Or(err, work.Err()); {
 		case err == nil:
 			n.recovered.Store(true)
 			// Nobody waits for this: a removal goes by incarnation, so it cannot meet what a

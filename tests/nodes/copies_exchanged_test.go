@@ -97,6 +97,13 @@ func TestRS3bExchangedVolumeDoesNotComeBackIntoSync(t *testing.T) {
 	})
 }
 
+// checkCopies is what a node does at its start, after its recovery.
+func (n *node) checkCopies(older bool) {
+	if !n.running().CheckCopies(n.w.t.Context(), records{n}.Range, older) {
+		n.w.t.Errorf("%s is left with copies in doubt", n.id)
+	}
+}
+
 // Nobody asks for anything, and the partition's leader has what the copy once confirmed.
 func TestRS3cIdleCopyInDoubtIsBroughtUpToDate(t *testing.T) {
 	for _, tc := range []struct {
@@ -122,14 +129,14 @@ func TestRS3cIdleCopyInDoubtIsBroughtUpToDate(t *testing.T) {
 						must(t, disk.MkdirDurable(n.fs, logDir))
 					}
 				})
-				must(t, n.running().CheckCopies(t.Context(), records{n}.Range, tc.older))
+				n.checkCopies(tc.older)
 				pass(time.Minute)
 				if st, _, err := commitlog.Describe(n.fs, logDir); err != nil || st.SizeBytes == 0 || !w.set().Settled() {
 					t.Errorf("%+v, %v; %+v", st, err, w.set())
 				}
 				epoch := w.set().Epoch
 				w.nodes[2].restart(func() {})
-				must(t, w.nodes[2].running().CheckCopies(t.Context(), records{w.nodes[2]}.Range, false))
+				w.nodes[2].checkCopies(false)
 				if pass(time.Minute); w.set().Epoch != epoch {
 					t.Errorf("the start of a sound copy has changed the set: %+v", w.set())
 				}
@@ -148,7 +155,7 @@ func TestRS3cCopyInDoubtIsNotGivenUpForOneThatLostMore(t *testing.T) {
 		pass(5 * time.Second)
 		n0.restart(n0.loseDirectory)
 		n1.restart(func() {})
-		must(t, n1.running().CheckCopies(t.Context(), records{n1}.Range, true))
+		n1.checkCopies(true)
 		got := map[int64]bool{}
 		if w.consumeFor(10, got); len(got) != 8 {
 			t.Errorf("%d of 8 messages: %+v", len(got), w.set())

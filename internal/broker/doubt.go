@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/clock"
@@ -14,19 +15,19 @@ import (
 	"github.com/narad-mq/narad/internal/replica"
 )
 
-// doubtTries bounds how often a start asks for its copies to be looked at: their leader may be away.
-const doubtTries = 5
+// doubtPauseMax is the longest between two tries to have a copy looked at: its leader may be away.
+const doubtPauseMax = time.Minute
 
 // CheckCopies is for a start. Nobody looks at the copies of an idle partition, so one that lost files while its
 // node was down would count as in sync until it is needed (RS-3c). In doubt are those without a directory, and
 // all on a volume that is known to be older than it was. One that leads is opened, and so asks the others; one
-// that follows has its leader do that. It reports whether none is left in doubt.
-func (b *Broker) CheckCopies(ctx context.Context, views iter.Seq[*model.TopicView], older bool) (checked bool) {
-	for range doubtTries {
+// that follows has its leader do that. It returns once none is left in doubt, or with the context's error.
+func (b *Broker) CheckCopies(ctx context.Context, views iter.Seq[*model.TopicView]) error {
+	for pause := retryAfter; ; pause = min(pause*3/2, doubtPauseMax) {
 		doubted, changes := 0, []catalog.ReplicaChange(nil)
 		for v := range views {
 			for p, set := range v.Sets {
-				if ctx.Err() != nil || !b.doubts(v, p, older) {
+				if ctx.Err() != nil || !b.doubts(v, p) {
 					continue
 				}
 				doubted++
@@ -38,28 +39,30 @@ func (b *Broker) CheckCopies(ctx context.Context, views iter.Seq[*model.TopicVie
 			}
 		}
 		if doubted == 0 {
-			return ctx.Err() == nil
+			return ctx.Err()
 		}
 		b.logger.Warn("copies on this volume are missing or may be old: they are held against the others", "partitions", doubted)
-		if b.opts.Replicas.Change(ctx, changes) != nil || !clock.Sleep(ctx, b.opts.Clock, retryAfter) {
-			break
+		if b.opts.Replicas.Change(ctx, changes) != nil || !clock.Sleep(ctx, b.opts.Clock, pause) {
+			return ctx.Err()
 		}
 	}
-	return false
 }
 
 // doubts reports whether others rely on this node's copy of a partition, and it may lack what they believe it has.
-func (b *Broker) doubts(v *model.TopicView, p int, older bool) bool {
+func (b *Broker) doubts(v *model.TopicView, p int) bool {
 	set := v.SetOf(p)
 	if !hasSuccessors(set) || !set.Used || !slices.Contains(set.InSync, b.self()) {
 		return false
 	}
 	if t := b.entry(v.Name); t != nil && t.id == v.ID {
+		if pt := t.open(p); pt != nil && pt.Leader() != nil {
+			return pt.Leader().InDoubt()
+		}
 		if s := t.slot(p); s != nil && (s.copy.Load() != nil || s.led.Load()) {
 			return false // it has been held against another since the start
 		}
 	}
-	if older {
+	if b.opts.Replicas.Older() {
 		return true
 	}
 	dir, err := datadir.PartitionDir(b.opts.DataDir, v.Name, p)

@@ -306,6 +306,8 @@ func (s *Store) startRaft(o Options, rd raftDisk, action restartAction, logger h
 	if err != nil {
 		return err
 	}
+	putBack, _ := rd.logs.GetUint64(keyPutBack) // there may be none
+	s.putBack.Store(putBack != 0)
 	s.elections = electionTimers{conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout}
 	if votes {
 		s.transport.AllowVotes()

@@ -29,6 +29,7 @@ type Store struct {
 	self      Options
 	started   time.Time
 	gate      gate
+	putBack   atomic.Bool // see PutBack
 
 	raft      *raft.Raft
 	logs      *raftboltdb.BoltStore

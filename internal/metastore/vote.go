@@ -99,14 +99,11 @@ var keyPutBack = []byte("NaradPutBack")
 
 // PutBack reports whether older metadata was put back, at this start or an earlier one, and MessagesChecked was
 // not called since: the node's messages may be as old.
-func (s *Store) PutBack() bool {
-	is, _ := s.logs.GetUint64(keyPutBack)
-	return is != 0
-}
+func (s *Store) PutBack() bool { return s.putBack.Load() }
 
 // MessagesChecked ends PutBack.
 func (s *Store) MessagesChecked() error {
-	if !s.PutBack() {
+	if !s.putBack.Swap(false) {
 		return nil
 	}
 	return s.logs.SetUint64(keyPutBack, 0)

@@ -96,9 +96,10 @@ func (n *Node) recoverOwned(ctx context.Context) error {
 		if err == nil {
 			err = n.broker.Recover(work, n.store.Range)
 		}
-		// Before it is ready: whoever waits for that trusts its copies.
-		if err == nil && n.broker.CheckCopies(work, n.store.Range, n.store.PutBack()) {
-			err = n.store.MessagesChecked()
+		if err == nil { // before it is ready: whoever waits for that trusts its copies
+			checked, cancel := context.WithTimeout(work, checkCopiesMax)
+			watch.Go(func() { defer cancel(); n.checkCopies(work) })
+			<-checked.Done()
 		}
 		switch err = cmp.Or(err, work.Err()); {
 		case err == nil:
@@ -121,6 +122,19 @@ func (n *Node) recoverOwned(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	return ctx.Err()
+}
+
+// checkCopiesMax is how long readiness waits for checkCopies, which may wait for another node.
+const checkCopiesMax = 10 * time.Second
+
+// checkCopies has the copies looked at that may have lost files while this node was down (RS-3c).
+func (n *Node) checkCopies(ctx context.Context) {
+	if n.broker.CheckCopies(ctx, n.store.Range) != nil {
+		return
+	}
+	if err := n.store.MessagesChecked(); err != nil {
+		n.log.Warn("the copies on this volume are checked again at the next start", "err", err)
+	}
 }
 
 // warnOfLoss tells of partitions that this node had before its start, when it began with an

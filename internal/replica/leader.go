@@ -47,7 +47,7 @@ type Leader struct {
 	asked     *model.ReplicaSet // proposed, and not decided yet
 	leaving   bool              // the lead is about to be handed over
 	gaveWay   bool              // it was to be, for this node's log is damaged
-	lostEnd   bool              // the log has lost its last records, and another copy may have them
+	lostEnd   bool              // the log has lost its last records, or may have, and another copy may have them
 	refusal   refusal
 	ended     error
 	news      int  // counts what else copies are to know: files beside the log, and what is gone
@@ -144,7 +144,7 @@ func (l *Leader) begin(set *model.ReplicaSet) {
 	l.lead.Set, l.lead.Pending, l.lead.Undecided, l.asked, l.fresh = set, nil, set.Epoch <= l.since.Load(), nil, true
 	l.lead.Began, l.lead.End, l.lead.Committed = l.log.End(), l.log.End(), l.log.HighWatermark()
 	l.beganAt = l.now()
-	l.lostEnd = l.log.Held() < l.lead.Committed || set.Used && l.lead.End == 0
+	l.lostEnd = l.log.Held() < l.lead.Committed || set.Used && (l.lead.End == 0 || l.n.Older())
 	for _, f := range l.copies {
 		f.gone = true
 	}

@@ -1,6 +1,7 @@
 package nodes
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/disk"
+	"github.com/narad-mq/narad/internal/disktest"
 	"github.com/narad-mq/narad/internal/model"
 )
 
@@ -99,9 +101,13 @@ func TestRS3bExchangedVolumeDoesNotComeBackIntoSync(t *testing.T) {
 
 // checkCopies is what a node does at its start, after its recovery.
 func (n *node) checkCopies(older bool) {
-	if !n.running().CheckCopies(n.w.t.Context(), records{n}.Range, older) {
-		n.w.t.Errorf("%s is left with copies in doubt", n.id)
+	n.older.Store(older)
+	ctx, cancel := context.WithTimeout(n.w.t.Context(), time.Minute)
+	defer cancel()
+	if err := n.running().CheckCopies(ctx, records{n}.Range); err != nil {
+		n.w.t.Errorf("%s is left with copies in doubt: %v", n.id, err)
 	}
+	n.older.Store(false)
 }
 
 // Nobody asks for anything, and the partition's leader has what the copy once confirmed.
@@ -159,6 +165,72 @@ func TestRS3cCopyInDoubtIsNotGivenUpForOneThatLostMore(t *testing.T) {
 		got := map[int64]bool{}
 		if w.consumeFor(10, got); len(got) != 8 {
 			t.Errorf("%d of 8 messages: %+v", len(got), w.set())
+		}
+	})
+}
+
+// backUp is a copy of a stopped node's volume.
+func (n *node) backUp() *disktest.Sim {
+	t, to := n.w.t, disktest.NewSim(9)
+	to.SetNow(time.Now)
+	for dirs := []string{dataDir}; len(dirs) > 0; dirs = dirs[1:] {
+		must(t, disk.MkdirDurable(to, dirs[0]))
+		infos, err := n.fs.List(dirs[0])
+		must(t, err)
+		for _, i := range infos {
+			name := dirs[0] + "/" + i.Name
+			if i.IsDir {
+				dirs = append(dirs, name)
+				continue
+			}
+			b, err := disk.ReadFile(n.fs, name, 1<<28)
+			must(t, err)
+			must(t, disk.WriteFileAtomic(to, name, b))
+		}
+	}
+	return to
+}
+
+// Both stop. The leader's volume is put back, and the other starts a while after it.
+func TestRS3cLeaderThatWasPutBackWaitsForTheCopyThatIsAway(t *testing.T) {
+	bubble(t, 2, func(t *testing.T, w *world) {
+		w.copies()
+		w.alter(func(v *model.Topic) { v.MinInSync = 1 })
+		n0, n1 := w.nodes[0], w.nodes[1]
+		must(t, n0.store(4))
+		pass(5 * time.Second)
+		var backup *disktest.Sim
+		n0.restart(func() { backup = n0.backUp() })
+		must(t, n0.store(4))
+		pass(5 * time.Second)
+		n1.stop()
+		n0.restart(func() { n0.fs = backup })
+		checked := make(chan struct{})
+		go func() { defer close(checked); n0.checkCopies(true) }()
+		if pass(20 * time.Second); !n0.older.Load() {
+			t.Error("the doubt has ended, though no copy has answered")
+		}
+		n1.restart(func() {})
+		<-checked
+		got := map[int64]bool{}
+		if w.consumeFor(20, got); len(got) != 8 || !w.set().Settled() {
+			t.Errorf("%d of 8 messages: %+v", len(got), w.set())
+		}
+	})
+}
+
+func TestRS3cCopyInDoubtAsksALeaderThatStartsLate(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.copies()
+		n0, n1 := w.nodes[0], w.nodes[1]
+		must(t, n0.store(8))
+		pass(5 * time.Second)
+		n0.stop()
+		n1.restart(n1.loseDirectory)
+		time.AfterFunc(20*time.Second, func() { n0.start(); n0.hear() })
+		n1.checkCopies(false)
+		if pass(time.Minute); !n1.holdsLog() || !w.set().Settled() {
+			t.Errorf("%+v", w.set())
 		}
 	})
 }

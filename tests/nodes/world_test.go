@@ -75,6 +75,7 @@ type node struct {
 	e         *fanout.Engine
 	calls     atomic.Int64           // commits that arrived from other nodes
 	wiped     atomic.Int64           // how often its volume was exchanged
+	older     atomic.Bool            // it knows that its volume was put back
 	draining  atomic.Bool            // it is being decommissioned
 	adrift    atomic.Bool            // it has not heard from the Raft leader lately (RS-8)
 	meanwhile atomic.Pointer[func()] // runs once, while the next who asks whether the node is in touch waits
@@ -127,7 +128,7 @@ func (n *node) start() {
 	var in *ingress.Ingress
 	r := replica.New(replica.Options{
 		Self: n.volume(), FS: n.fs, Metadata: records{n}, Sender: wire{n}, InTouch: n.inTouch, Clock: clock.Real(), Logger: w.log,
-		CatchUpRate: w.catchUpRate,
+		CatchUpRate: w.catchUpRate, Older: n.older.Load,
 	})
 	b, err := broker.Open(broker.Options{
 		FS: n.fs, DataDir: dataDir, Node: n.id, Volume: n.volume().Instance, Topics: records{n}, Replicas: r, Clock: clock.Real(), Logger: w.log,

@@ -113,7 +113,8 @@ func (m *Membership) admit(ctx context.Context, r peer.JoinRequest) (peer.JoinAn
 	server := find(servers, r.ID)
 	record := m.record(r.ID)
 	switch {
-	case removed && (!r.Empty || !r.Cluster.IsZero()): // a directory that knows its cluster has only lost its metadata
+	case removed && (!r.Empty || !r.Cluster.IsZero()), // a directory that knows its cluster has only lost its metadata
+		r.Removed && !r.Empty && record == nil: // the tombstone was lifted for its successor, who is on the way
 		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeRemoved, Reason: fmt.Sprintf(
 			"node %q was decommissioned and removed; it may come back with an empty data directory", r.ID)}, nil
 	case server == nil && !removed && record != nil && record.Draining:

@@ -301,3 +301,24 @@ func TestMEM9ServerThatAnEarlierLeaderAdmittedKeepsItsID(t *testing.T) {
 	}
 	must(t, m.vacant(t.Context(), n.id, n.api, n.raft, n.who))
 }
+
+// The leader dies between the lifting of the tombstone and the successor's entry into Raft.
+func TestMEM5InterruptedReadmissionLetsNoRemovedVolumeIn(t *testing.T) {
+	t.Parallel()
+	w := formed(t, 4, 3)
+	w.start(3)
+	w.settled(4)
+	must(t, w.decommission("n3", false))
+	w.gone("n3")
+	_, old := w.running(3)
+	w.eventually(func() bool { return old.Removed() && w.logged(3, "was decommissioned and removed") > 0 }, "its join to be refused")
+	w.stop(3)
+	w.propose(catalog.ReadmitMember{ID: "n3"})
+	before := len(w.joins(3))
+	w.start(3)
+	_, old = w.running(3)
+	w.eventually(func() bool { return len(w.joins(3)) > before+10 || !old.Removed() }, "it to ask again and again")
+	if s := find(w.store(w.leader()).Servers(), "n3"); s != nil {
+		t.Errorf("it is in: %+v", s)
+	}
+}

@@ -51,6 +51,7 @@ type Options struct {
 	ColdWalk       time.Duration // look for expired segments of closed logs this often; 0 = never
 	OffsetInterval time.Duration // durability of acks; 0 = 1 s
 	OpenFiles      int           // consumer files held open, and as many segments; 0 = position.FilesMax and commitlog.FilesMax
+	PutBack        func() bool   // was this volume put back, and CheckCopies has not ended since; nil = no
 	CaughtUp       func() bool   // has the replica been current since the start: before, nothing is owned; nil = yes
 	Current        func() error  // nil while the replica is known to be current: else nothing expires; nil = always
 	// Cursors answers how far the readers have come whose files lie beside a partition log:

@@ -86,7 +86,11 @@ func (b *Broker) copyStep(s *peer.CopyStep) peer.CopyAnswer {
 	if replica.HandsOver(s) && b.opts.Replicas.Ails(model.PartitionKey{Topic: s.Topic, Partition: s.Partition}) {
 		return peer.CopyAnswer{Status: peer.CopyUnable}
 	}
-	return c.Take(s)
+	a := c.Take(s)
+	if a.Status == peer.CopyDone && !s.Cut && a.Place.End >= s.Committed {
+		b.vouchFor(s)
+	}
+	return a
 }
 
 // ReadCopy reads from this node's copy what its leader has lost: peer.Copier.

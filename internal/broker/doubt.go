@@ -12,6 +12,7 @@ import (
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/datadir"
 	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/peer"
 	"github.com/narad-mq/narad/internal/replica"
 )
 
@@ -51,18 +52,19 @@ func (b *Broker) CheckCopies(ctx context.Context, views iter.Seq[*model.TopicVie
 // doubts reports whether others rely on this node's copy of a partition, and it may lack what they believe it has.
 func (b *Broker) doubts(v *model.TopicView, p int) bool {
 	set := v.SetOf(p)
-	if !hasSuccessors(set) || !set.Used || !slices.Contains(set.InSync, b.self()) {
+	if !hasSuccessors(set) || !set.Used || !slices.Contains(slices.Concat(set.InSync, set.Eligible), b.self()) {
 		return false
 	}
-	if t := b.entry(v.Name); t != nil && t.id == v.ID {
-		if pt := t.open(p); pt != nil && pt.Leader() != nil {
-			return pt.Leader().InDoubt()
-		}
-		if s := t.slot(p); s != nil && (s.copy.Load() != nil || s.led.Load()) {
-			return false // it has been held against another since the start
-		}
+	t, _, err := b.lookupLife(v.Name, v.ID)
+	if err != nil || t.slot(p).checked.Load() {
+		return false
 	}
-	if b.opts.Replicas.Older() {
+	if pt := t.open(p); pt != nil && pt.Leader() != nil {
+		lost := pt.Leader().LostEnd()
+		t.slot(p).checked.Store(!lost)
+		return lost
+	}
+	if b.mayBeOlder(t.slot(p)) {
 		return true
 	}
 	dir, err := datadir.PartitionDir(b.opts.DataDir, v.Name, p)
@@ -70,4 +72,16 @@ func (b *Broker) doubts(v *model.TopicView, p int) bool {
 		_, err = b.opts.FS.Stat(dir)
 	}
 	return errors.Is(err, fs.ErrNotExist)
+}
+
+// mayBeOlder reports whether a partition's log may be one that was put back.
+func (b *Broker) mayBeOlder(s *slot) bool {
+	return b.opts.PutBack != nil && b.opts.PutBack() && !s.checked.Load()
+}
+
+// vouchFor ends the doubt about a copy that a step has left with all that is committed.
+func (b *Broker) vouchFor(step *peer.CopyStep) {
+	if t := b.entry(step.Topic); t != nil && t.id == step.Incarnation && t.slot(step.Partition) != nil {
+		t.slot(step.Partition).checked.Store(true)
+	}
 }

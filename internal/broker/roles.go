@@ -141,7 +141,7 @@ func (b *Broker) lead(t *topic, v *model.TopicView, s *slot, p int) error {
 func (b *Broker) beginLead(t *topic, s *slot, pt *partition.Partition, set *model.ReplicaSet) error {
 	s.seen.CompareAndSwap(0, set.Epoch)
 	return pt.Lead(func() (*replica.Leader, error) {
-		return b.opts.Replicas.Lead(pt.Key(), t.id, &s.seen, pt.Dir(), pt.Log(), func(l *replica.Leader, to string) {
+		return b.opts.Replicas.Lead(pt.Key(), t.id, &s.seen, pt.Dir(), pt.Log(), b.mayBeOlder(s), func(l *replica.Leader, to string) {
 			t.lock(s)()           // a leader may want this at once: before the partition has it, and the slot the partition
 			if pt.Leader() == l { // else it ended as it began
 				b.handOver(t, pt, to)

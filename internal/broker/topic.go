@@ -51,6 +51,7 @@ type slot struct {
 	absent   atomic.Bool                         // the directory is known not to exist; cleared under opening when a commit makes it
 	heir     atomic.Bool                         // its copy was left a queue and is closed, and it has not been opened since
 	led      atomic.Bool                         // it has been open since this process came to lead it
+	checked  atomic.Bool                         // its log has been held against another since the start, and lacks nothing
 	snapshot atomic.Pointer[partition.Gauges]    // what is known while closed; nil = not looked at yet
 	unopened replica.Opening
 	ages     ages

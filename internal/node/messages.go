@@ -95,7 +95,7 @@ func (n *Node) openBroker(context.Context) error {
 	}
 	n.copies = replica.New(replica.Options{
 		Self: model.Volume{Node: n.cfg.Cluster.NodeID, Instance: n.dir.Instance}, FS: disk.OS{}, Metadata: replicaSets{n}, Sender: n.peers,
-		InTouch: n.inTouch, Older: n.store.PutBack, Clock: n.clk, Logger: n.log, Registry: n.reg, CatchUpRate: n.cfg.Cluster.CatchUpRate,
+		InTouch: n.inTouch, Clock: n.clk, Logger: n.log, Registry: n.reg, CatchUpRate: n.cfg.Cluster.CatchUpRate,
 	})
 	n.broker, err = broker.Open(broker.Options{
 		FS: disk.OS{}, DataDir: n.dataDir(), Node: n.cfg.Cluster.NodeID, Volume: n.dir.Instance, Topics: n.store, Replicas: n.copies,
@@ -103,7 +103,7 @@ func (n *Node) openBroker(context.Context) error {
 		IdleEviction:   time.Duration(s.IdleLogEvictionMS) * time.Millisecond,
 		ColdWalk:       time.Duration(s.ColdRetentionWalkMS) * time.Millisecond,
 		OffsetInterval: time.Duration(s.OffsetCommitIntervalMS) * time.Millisecond,
-		OpenFiles:      openFiles(), CaughtUp: n.store.CaughtUp, Current: n.store.AppliedCaughtUp, Notifier: n.peers,
+		OpenFiles:      openFiles(), CaughtUp: n.store.CaughtUp, PutBack: n.store.PutBack, Current: n.store.AppliedCaughtUp, Notifier: n.peers,
 		Cursors:   func(dir string) int64 { return fanout.Reached(disk.OS{}, dir) },
 		Needed:    fanout.Needed,
 		Rewind:    fanout.Rewind,

@@ -234,26 +234,8 @@ func controlMessages() []message {
 			want:   MemberReport{"n", "a:1", "a:2", "3.2.0", 37, whose, "", true},
 			golden: str("n") + str("a:1") + str("a:2") + str("3.2.0") + "00000025" + whoseHex + str("") + "01",
 		},
-		{
-			name: "join",
-			encode: func(e *noderpc.Encoder) error {
-				(&JoinRequest{"n", "a:2", true, 37, "a:1", whose, false}).encode(e)
-				return nil
-			},
-			decode: func(d *noderpc.Decoder) (any, error) { return decodeJoin(d, model.LevelNewest) },
-			want:   JoinRequest{"n", "a:2", true, 37, "a:1", whose, false},
-			golden: str("n") + str("a:2") + "01" + "00000025" + str("a:1") + whoseHex,
-		},
-		{
-			name: "join of a removed volume",
-			encode: func(e *noderpc.Encoder) error {
-				(&JoinRequest{"n", "a:2", false, 37, "a:1", whose, true}).encode(e)
-				return nil
-			},
-			decode: func(d *noderpc.Decoder) (any, error) { return decodeJoin(d, model.LevelNewest) },
-			want:   JoinRequest{"n", "a:2", false, 37, "a:1", whose, true},
-			golden: str("n") + str("a:2") + "00" + "00000025" + str("a:1") + whoseHex + "01",
-		},
+		joinMessage("join", JoinRequest{"n", "a:2", true, 37, "a:1", whose, false}, str("n")+str("a:2")+"01"+"00000025"+str("a:1")+whoseHex),
+		joinMessage("join of a removed volume", JoinRequest{"n", "a:2", false, 37, "a:1", whose, true}, str("n")+str("a:2")+"00"+"00000025"+str("a:1")+whoseHex+"01"),
 		changeMessage("create topic", hasJSON, Change{Caller: bob, JSON: []byte("{}")}, str("{}")+str("bob")+"0000000000000102"),
 		changeMessage("alter topic", hasTopic|hasJSON, Change{Topic: "t", Caller: bob, JSON: []byte("{}")}, str("t")+str("{}")+str("bob")+"0000000000000102"),
 		changeMessage("detach", hasTopic|hasChild, Change{Topic: "p", Child: "c"}, str("p")+str("c")+str("")+"0000000000000000"),
@@ -568,3 +550,11 @@ func TestCommitSizeIsAnUpperBound(t *testing.T) {
 var whose = Identity{Cluster: model.ID{0xc1}, Instance: model.ID{0x15}, Process: model.ID{15: 0xb0}}
 
 const whoseHex = "c1000000000000000000000000000000" + "15000000000000000000000000000000" + "000000000000000000000000000000b0"
+
+func joinMessage(name string, j JoinRequest, golden string) message {
+	return message{
+		name: name, want: j, golden: golden,
+		encode: func(e *noderpc.Encoder) error { j.encode(e); return nil },
+		decode: func(d *noderpc.Decoder) (any, error) { return decodeJoin(d, model.LevelNewest) },
+	}
+}

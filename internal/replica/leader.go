@@ -48,6 +48,7 @@ type Leader struct {
 	leaving   bool              // the lead is about to be handed over
 	gaveWay   bool              // it was to be, for this node's log is damaged
 	lostEnd   bool              // the log has lost its last records, or may have, and another copy may have them
+	older     bool              // it may be older than it was, until the copies have said otherwise
 	refusal   refusal
 	ended     error
 	news      int  // counts what else copies are to know: files beside the log, and what is gone
@@ -58,9 +59,11 @@ type Leader struct {
 // Lead begins to lead a partition whose record has a replica set. The log was opened for it
 // and shows nothing yet of which the copies may lack something. since is the newest epoch at which
 // a change may have been proposed that nobody here knows of: by the process before this one, or by
-// an earlier leader of the partition, which raises it at its end.
-func (n *Node) Lead(key model.PartitionKey, id model.Incarnation, since *atomic.Uint64, dir string, log *commitlog.Log, handOver func(l *Leader, to string)) (*Leader, error) {
-	l := &Leader{n: n, key: key, id: id, since: since, dir: dir, log: log, handOver: handOver, locating: make(chan struct{}, 1)}
+// an earlier leader of the partition, which raises it at its end. older: the log may have been put back (RS-3c).
+func (n *Node) Lead(key model.PartitionKey, id model.Incarnation, since *atomic.Uint64, dir string, log *commitlog.Log, older bool,
+	handOver func(l *Leader, to string),
+) (*Leader, error) {
+	l := &Leader{n: n, key: key, id: id, since: since, dir: dir, log: log, older: older, handOver: handOver, locating: make(chan struct{}, 1)}
 	l.moved.L = &l.mu
 	l.lead = Lead{Self: n.opts.Self, Confirmed: l.confirmed, Silent: l.silent}
 	n.watch(l)
@@ -144,7 +147,8 @@ func (l *Leader) begin(set *model.ReplicaSet) {
 	l.lead.Set, l.lead.Pending, l.lead.Undecided, l.asked, l.fresh = set, nil, set.Epoch <= l.since.Load(), nil, true
 	l.lead.Began, l.lead.End, l.lead.Committed = l.log.End(), l.log.End(), l.log.HighWatermark()
 	l.beganAt = l.now()
-	l.lostEnd = l.log.Held() < l.lead.Committed || set.Used && (l.lead.End == 0 || l.n.Older())
+	l.older = l.older && set.Used
+	l.lostEnd = l.log.Held() < l.lead.Committed || set.Used && (l.lead.End == 0 || l.older)
 	for _, f := range l.copies {
 		f.gone = true
 	}
@@ -223,7 +227,7 @@ func (l *Leader) decide() {
 	}
 	if l.lostEnd && !l.unheard(l.lead.Set.InSync) && !l.unheard(l.lead.Set.Eligible) {
 		// Nobody has them. A change of nothing wakes those who wait for this leader.
-		l.lostEnd, l.lead.Undecided = false, true
+		l.lostEnd, l.older, l.lead.Undecided = false, false, true
 	}
 	l.lead.MinInSync = l.needed()
 	l.certain.Store(!l.lead.Undecided && !l.lostEnd)

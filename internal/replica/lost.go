@@ -100,13 +100,3 @@ func (l *Leader) stepDown(f *follower) {
 	l.lead.Undecided = true
 	l.propose(&next)
 }
-
-// Older reports whether this volume's logs may be older than they were.
-func (n *Node) Older() bool { return n.opts.Older != nil && n.opts.Older() }
-
-// InDoubt reports whether a copy that has not answered yet may have records that this log has lost.
-func (l *Leader) InDoubt() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.lostEnd
-}

@@ -54,7 +54,6 @@ type Options struct {
 	Metadata Metadata
 	Sender   Sender
 	InTouch  func() bool // has this node heard from the Raft leader lately, or leads itself; asked for each lease
-	Older    func() bool // may this volume's logs be older than they were, as after a restore (RS-3c); it must not wait. nil = no
 	Clock    clock.Clock
 	Logger   *slog.Logger
 	Registry prometheus.Registerer // nil = unregistered

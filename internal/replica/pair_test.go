@@ -93,7 +93,7 @@ func (p *pair) open(segmentBytes int64) {
 // lead begins a stint.
 func (p *pair) lead() {
 	p.t.Helper()
-	l, err := p.node.Lead(model.PartitionKey{Topic: "t"}, life, &p.seen, partDir, p.log, func(_ *Leader, to string) { p.handed = append(p.handed, to) })
+	l, err := p.node.Lead(model.PartitionKey{Topic: "t"}, life, &p.seen, partDir, p.log, false, func(_ *Leader, to string) { p.handed = append(p.handed, to) })
 	p.must(err)
 	p.leader = l
 }

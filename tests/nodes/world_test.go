@@ -128,12 +128,12 @@ func (n *node) start() {
 	var in *ingress.Ingress
 	r := replica.New(replica.Options{
 		Self: n.volume(), FS: n.fs, Metadata: records{n}, Sender: wire{n}, InTouch: n.inTouch, Clock: clock.Real(), Logger: w.log,
-		CatchUpRate: w.catchUpRate, Older: n.older.Load,
+		CatchUpRate: w.catchUpRate,
 	})
 	b, err := broker.Open(broker.Options{
 		FS: n.fs, DataDir: dataDir, Node: n.id, Volume: n.volume().Instance, Topics: records{n}, Replicas: r, Clock: clock.Real(), Logger: w.log,
 		TakeSpace:    func(bytes int64) (func(), error) { return in.TakeSpace(bytes) },
-		IdleEviction: w.idle, ColdWalk: w.idle, Rewind: fanout.Rewind,
+		IdleEviction: w.idle, ColdWalk: w.idle, Rewind: fanout.Rewind, PutBack: n.older.Load,
 	})
 	must(w.t, err)
 	must(w.t, b.Recover(w.t.Context(), func(yield func(*model.TopicView) bool) { w.Range(yield) }))

@@ -100,14 +100,15 @@ func (c CancelDraining) apply(t *txn) error {
 	return t.editMember(c.ID, func(m *model.Member) { m.Draining = false })
 }
 
-// RemoveMember (type 16) deletes a member's record and tombstones its id. A member
+// RemoveMember (type 16) deletes a member's record and tombstones its id and its volume. A member
 // that still owns a partition, or has to do with its copies, is refused with ErrConflict.
 type RemoveMember struct {
 	ID string `json:"id"`
 }
 
 func (c RemoveMember) apply(t *txn) error {
-	if _, err := t.member(c.ID); err != nil {
+	m, err := t.member(c.ID)
+	if err != nil {
 		return err
 	}
 	if err := t.ownsNothing(c.ID); err != nil {
@@ -117,8 +118,17 @@ func (c RemoveMember) apply(t *txn) error {
 	if err := t.remove(bucketMembers, []byte(c.ID)); err != nil {
 		return err
 	}
+	if !m.Instance.IsZero() {
+		if err := t.store(bucketRemoved, volumeTombstone(m.Instance), []byte{1}); err != nil {
+			return err
+		}
+	}
 	return t.store(bucketRemoved, []byte(c.ID), []byte{1})
 }
+
+// volumeTombstone is the key of a removed volume, which no id has. It is never lifted. No entry's outcome depends
+// on it, for older releases do not write it: the leader looks at it before it admits or registers.
+func volumeTombstone(instance model.ID) []byte { return append([]byte{0}, instance[:]...) }
 
 // ownsNothing refuses a member that some assignment names as owner. It walks every
 // row: a removal happens a few times in a cluster's life.

@@ -40,6 +40,11 @@ func (c *Catalog) Removed(id string) (removed bool, err error) {
 	return removed, err
 }
 
+// VolumeRemoved reports whether a data directory was that of a member when it was removed.
+func (c *Catalog) VolumeRemoved(instance model.ID) (bool, error) {
+	return c.Removed(string(volumeTombstone(instance)))
+}
+
 // UsersVersion moves after every change of a user is visible: what was read of the
 // users after loading a version is at least as new as it. One atomic load.
 func (c *Catalog) UsersVersion() uint64 { return c.Version(DomainUsers) }

@@ -45,10 +45,15 @@ func (m *Membership) Join(ctx context.Context, r peer.JoinRequest) peer.JoinAnsw
 	case m.store.Writable() != nil:
 		return m.redirect()
 	}
-	a, err := m.admitAlone(ctx, r)
-	switch {
-	case errors.Is(err, model.ErrMemberRuns):
+	if err := m.vacant(ctx, r.ID, r.APIAddr, r.Identity); err != nil {
 		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeMemberRuns, Reason: err.Error()}
+	}
+	var a peer.JoinAnswer
+	err := m.decide(ctx, func() (err error) {
+		a, err = m.admit(ctx, r)
+		return err
+	})
+	switch {
 	case errors.Is(err, model.ErrOlderRelease): // the store has logged it
 		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeOlderRelease, Reason: err.Error()}
 	case errors.Is(err, metastore.ErrNotLeader):
@@ -60,24 +65,6 @@ func (m *Membership) Join(ctx context.Context, r peer.JoinRequest) peer.JoinAnsw
 		m.log.Debug("join cluster: promotion deferred", "id", r.ID, "reason", a.Reason)
 	}
 	return a
-}
-
-// admitAlone admits a node unless another process runs under its id.
-func (m *Membership) admitAlone(ctx context.Context, r peer.JoinRequest) (a peer.JoinAnswer, err error) {
-	before, _ := m.joined.Load(r.ID)
-	if err := m.vacant(ctx, r.ID, r.APIAddr, r.RaftAddr, r.Identity); err != nil { // it may take long, so not under decide
-		return a, err
-	}
-	err = m.decide(ctx, func() (err error) {
-		if now, _ := m.joined.Load(r.ID); now != before && now.(joinedAt).api != r.APIAddr {
-			return fmt.Errorf("%w: %q has just joined from %s", model.ErrUnavailable, r.ID, now.(joinedAt).api)
-		}
-		if a, err = m.admit(ctx, r); a.Status == http.StatusOK {
-			m.joined.Store(r.ID, joinedAt{r.APIAddr, r.RaftAddr}) // also after an error: the change may be applied
-		}
-		return err
-	})
-	return a, err
 }
 
 // malformed is what is wrong with a request by itself, "" when nothing is.
@@ -112,9 +99,13 @@ func (m *Membership) admit(ctx context.Context, r peer.JoinRequest) (peer.JoinAn
 	servers := m.store.Servers()
 	server := find(servers, r.ID)
 	record := m.record(r.ID)
+	volume := m.checkVolume(r.ID, r.Instance)
 	switch {
-	case removed && (!r.Empty || !r.Cluster.IsZero()), // a directory that knows its cluster has only lost its metadata
-		r.Removed && !r.Empty && record == nil: // the tombstone was lifted for its successor, who is on the way
+	case errors.Is(volume, model.ErrMemberRuns):
+		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeMemberRuns, Reason: volume.Error()}, nil
+	case volume != nil && !errors.Is(volume, model.ErrMemberRemoved):
+		return peer.JoinAnswer{}, volume
+	case volume != nil, removed && (!r.Empty || !r.Cluster.IsZero()): // a directory that knows its cluster has only lost its metadata
 		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeRemoved, Reason: fmt.Sprintf(
 			"node %q was decommissioned and removed; it may come back with an empty data directory", r.ID)}, nil
 	case server == nil && !removed && record != nil && record.Draining:

@@ -192,7 +192,7 @@ func TestSecondProcessOfAServerWithoutRecordIsRefused(t *testing.T) {
 		_, m = w.running(w.leader())
 		return m.store.Propose(t.Context(), catalog.RemoveMember{ID: n.id}) == nil && m.record(n.id) == nil
 	}, "the record to go")
-	if err := m.vacant(t.Context(), n.id, "second.test:7942", "", peer.Identity{Process: model.NewID()}); !errors.Is(err, model.ErrMemberRuns) {
+	if err := m.vacant(t.Context(), n.id, "second.test:7942", peer.Identity{Process: model.NewID()}); !errors.Is(err, model.ErrMemberRuns) {
 		t.Errorf("got %v, want %v", err, model.ErrMemberRuns)
 	}
 }

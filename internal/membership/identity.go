@@ -7,8 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/narad-mq/narad/internal/clock"
-	"github.com/narad-mq/narad/internal/metastore"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/noderpc"
 	"github.com/narad-mq/narad/internal/peer"
@@ -114,41 +112,42 @@ func (m *Membership) isSelf(id, addr string, who peer.Identity) error {
 
 // vacant is CheckVacant of where a member answers, or a Raft server that has no record yet. The process
 // that passed it last is not asked about again: a node is, once after each start, and of a new leader.
-func (m *Membership) vacant(ctx context.Context, id, addr, raftAddr string, who peer.Identity) error {
-	known := m.apiAddr(id)
-	if m.record(id) == nil {
-		s := find(m.store.Servers(), id)
-		switch at, ok := m.joined.Load(id); {
-		case s == nil:
-			return nil
-		case ok && at.(joinedAt).raft == s.Addr:
-			known = at.(joinedAt).api
-		case !s.Voter:
-			return m.checkStaged(*s, raftAddr)
-		}
+func (m *Membership) vacant(ctx context.Context, id, addr string, who peer.Identity) error {
+	if m.record(id) == nil && find(m.store.Servers(), id) == nil {
+		return nil
 	}
+	known := m.apiAddr(id)
 	if last, ok := m.passed.Load(id); known == "" || who.Process.IsZero() || ok && last == who.Process && known == addr {
 		return nil
 	}
-	err := CheckVacant(ctx, m.nodes, id, known, addr, who)
-	if err == nil {
-		m.passed.Store(id, who.Process)
+	s, err := m.nodes.NodeStatus(ctx, known)
+	if err == nil && s.Node == id && !fatal(m.checkVolume(id, s.Instance)) { // else its removed predecessor answers there
+		if err := checkProcess(id, known, addr, peer.Identity{Instance: s.Instance, Process: s.Process}, who); err != nil {
+			return err
+		}
 	}
-	return err
+	m.passed.Store(id, who.Process)
+	return nil
 }
 
-// joinedAt is where a node was that this one admitted. Another leader may have admitted another since.
-type joinedAt struct{ api, raft string }
-
-// checkStaged is vacant for a server that an earlier leader admitted: only its Raft address says where it is.
-// At the address in the list of peers its removed predecessor may answer.
-func (m *Membership) checkStaged(s metastore.Server, raftAddr string) error {
-	var silent error
-	if raftAddr == s.Addr || !clock.Within(m.clock, answerWait, func() { silent = m.store.AnswersAt(s.ID, s.Addr) }) || silent != nil {
-		return nil
+// checkVolume refuses a data directory that was removed, also once its id has come back with another (MEM-5): with
+// model.ErrMemberRemoved, or ErrMemberRuns where that other is in Raft, whose requests this one might answer.
+func (m *Membership) checkVolume(id string, instance model.ID) error {
+	if r := m.record(id); r != nil && r.Instance == instance {
+		return nil // also where the cluster was recovered from it
 	}
-	return fmt.Errorf("%w: %q has joined with the raft address %s and answers there, and the process with %s is a second one: "+
-		"stop one of them, or if both addresses are of one, run 'narad cluster members forget %[2]s'", model.ErrMemberRuns, s.ID, s.Addr, raftAddr)
+	if removed, err := m.store.VolumeRemoved(instance); err != nil || !removed {
+		return err
+	}
+	tombstone, err := m.store.Removed(id)
+	switch {
+	case err != nil:
+		return err
+	case !tombstone && find(m.store.Servers(), id) != nil:
+		return fmt.Errorf("%w: this data directory (instance %s) was decommissioned, and %q has joined with another since: "+
+			"stop this process for good, or give it another node id and an empty data directory", model.ErrMemberRuns, instance, id)
+	}
+	return fmt.Errorf("%w: %q cannot register with the data directory that was removed", model.ErrMemberRemoved, id)
 }
 
 // refusalOf is a 409 to a join as an error.

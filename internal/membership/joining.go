@@ -138,7 +138,6 @@ func (j *joining) ask(ctx context.Context, s raftState) {
 	// entry has not: an initial member writes that itself, in this process or an earlier one, where no peer answers.
 	empty := j.m.store.Unfounded() && (j.m.self.Empty || !j.m.self.Topics)
 	req := j.m.self.request(empty, j.m.store.Report().EntryTypes)
-	req.Removed = j.m.Removed()
 	var targets []string
 	if _, addr := j.m.Hint(); peer.Dialable(addr) {
 		targets = append(targets, addr)

@@ -76,7 +76,6 @@ type Membership struct {
 	deciding  chan struct{}
 	refused   chan error // see Refused
 	passed    sync.Map   // member id -> process (model.ID) that is known to be the only one; see vacant
-	joined    sync.Map   // id -> joinedAt: a record says it only after a heartbeat
 	spreading spreading
 	background
 }
@@ -208,7 +207,10 @@ func (m *Membership) Register(ctx context.Context, r peer.MemberReport) error {
 	if err := m.isSelf(r.ID, r.APIAddr, r.Identity); err != nil {
 		return err
 	}
-	if err := m.vacant(ctx, r.ID, r.APIAddr, r.RaftAddr, r.Identity); err != nil {
+	if err := m.vacant(ctx, r.ID, r.APIAddr, r.Identity); err != nil {
+		return err
+	}
+	if err := m.checkVolume(r.ID, r.Instance); err != nil {
 		return err
 	}
 	if old := m.record(r.ID); old != nil && old.Instance.Differs(r.Instance) {

@@ -97,6 +97,7 @@ func TestMEM11RefusedHeartbeatHoldsUntilOneIsTaken(t *testing.T) {
 		t.Fatal("it was told that it is removed, and takes messages")
 	}
 	w.propose(catalog.ReadmitMember{ID: id})
+	w.propose(self.store.Report()) // on record again, as after a recovery of the cluster from this volume
 	w.eventually(func() bool { return !self.Draining() }, "it to take messages again")
 	w.stop(i)
 	w.cutOff(i)
@@ -282,26 +283,6 @@ func TestMEM5EmptyVolumeTakesTheIDOfARemovedPeerThatStillRuns(t *testing.T) {
 	}
 }
 
-// The leader has changed between the successor's admission and its first heartbeat.
-func TestMEM9ServerThatAnEarlierLeaderAdmittedKeepsItsID(t *testing.T) {
-	t.Parallel()
-	w := formed(t, 4, 3)
-	for j := range 3 {
-		w.cut(3, j, unanswered)
-	}
-	n := w.nodes[3]
-	w.open(3, true)
-	must(t, w.led(func(m *Membership) error {
-		return m.store.AddNonvoter(t.Context(), n.id, n.raft, int(catalog.NewestType))
-	}))
-	_, m := w.running(w.leader())
-	m.joined.Store(n.id, joinedAt{"old.test:7942", "old.test:7943"}) // it has led before, and admitted the predecessor
-	if err := m.vacant(t.Context(), n.id, "old.test:7942", "old.test:7943", peer.Identity{Process: model.NewID()}); !errors.Is(err, model.ErrMemberRuns) {
-		t.Errorf("another process: %v", err)
-	}
-	must(t, m.vacant(t.Context(), n.id, n.api, n.raft, n.who))
-}
-
 // The leader dies between the lifting of the tombstone and the successor's entry into Raft.
 func TestMEM5InterruptedReadmissionLetsNoRemovedVolumeIn(t *testing.T) {
 	t.Parallel()
@@ -312,13 +293,17 @@ func TestMEM5InterruptedReadmissionLetsNoRemovedVolumeIn(t *testing.T) {
 	w.gone("n3")
 	_, old := w.running(3)
 	w.eventually(func() bool { return old.Removed() && w.logged(3, "was decommissioned and removed") > 0 }, "its join to be refused")
-	w.stop(3)
 	w.propose(catalog.ReadmitMember{ID: "n3"})
 	before := len(w.joins(3))
-	w.start(3)
-	_, old = w.running(3)
 	w.eventually(func() bool { return len(w.joins(3)) > before+10 || !old.Removed() }, "it to ask again and again")
 	if s := find(w.store(w.leader()).Servers(), "n3"); s != nil {
 		t.Errorf("it is in: %+v", s)
+	}
+	n := w.nodes[3]
+	err := w.led(func(m *Membership) error {
+		return m.Register(t.Context(), peer.MemberReport{ID: n.id, APIAddr: n.api, RaftAddr: n.raft, Identity: n.who})
+	})
+	if !errors.Is(err, model.ErrMemberRemoved) {
+		t.Errorf("its heartbeat: %v", err)
 	}
 }

@@ -242,7 +242,11 @@ func (w *world) stop(i int) {
 }
 
 // wipe gives a node that is down an empty volume.
-func (w *world) wipe(i int) { w.nodes[i].dir = w.t.TempDir() }
+func (w *world) wipe(i int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.nodes[i].dir, w.nodes[i].who.Instance = w.t.TempDir(), model.NewID()
+}
 
 // cut makes what one node sends another fail, open connections included.
 func (w *world) cut(from, to int, f fault) {

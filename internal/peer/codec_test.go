@@ -234,8 +234,16 @@ func controlMessages() []message {
 			want:   MemberReport{"n", "a:1", "a:2", "3.2.0", 37, whose, "", true},
 			golden: str("n") + str("a:1") + str("a:2") + str("3.2.0") + "00000025" + whoseHex + str("") + "01",
 		},
-		joinMessage("join", JoinRequest{"n", "a:2", true, 37, "a:1", whose, false}, str("n")+str("a:2")+"01"+"00000025"+str("a:1")+whoseHex),
-		joinMessage("join of a removed volume", JoinRequest{"n", "a:2", false, 37, "a:1", whose, true}, str("n")+str("a:2")+"00"+"00000025"+str("a:1")+whoseHex+"01"),
+		{
+			name: "join",
+			encode: func(e *noderpc.Encoder) error {
+				(&JoinRequest{"n", "a:2", true, 37, "a:1", whose}).encode(e)
+				return nil
+			},
+			decode: func(d *noderpc.Decoder) (any, error) { return decodeJoin(d, model.LevelNewest) },
+			want:   JoinRequest{"n", "a:2", true, 37, "a:1", whose},
+			golden: str("n") + str("a:2") + "01" + "00000025" + str("a:1") + whoseHex,
+		},
 		changeMessage("create topic", hasJSON, Change{Caller: bob, JSON: []byte("{}")}, str("{}")+str("bob")+"0000000000000102"),
 		changeMessage("alter topic", hasTopic|hasJSON, Change{Topic: "t", Caller: bob, JSON: []byte("{}")}, str("t")+str("{}")+str("bob")+"0000000000000102"),
 		changeMessage("detach", hasTopic|hasChild, Change{Topic: "p", Child: "c"}, str("p")+str("c")+str("")+"0000000000000000"),
@@ -356,7 +364,7 @@ func TestTrailingDataComesFirst(t *testing.T) {
 	if r := refuse(noderpc.OpCommitProduceBatch, fmt.Errorf("x: %w", noderpc.ErrTrailing)); r.Status != 400 || !strings.Contains(r.Text, "trailing data") {
 		t.Errorf("refused with %d %s", r.Status, r.Text)
 	}
-	for name, m := range map[string]string{"settle": "\x00\x00\x00\x00\x00\x00\x00\x00!", "join": strings.Repeat("\x00", 13+4+3*16+1) + "!"} {
+	for name, m := range map[string]string{"settle": "\x00\x00\x00\x00\x00\x00\x00\x00!", "join": strings.Repeat("\x00", 13+4+3*16) + "!"} {
 		d := noderpc.NewDecoder([]byte(m))
 		var err error
 		if name == "settle" {
@@ -445,15 +453,15 @@ func TestBounds(t *testing.T) {
 		{"1025 tokens", tokens(tokensMax + 1), true},
 		{"100 deliveries", answer(100), false},
 		{"101 deliveries", answer(101), true},
-		{"entry type 255", join(JoinRequest{"n", "a:1", false, 255, "", Identity{}, false}), false},
-		{"entry type 256", join(JoinRequest{"n", "a:1", false, 256, "", Identity{}, false}), true},
-		{"no id", join(JoinRequest{"", "a:1", false, 0, "", Identity{}, false}), true},
-		{"no port", join(JoinRequest{"n", "a", false, 0, "", Identity{}, false}), true},
-		{"port 0", join(JoinRequest{"n", "a:0", false, 0, "", Identity{}, false}), true},
-		{"address of 261 bytes", join(JoinRequest{"n", long(259) + ":1", false, 0, "", Identity{}, false}), false},
-		{"address of 262 bytes", join(JoinRequest{"n", long(260) + ":1", false, 0, "", Identity{}, false}), true},
-		{"no port of the API", join(JoinRequest{"n", "a:1", false, 0, "a", Identity{}, false}), true},
-		{"API address of 262 bytes", join(JoinRequest{"n", "a:1", false, 0, long(260) + ":1", Identity{}, false}), true},
+		{"entry type 255", join(JoinRequest{"n", "a:1", false, 255, "", Identity{}}), false},
+		{"entry type 256", join(JoinRequest{"n", "a:1", false, 256, "", Identity{}}), true},
+		{"no id", join(JoinRequest{"", "a:1", false, 0, "", Identity{}}), true},
+		{"no port", join(JoinRequest{"n", "a", false, 0, "", Identity{}}), true},
+		{"port 0", join(JoinRequest{"n", "a:0", false, 0, "", Identity{}}), true},
+		{"address of 261 bytes", join(JoinRequest{"n", long(259) + ":1", false, 0, "", Identity{}}), false},
+		{"address of 262 bytes", join(JoinRequest{"n", long(260) + ":1", false, 0, "", Identity{}}), true},
+		{"no port of the API", join(JoinRequest{"n", "a:1", false, 0, "a", Identity{}}), true},
+		{"API address of 262 bytes", join(JoinRequest{"n", "a:1", false, 0, long(260) + ":1", Identity{}}), true},
 		{"change of 2 MiB", changeMessage("", hasJSON, Change{JSON: make([]byte, changeBytesMax)}, ""), false},
 		{"larger change", changeMessage("", hasJSON, Change{JSON: make([]byte, changeBytesMax+1)}, ""), true},
 		{"caller of 1 KiB", changeMessage("", hasJSON, Change{Caller: access.Identity{Username: long(callerBytesMax)}}, ""), false},
@@ -550,11 +558,3 @@ func TestCommitSizeIsAnUpperBound(t *testing.T) {
 var whose = Identity{Cluster: model.ID{0xc1}, Instance: model.ID{0x15}, Process: model.ID{15: 0xb0}}
 
 const whoseHex = "c1000000000000000000000000000000" + "15000000000000000000000000000000" + "000000000000000000000000000000b0"
-
-func joinMessage(name string, j JoinRequest, golden string) message {
-	return message{
-		name: name, want: j, golden: golden,
-		encode: func(e *noderpc.Encoder) error { j.encode(e); return nil },
-		decode: func(d *noderpc.Decoder) (any, error) { return decodeJoin(d, model.LevelNewest) },
-	}
-}

@@ -46,7 +46,6 @@ type JoinRequest struct {
 	EntryTypes   int    // newest Raft entry type it applies; 0 = not reported
 	APIAddr      string // "" = not reported
 	Identity
-	Removed bool // its volume was told so. Sent only if set, and with an identity
 }
 
 // JoinAnswer is what a node says to a join.
@@ -135,9 +134,6 @@ func (j *JoinRequest) encode(e *noderpc.Encoder) []shape {
 	if told {
 		e.AppendStr(j.APIAddr)
 		j.Identity.encode(e)
-		if j.Removed {
-			e.AppendBool(true)
-		}
 		shapes = append([]shape{{featureIdentity, len(*e)}}, shapes...)
 	}
 	return shapes
@@ -152,7 +148,6 @@ func decodeJoin(d *noderpc.Decoder, level model.ReleaseLevel) (j JoinRequest, er
 	if knows(level, featureIdentity) && d.More() {
 		j.APIAddr = d.Str()
 		j.Identity = decodeIdentity(d)
-		j.Removed = d.More() && d.Bool()
 	}
 	if err := d.Done(); err != nil {
 		return j, err

@@ -252,7 +252,7 @@ func (l *Leader) decide() {
 	known := make([]model.Volume, 0, len(l.copies))
 	l.lead.Lacking = l.lead.Lacking[:0]
 	for _, f := range l.copies {
-		if f.confirmed >= 0 && f.confirmed < l.lead.Committed {
+		if f.lacks() {
 			l.lead.Lacking = append(l.lead.Lacking, f.volume)
 		}
 		if !f.busy || f.awaited() { // else it waits its turn among those that catch up, and so would commits

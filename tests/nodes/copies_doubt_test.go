@@ -216,3 +216,25 @@ func TestRS3cCopyThatWasCheckedIsNotDoubtedAgain(t *testing.T) {
 		must(t, n1.store(1))
 	})
 }
+
+// Should its leader die now it takes over, and only an empty log knows of its loss.
+func TestRS3cCopyThatLostItsDirectoryGetsNothingWhileItMayLead(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.twoOfThree()
+		n0, n1 := w.nodes[0], w.nodes[1]
+		must(t, n0.store(4))
+		must(t, n0.store(4))
+		pass(5 * time.Second)
+		n1.restart(n1.loseDirectory)
+		w.link("n0", metadata, fault{delay: time.Second / 2})
+		checked := make(chan struct{})
+		go func() { defer close(checked); n1.checkCopies(false) }()
+		for epoch := w.set().Epoch + 1; w.set().Epoch <= epoch; pass(10 * time.Millisecond) { // the first change is its doubt
+			if st, _, _ := commitlog.Describe(n1.fs, logDir); st.SizeBytes > 0 {
+				t.Fatalf("it has %d bytes: %+v", st.SizeBytes, w.set())
+			}
+		}
+		<-checked
+		w.settled(time.Minute)
+	})
+}

@@ -45,15 +45,24 @@ func (m *Membership) Join(ctx context.Context, r peer.JoinRequest) peer.JoinAnsw
 	case m.store.Writable() != nil:
 		return m.redirect()
 	}
-	if err := m.vacant(ctx, r.ID, r.APIAddr, r.Identity); err != nil {
-		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeMemberRuns, Reason: err.Error()}
-	}
 	var a peer.JoinAnswer
-	err := m.decide(ctx, func() (err error) {
-		a, err = m.admit(ctx, r)
-		return err
-	})
+	err := m.checkVolume(r.ID, r.Instance) // first: a removed one has to learn that, whoever runs under its id
+	if err == nil {
+		err = m.vacant(ctx, r.ID, r.APIAddr, r.Identity)
+	}
+	if err == nil {
+		err = m.decide(ctx, func() (err error) {
+			a, err = m.admit(ctx, r)
+			return err
+		})
+	}
 	switch {
+	case errors.Is(err, model.ErrMemberRemoved):
+		return refuseRemoved(r.ID)
+	case errors.Is(err, model.ErrVolumeReplaced):
+		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeReplaced, Reason: err.Error()}
+	case errors.Is(err, model.ErrMemberRuns):
+		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeMemberRuns, Reason: err.Error()}
 	case errors.Is(err, model.ErrOlderRelease): // the store has logged it
 		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeOlderRelease, Reason: err.Error()}
 	case errors.Is(err, metastore.ErrNotLeader):
@@ -86,6 +95,11 @@ func (m *Membership) redirect() peer.JoinAnswer {
 	return peer.JoinAnswer{Status: http.StatusMisdirectedRequest, LeaderID: id, LeaderAddr: addr}
 }
 
+func refuseRemoved(id string) peer.JoinAnswer {
+	return peer.JoinAnswer{Status: http.StatusConflict, Code: codeRemoved, Reason: fmt.Sprintf(
+		"node %q was decommissioned and removed; it may come back with an empty data directory", id)}
+}
+
 func admitted(admission, reason string) peer.JoinAnswer {
 	return peer.JoinAnswer{Status: http.StatusOK, Admission: admission, Reason: reason}
 }
@@ -99,15 +113,9 @@ func (m *Membership) admit(ctx context.Context, r peer.JoinRequest) (peer.JoinAn
 	servers := m.store.Servers()
 	server := find(servers, r.ID)
 	record := m.record(r.ID)
-	volume := m.checkVolume(r.ID, r.Instance)
 	switch {
-	case errors.Is(volume, model.ErrMemberRuns):
-		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeMemberRuns, Reason: volume.Error()}, nil
-	case volume != nil && !errors.Is(volume, model.ErrMemberRemoved):
-		return peer.JoinAnswer{}, volume
-	case volume != nil, removed && (!r.Empty || !r.Cluster.IsZero()): // a directory that knows its cluster has only lost its metadata
-		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeRemoved, Reason: fmt.Sprintf(
-			"node %q was decommissioned and removed; it may come back with an empty data directory", r.ID)}, nil
+	case removed && (!r.Empty || !r.Cluster.IsZero()): // a directory that knows its cluster has only lost its metadata
+		return refuseRemoved(r.ID), nil
 	case server == nil && !removed && record != nil && record.Draining:
 		// Out of the configuration, and the tombstone follows: letting it in now would
 		// undo the decommission. Raft tells it nothing any more, and the tombstone waits until it knows.

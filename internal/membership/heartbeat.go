@@ -89,16 +89,11 @@ func (m *Membership) beat() {
 		defer cancel()
 		removed := m.Removed() // a heartbeat that set out before the word does not end it
 		if err := m.heartbeat(ctx); m.ctx.Err() == nil {
-			switch {
-			case errors.Is(err, model.ErrMemberRemoved):
-				m.noteRemoved()
-			case err == nil && removed:
+			if err == nil && removed {
 				m.noteMember()
 			}
+			m.heed(err)
 			m.heartbeats.note(err)
-			if fatal(err) {
-				m.refuse(err)
-			}
 		}
 		if !m.heartbeats.beats.Load() {
 			return m.pace.beatFirst

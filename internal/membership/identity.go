@@ -121,7 +121,7 @@ func (m *Membership) vacant(ctx context.Context, id, addr string, who peer.Ident
 		return nil
 	}
 	s, err := m.nodes.NodeStatus(ctx, known)
-	if err == nil && s.Node == id && !fatal(m.checkVolume(id, s.Instance)) { // else its removed predecessor answers there
+	if err == nil && s.Node == id && !errors.Is(m.checkVolume(id, s.Instance), model.ErrVolumeReplaced) { // else its removed predecessor answers there
 		if err := checkProcess(id, known, addr, peer.Identity{Instance: s.Instance, Process: s.Process}, who); err != nil {
 			return err
 		}
@@ -131,7 +131,7 @@ func (m *Membership) vacant(ctx context.Context, id, addr string, who peer.Ident
 }
 
 // checkVolume refuses a data directory that was removed, also once its id has come back with another (MEM-5): with
-// model.ErrMemberRemoved, or ErrMemberRuns where that other is in Raft, whose requests this one might answer.
+// model.ErrMemberRemoved, or ErrVolumeReplaced where that other is in Raft.
 func (m *Membership) checkVolume(id string, instance model.ID) error {
 	if r := m.record(id); r != nil && r.Instance == instance {
 		return nil // also where the cluster was recovered from it
@@ -144,8 +144,7 @@ func (m *Membership) checkVolume(id string, instance model.ID) error {
 	case err != nil:
 		return err
 	case !tombstone && find(m.store.Servers(), id) != nil:
-		return fmt.Errorf("%w: this data directory (instance %s) was decommissioned, and %q has joined with another since: "+
-			"stop this process for good, or give it another node id and an empty data directory", model.ErrMemberRuns, instance, id)
+		return fmt.Errorf("%w (node %q, instance %s): it ends once it has handed on what it accepted; do not start it again", model.ErrVolumeReplaced, id, instance)
 	}
 	return fmt.Errorf("%w: %q cannot register with the data directory that was removed", model.ErrMemberRemoved, id)
 }

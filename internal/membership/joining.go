@@ -12,7 +12,8 @@ import (
 
 // Codes of a 409 to a joiner.
 const (
-	codeRemoved      = "member_removed" // its id has a tombstone, or is about to get one
+	codeRemoved      = "member_removed"  // its id has a tombstone, or is about to get one
+	codeReplaced     = "volume_replaced" // its volume has one, and its id is back with another
 	codeOlderRelease = "older_release"
 	codeMemberRuns   = "member_runs"   // another process answers under its id
 	codeOtherCluster = "other_cluster" // its data directory is of another cluster
@@ -157,11 +158,8 @@ func (j *joining) ask(ctx context.Context, s raftState) {
 	if !ok {
 		return
 	}
-	if err := refusalOf(d.JoinAnswer); d.refused() && fatal(err) {
-		j.m.refuse(err)
-	}
-	if d.refused() && d.Code == codeRemoved {
-		j.m.noteRemoved()
+	if d.refused() {
+		j.m.heed(refusalOf(d.JoinAnswer))
 	}
 	j.logDecision(d, s, req.EntryTypes)
 }

@@ -207,10 +207,10 @@ func (m *Membership) Register(ctx context.Context, r peer.MemberReport) error {
 	if err := m.isSelf(r.ID, r.APIAddr, r.Identity); err != nil {
 		return err
 	}
-	if err := m.vacant(ctx, r.ID, r.APIAddr, r.Identity); err != nil {
+	if err := m.checkVolume(r.ID, r.Instance); err != nil {
 		return err
 	}
-	if err := m.checkVolume(r.ID, r.Instance); err != nil {
+	if err := m.vacant(ctx, r.ID, r.APIAddr, r.Identity); err != nil {
 		return err
 	}
 	if old := m.record(r.ID); old != nil && old.Instance.Differs(r.Instance) {

@@ -10,6 +10,7 @@ import (
 	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/datadir"
 	"github.com/narad-mq/narad/internal/disk"
+	"github.com/narad-mq/narad/internal/model"
 )
 
 // Draining reports whether this node takes no messages: it is being decommissioned, or was
@@ -71,6 +72,18 @@ func (m *Membership) recallRemoval(o Options) {
 	r.file = path.Join(o.DataDir, datadir.Removed)
 	_, err := disk.ReadFile(r.fs, r.file, 0)
 	r.told.Store(err == nil)
+}
+
+// heed acts on what a leader answers to a join or a heartbeat. A volume that was replaced ends, for it may be at the
+// address where Raft looks for its successor; but not while it has the only copy of what it accepted.
+func (m *Membership) heed(err error) {
+	replaced := errors.Is(err, model.ErrVolumeReplaced)
+	if replaced || errors.Is(err, model.ErrMemberRemoved) {
+		m.noteRemoved()
+	}
+	if backlog := m.removal.backlog; fatal(err) || replaced && (backlog == nil || backlog() == 0) {
+		m.refuse(err)
+	}
 }
 
 // noteRemoved takes a leader's refusal of this id.

@@ -307,3 +307,32 @@ func TestMEM5InterruptedReadmissionLetsNoRemovedVolumeIn(t *testing.T) {
 		t.Errorf("its heartbeat: %v", err)
 	}
 }
+
+// It was given up while it was away, and an empty volume has taken its id.
+func TestMEM5ReplacedVolumeIsToldAndEndsOnceItHasHandedOn(t *testing.T) {
+	t.Parallel()
+	w := formed(t, 5, 3)
+	w.start(3)
+	w.settled(4)
+	w.stop(3)
+	w.propose(catalog.MarkDead{ID: "n3"})
+	must(t, w.decommission("n3", true))
+	w.gone("n3")
+	w.nodes[4].id = "n3"
+	w.start(4)
+	w.eventually(func() bool { _, m := w.running(w.leader()); return m.record("n3") != nil }, "the successor's record")
+	w.start(3)
+	_, old := w.running(3)
+	w.eventually(func() bool { return len(old.refused) > 0 }, "it to end")
+	if err := <-old.Refused(); !errors.Is(err, model.ErrVolumeReplaced) || !old.Draining() {
+		t.Errorf("it ends with %v, and takes messages: %t", err, !old.Draining())
+	}
+	must(t, old.Close()) // the test tells it
+	for len(old.refused) > 0 {
+		<-old.refused
+	}
+	old.removal.backlog = func() uint64 { return 1 }
+	if old.heed(model.ErrVolumeReplaced); len(old.refused) > 0 {
+		t.Error("it ends with a message that nobody else has")
+	}
+}

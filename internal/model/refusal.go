@@ -89,6 +89,7 @@ var refusals = [...]refusalRow{
 	{is: ErrOlderRelease, status: 409, code: "older_release", own: true, nodes: true},
 	{is: ErrMemberRemoved, status: 409, code: "member_removed", nodes: true},
 	{is: ErrMemberRuns, status: 409, code: "member_runs", nodes: true},
+	{is: ErrVolumeReplaced, status: 409, code: "volume_replaced", nodes: true},
 	{is: ErrOtherCluster, status: 409, code: "other_cluster", nodes: true},
 	{is: ErrMemberNotFound, status: 404, code: "member_not_found", own: true},
 	{is: ErrUnavailable, status: 503, code: "control_plane_unavailable"},

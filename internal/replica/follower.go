@@ -70,8 +70,12 @@ func (f *follower) kick() {
 // inSync reports whether the record has it so. Caller holds the leader's lock.
 func (f *follower) inSync() bool { return slices.Contains(f.l.lead.Set.InSync, f.volume) }
 
-// lacks reports whether it has said that its log ends before what is committed. Caller holds the leader's lock.
-func (f *follower) lacks() bool { return f.confirmed >= 0 && f.confirmed < f.l.lead.Committed }
+// lacks reports whether it has said that its log ends before what is committed: by the high watermark, which after
+// a crash stands before the last commit, or by the record. Caller holds the leader's lock.
+func (f *follower) lacks() bool {
+	lead := &f.l.lead
+	return f.confirmed >= 0 && f.confirmed < lead.Committed || f.confirmed == 0 && lead.Set.Used && lead.Began > 0
+}
 
 // counts reports whether it is in sync, or proposed to be. Caller holds the leader's lock.
 func (f *follower) counts() bool { return f.inSync() || slices.Contains(f.l.lead.Pending, f.volume) }
@@ -89,7 +93,7 @@ func (f *follower) plan() (read func() (peer.CopyStep, error)) {
 	end, news := l.log.End(), l.news
 	behind := f.place.End < end
 	// One that lacks what it once confirmed gets nothing while it may lead: half refilled, it would not know of its loss.
-	ousting := f.lacks() && f.mayLead()
+	ousting := f.lacks() && (f.mayLead() || f.counts())
 	if l.ended != nil || f.gone || ousting || f.placed && f.cut == nil && f.told == news && !behind {
 		f.busy, f.owes, f.failures = false, time.Time{}, failures{}
 		if !f.inSync() {

@@ -213,7 +213,7 @@ func (l *Leader) successor(to string) (*follower, *model.ReplicaSet, error) {
 		switch {
 		case l.ended != nil:
 			return nil, nil, l.ended
-		case !ok || f == nil:
+		case !ok || f == nil || f.lacks():
 			return nil, nil, fmt.Errorf("%w: %s has no copy in sync on %q", model.ErrConflict, l.key, to)
 		case l.asked == nil && !f.busy && f.placed && f.place.End == l.log.End() && l.lead.Committed == l.log.End():
 			f.busy = true

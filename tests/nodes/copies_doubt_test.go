@@ -238,3 +238,25 @@ func TestRS3cCopyThatLostItsDirectoryGetsNothingWhileItMayLead(t *testing.T) {
 		w.settled(time.Minute)
 	})
 }
+
+// The leader stops while the change that takes its successor out is on its way.
+func TestRS9NothingIsHandedToACopyThatLacksRecords(t *testing.T) {
+	bubble(t, 3, func(t *testing.T, w *world) {
+		w.copies()
+		n0, n1 := w.nodes[0], w.nodes[1]
+		must(t, n0.store(4))
+		pass(5 * time.Second)
+		n1.restart(n1.loseDirectory)
+		w.link("n0", metadata, fault{delay: 3 * time.Second})
+		v, _ := w.Topic("t")
+		w.changeReplicas([]catalog.ReplicaChange{replica.Doubt(v, 0)})
+		n0.hear()
+		pass(time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		n0.running().HandOverAll(ctx, records{n0}.Range, func(string) bool { return true })
+		if w.set().Leader != "n2" {
+			t.Errorf("%+v", w.set())
+		}
+	})
+}

@@ -27,6 +27,9 @@ const (
 // and for a second process of a node that runs; 400 for a request that makes no sense, 503
 // when the change could not be committed, or when this node has lost what it knew.
 func (m *Membership) Join(ctx context.Context, r peer.JoinRequest) peer.JoinAnswer {
+	if a, refused := refuseVolume(r.ID, m.checkVolume(r.ID, r.Instance)); refused { // first: it has to learn that, whoever runs under its id
+		return a
+	}
 	if err := m.isSelf(r.ID, r.APIAddr, r.Identity); err != nil {
 		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeMemberRuns, Reason: err.Error()}
 	}
@@ -45,24 +48,15 @@ func (m *Membership) Join(ctx context.Context, r peer.JoinRequest) peer.JoinAnsw
 	case m.store.Writable() != nil:
 		return m.redirect()
 	}
-	var a peer.JoinAnswer
-	err := m.checkVolume(r.ID, r.Instance) // first: a removed one has to learn that, whoever runs under its id
-	if err == nil {
-		err = m.vacant(ctx, r.ID, r.APIAddr, r.Identity)
-	}
-	if err == nil {
-		err = m.decide(ctx, func() (err error) {
-			a, err = m.admit(ctx, r)
-			return err
-		})
-	}
-	switch {
-	case errors.Is(err, model.ErrMemberRemoved):
-		return refuseRemoved(r.ID)
-	case errors.Is(err, model.ErrVolumeReplaced):
-		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeReplaced, Reason: err.Error()}
-	case errors.Is(err, model.ErrMemberRuns):
+	if err := m.vacant(ctx, r.ID, r.APIAddr, r.Identity); err != nil {
 		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeMemberRuns, Reason: err.Error()}
+	}
+	var a peer.JoinAnswer
+	err := m.decide(ctx, func() (err error) {
+		a, err = m.admit(ctx, r)
+		return err
+	})
+	switch {
 	case errors.Is(err, model.ErrOlderRelease): // the store has logged it
 		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeOlderRelease, Reason: err.Error()}
 	case errors.Is(err, metastore.ErrNotLeader):
@@ -95,6 +89,14 @@ func (m *Membership) redirect() peer.JoinAnswer {
 	return peer.JoinAnswer{Status: http.StatusMisdirectedRequest, LeaderID: id, LeaderAddr: addr}
 }
 
+// refuseVolume is the answer to a joiner whose volume checkVolume has refused.
+func refuseVolume(id string, err error) (a peer.JoinAnswer, refused bool) {
+	if errors.Is(err, model.ErrVolumeReplaced) {
+		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeReplaced, Reason: err.Error()}, true
+	}
+	return refuseRemoved(id), errors.Is(err, model.ErrMemberRemoved)
+}
+
 func refuseRemoved(id string) peer.JoinAnswer {
 	return peer.JoinAnswer{Status: http.StatusConflict, Code: codeRemoved, Reason: fmt.Sprintf(
 		"node %q was decommissioned and removed; it may come back with an empty data directory", id)}
@@ -106,6 +108,9 @@ func admitted(admission, reason string) peer.JoinAnswer {
 
 // admit is Join on a node that leads, under decide.
 func (m *Membership) admit(ctx context.Context, r peer.JoinRequest) (peer.JoinAnswer, error) {
+	if err := m.checkVolume(r.ID, r.Instance); err != nil { // it was removed just now, and is told when it asks again
+		return peer.JoinAnswer{}, err
+	}
 	removed, err := m.store.Removed(r.ID)
 	if err != nil {
 		return peer.JoinAnswer{}, err

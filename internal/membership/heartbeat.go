@@ -107,6 +107,9 @@ func (m *Membership) heartbeat(ctx context.Context) error {
 	r := m.store.Report()
 	r.Secured = m.users != nil
 	if m.store.IsLeader() {
+		if err := m.store.CheckOwnVolume(); err != nil {
+			return err
+		}
 		return m.store.Propose(ctx, r)
 	}
 	addr, err := m.LeaderAddr()

@@ -204,10 +204,10 @@ func (m *Membership) Register(ctx context.Context, r peer.MemberReport) error {
 	case r.ID == m.self.ID && m.store.IsLeader() && r.Process.IsZero():
 		return fmt.Errorf("%w: %q is the id of the node that leads, at %s", model.ErrConflict, r.ID, m.self.APIAddr)
 	}
-	if err := m.isSelf(r.ID, r.APIAddr, r.Identity); err != nil {
+	if err := m.checkVolume(r.ID, r.Instance); err != nil {
 		return err
 	}
-	if err := m.checkVolume(r.ID, r.Instance); err != nil {
+	if err := m.isSelf(r.ID, r.APIAddr, r.Identity); err != nil {
 		return err
 	}
 	if err := m.vacant(ctx, r.ID, r.APIAddr, r.Identity); err != nil {

@@ -321,6 +321,13 @@ func TestMEM5ReplacedVolumeIsToldAndEndsOnceItHasHandedOn(t *testing.T) {
 	w.nodes[4].id = "n3"
 	w.start(4)
 	w.eventually(func() bool { _, m := w.running(w.leader()); return m.record("n3") != nil }, "the successor's record")
+	_, heir := w.running(4)
+	w.eventually(func() bool { return heir.record("n3") != nil && heir.record("n3").Instance == w.nodes[4].who.Instance }, "it to know")
+	ask := w.request(3)
+	ask.Identity = w.nodes[3].who
+	if a := heir.Join(t.Context(), ask); a.Code != codeReplaced {
+		t.Errorf("asked itself, the successor answers %+v", a)
+	}
 	w.start(3)
 	_, old := w.running(3)
 	w.eventually(func() bool { return len(old.refused) > 0 }, "it to end")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -110,10 +111,27 @@ func (s *Store) registerSelf(ctx context.Context) error {
 	if report.Cluster.IsZero() {
 		report.Cluster = model.NewID()
 	}
-	err := s.propose(ctx, report)
-	if errors.Is(err, model.ErrMemberRemoved) {
+	err := s.CheckOwnVolume()
+	if err == nil {
+		err = s.propose(ctx, report)
+	}
+	if errors.Is(err, model.ErrMemberRemoved) || errors.Is(err, model.ErrVolumeReplaced) {
 		s.log.Error("member heartbeat refused", "member", s.self.NodeID, "err", err)
 		return nil
+	}
+	return err
+}
+
+// CheckOwnVolume is model.ErrVolumeReplaced where this node's volume was removed, and another is on record under its
+// id. It may be elected in that one's place, and a leader has nobody else to refuse its registration (MEM-5).
+func (s *Store) CheckOwnVolume() error {
+	own := s.self.Directory.Instance
+	if !slices.ContainsFunc(s.Members(), func(m model.Member) bool { return m.ID == s.self.NodeID && m.Instance != own }) {
+		return nil
+	}
+	removed, err := s.VolumeRemoved(own)
+	if removed {
+		return model.ErrVolumeReplaced
 	}
 	return err
 }

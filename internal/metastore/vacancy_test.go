@@ -1,12 +1,14 @@
 package metastore
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/narad-mq/narad/internal/catalog"
+	"github.com/narad-mq/narad/internal/model"
 	narad "github.com/narad-mq/narad/internal/testutil"
 )
 
@@ -89,5 +91,19 @@ func TestClusterAnswered(t *testing.T) {
 	narad.Eventually(t, clusterWait, func() bool { return s.HeartbeatFailing(c.nodes[i].id) != nil }, "heartbeats to fail")
 	if answered(since) {
 		t.Error("a dead follower answered")
+	}
+}
+
+// MEM-5: the volume leads under an id that has come back with another.
+func TestMEM5ReplacedVolumeDoesNotRegisterItself(t *testing.T) {
+	old, heir := model.NewID(), model.NewID()
+	s := openStore(t, t.TempDir(), func(o *Options) { o.Directory.Instance = old })
+	must(t, s.CheckOwnVolume())
+	mustPropose(t, s, catalog.RemoveMember{ID: node})
+	mustPropose(t, s, catalog.ReadmitMember{ID: node})
+	mustPropose(t, s, catalog.RegisterMember{ID: node, Instance: heir})
+	must(t, s.registerSelf(t.Context()))
+	if err := s.CheckOwnVolume(); !errors.Is(err, model.ErrVolumeReplaced) || s.Members()[0].Instance != heir {
+		t.Errorf("%v; on record: %+v", err, s.Members())
 	}
 }

@@ -136,7 +136,8 @@ func (l *Leader) yieldIfHung() {
 	if l.ended != nil || l.lead.Undecided {
 		return
 	}
-	if next, ok := TakeOver(*l.lead.Set, l.lead.MinInSync, l.n.lives); ok {
+	able := func(v model.Volume) bool { return l.n.lives(v) && !l.lead.lacks(v) }
+	if next, ok := TakeOver(*l.lead.Set, l.lead.MinInSync, able); ok {
 		l.n.opts.Logger.Error("a disk does not answer; another copy takes the partition over", "topic", l.key.Topic, "partition", l.key.Partition, "to", next.Leader)
 		l.yield(next)
 	}

@@ -27,8 +27,11 @@ const (
 // and for a second process of a node that runs; 400 for a request that makes no sense, 503
 // when the change could not be committed, or when this node has lost what it knew.
 func (m *Membership) Join(ctx context.Context, r peer.JoinRequest) peer.JoinAnswer {
-	if a, refused := refuseVolume(r.ID, m.checkVolume(r.ID, r.Instance)); refused { // first: it has to learn that, whoever runs under its id
-		return a
+	// First: a removed volume has to learn that, whoever runs under its id. Of the leader, or of its successor.
+	if (r.ID == m.self.ID || m.store.Writable() == nil) && !r.Cluster.Differs(m.store.Cluster()) {
+		if a, refused := refuseVolume(r.ID, m.checkVolume(r.ID, r.Instance)); refused {
+			return a
+		}
 	}
 	if err := m.isSelf(r.ID, r.APIAddr, r.Identity); err != nil {
 		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeMemberRuns, Reason: err.Error()}
@@ -108,7 +111,10 @@ func admitted(admission, reason string) peer.JoinAnswer {
 
 // admit is Join on a node that leads, under decide.
 func (m *Membership) admit(ctx context.Context, r peer.JoinRequest) (peer.JoinAnswer, error) {
-	if err := m.checkVolume(r.ID, r.Instance); err != nil { // it was removed just now, and is told when it asks again
+	if err := m.checkVolume(r.ID, r.Instance); err != nil { // of a former cluster, or removed just now
+		if a, refused := refuseVolume(r.ID, err); refused {
+			return a, nil
+		}
 		return peer.JoinAnswer{}, err
 	}
 	removed, err := m.store.Removed(r.ID)

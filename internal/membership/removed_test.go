@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/narad-mq/narad/internal/catalog"
 	"github.com/narad-mq/narad/internal/model"
@@ -341,5 +342,34 @@ func TestMEM5ReplacedVolumeIsToldAndEndsOnceItHasHandedOn(t *testing.T) {
 	old.removal.backlog = func() uint64 { return 1 }
 	if old.heed(model.ErrVolumeReplaced); len(old.refused) > 0 {
 		t.Error("it ends with a message that nobody else has")
+	}
+}
+
+// The removed volume is mounted in its successor's place, and Raft brings it up to date.
+func TestMEM5ReplacedVolumeOwnsNothing(t *testing.T) {
+	t.Parallel()
+	w := formed(t, 4, 3)
+	w.start(3)
+	w.settled(4)
+	w.stop(3)
+	w.propose(catalog.MarkDead{ID: "n3"})
+	must(t, w.decommission("n3", true))
+	w.gone("n3")
+	n := w.nodes[3]
+	dir, who := n.dir, n.who
+	w.wipe(3)
+	w.start(3)
+	w.settled(4)
+	w.stop(3)
+	w.mu.Lock()
+	n.dir, n.who = dir, who
+	w.mu.Unlock()
+	w.open(3, true)
+	s := w.store(3)
+	w.eventually(func() bool { return s.AppliedCaughtUp() == nil && s.CheckOwnVolume() != nil }, "Raft to bring it up to date")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	if s.WaitReady(ctx) == nil || s.CaughtUp() {
+		t.Error("it would commit to its successor's partitions")
 	}
 }

@@ -76,7 +76,9 @@ func (s *Store) prepareToLead() {
 		}
 		if err == nil && s.raft.State() == raft.Leader && s.raft.CurrentTerm() == term {
 			s.term.Store(term)
-			s.caughtUpOnce.Do(func() { close(s.caughtUp) })
+			if s.CheckOwnVolume() == nil {
+				s.caughtUpOnce.Do(func() { close(s.caughtUp) })
+			}
 			select {
 			case s.elected <- struct{}{}:
 			default:
@@ -123,10 +125,11 @@ func (s *Store) registerSelf(ctx context.Context) error {
 }
 
 // CheckOwnVolume is model.ErrVolumeReplaced where this node's volume was removed, and another is on record under its
-// id. It may be elected in that one's place, and a leader has nobody else to refuse its registration (MEM-5).
+// id. Raft may take it for that one: it never counts as caught up, so that it owns nothing, and does not register
+// itself if it is elected (MEM-5). The only server is whom the cluster was recovered from.
 func (s *Store) CheckOwnVolume() error {
 	own := s.self.Directory.Instance
-	if !slices.ContainsFunc(s.Members(), func(m model.Member) bool { return m.ID == s.self.NodeID && m.Instance != own }) {
+	if !slices.ContainsFunc(s.Members(), func(m model.Member) bool { return m.ID == s.self.NodeID && m.Instance != own }) || len(s.Servers()) == 1 {
 		return nil
 	}
 	removed, err := s.VolumeRemoved(own)

@@ -141,7 +141,8 @@ func (s *Store) awaitCurrent() {
 	defer timer.Stop()
 	for {
 		// In this order: one that has just been elected must not pass for a follower.
-		if s.AppliedCaughtUp() == nil && !s.IsLeader() && s.complete() && !s.Cluster().IsZero() && s.checkCluster() == nil {
+		if s.AppliedCaughtUp() == nil && !s.IsLeader() && s.CheckOwnVolume() == nil &&
+			s.complete() && !s.Cluster().IsZero() && s.checkCluster() == nil {
 			s.caughtUpOnce.Do(func() { close(s.caughtUp) })
 		}
 		select {

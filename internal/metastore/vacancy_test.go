@@ -102,6 +102,8 @@ func TestMEM5ReplacedVolumeDoesNotRegisterItself(t *testing.T) {
 	mustPropose(t, s, catalog.RemoveMember{ID: node})
 	mustPropose(t, s, catalog.ReadmitMember{ID: node})
 	mustPropose(t, s, catalog.RegisterMember{ID: node, Instance: heir})
+	must(t, s.CheckOwnVolume()) // alone, it is whom the cluster was recovered from
+	must(t, s.AddNonvoter(t.Context(), "other", "127.0.0.1:1", int(catalog.NewestType)))
 	must(t, s.registerSelf(t.Context()))
 	if err := s.CheckOwnVolume(); !errors.Is(err, model.ErrVolumeReplaced) || s.Members()[0].Instance != heir {
 		t.Errorf("%v; on record: %+v", err, s.Members())

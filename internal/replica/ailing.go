@@ -136,7 +136,7 @@ func (l *Leader) yieldIfHung() {
 	if l.ended != nil || l.lead.Undecided {
 		return
 	}
-	able := func(v model.Volume) bool { return l.n.lives(v) && !l.lead.lacks(v) }
+	able := func(v model.Volume) bool { return l.n.lives(v) && !l.lacks(v) }
 	if next, ok := TakeOver(*l.lead.Set, l.lead.MinInSync, able); ok {
 		l.n.opts.Logger.Error("a disk does not answer; another copy takes the partition over", "topic", l.key.Topic, "partition", l.key.Partition, "to", next.Leader)
 		l.yield(next)

@@ -154,7 +154,7 @@ func (l *Leader) giveWay(f *follower) bool {
 	}
 	set := l.lead.Set
 	for _, id := range set.Replicas[slices.Index(set.Replicas, set.Leader)+1:] {
-		if v, ok := model.VolumeOf(set.InSync, id); ok && v != f.volume && id != set.Leader && !l.lead.lacks(v) {
+		if v, ok := model.VolumeOf(set.InSync, id); ok && v != f.volume && id != set.Leader && !l.lacks(v) {
 			if !l.lead.enough() && l.lead.Committed < l.log.End() {
 				next := *set
 				next.Leader = id

@@ -214,6 +214,12 @@ func (l *Leader) confirmed(v model.Volume) int64 {
 	return f.confirmed
 }
 
+// lacks is follower.lacks as of now; lead.Lacking stands still while a change is under way. Caller holds mu.
+func (l *Leader) lacks(v model.Volume) bool {
+	f := l.follower(v)
+	return f != nil && f.lacks()
+}
+
 func (l *Leader) silent(v model.Volume) bool {
 	f := l.follower(v)
 	return f != nil && !f.owes.IsZero() && l.n.opts.Clock.Now().Sub(f.owes) >= silentAfter

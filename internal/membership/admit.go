@@ -28,7 +28,7 @@ const (
 // when the change could not be committed, or when this node has lost what it knew.
 func (m *Membership) Join(ctx context.Context, r peer.JoinRequest) peer.JoinAnswer {
 	// First: a removed volume has to learn that, whoever runs under its id. Of the leader, or of its successor.
-	if (r.ID == m.self.ID || m.store.Writable() == nil) && !r.Cluster.Differs(m.store.Cluster()) {
+	if same, _ := m.store.SameCluster(r.Cluster); same && (r.ID == m.self.ID || m.store.Writable() == nil) {
 		if a, refused := refuseVolume(r.ID, m.checkVolume(r.ID, r.Instance)); refused {
 			return a
 		}
@@ -111,7 +111,7 @@ func admitted(admission, reason string) peer.JoinAnswer {
 
 // admit is Join on a node that leads, under decide.
 func (m *Membership) admit(ctx context.Context, r peer.JoinRequest) (peer.JoinAnswer, error) {
-	if err := m.checkVolume(r.ID, r.Instance); err != nil { // of a former cluster, or removed just now
+	if err := m.checkVolume(r.ID, r.Instance); err != nil { // it was removed just now
 		if a, refused := refuseVolume(r.ID, err); refused {
 			return a, nil
 		}

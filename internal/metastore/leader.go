@@ -76,9 +76,7 @@ func (s *Store) prepareToLead() {
 		}
 		if err == nil && s.raft.State() == raft.Leader && s.raft.CurrentTerm() == term {
 			s.term.Store(term)
-			if s.CheckOwnVolume() == nil {
-				s.caughtUpOnce.Do(func() { close(s.caughtUp) })
-			}
+			s.caughtUpOnce.Do(func() { close(s.caughtUp) })
 			select {
 			case s.elected <- struct{}{}:
 			default:
@@ -125,7 +123,7 @@ func (s *Store) registerSelf(ctx context.Context) error {
 }
 
 // CheckOwnVolume is model.ErrVolumeReplaced where this node's volume was removed, and another is on record under its
-// id. Raft may take it for that one: it never counts as caught up, so that it owns nothing, and does not register
+// id. Raft may take it for that one: it does not count as caught up, so that it owns nothing, and does not register
 // itself if it is elected (MEM-5). The only server is whom the cluster was recovered from.
 func (s *Store) CheckOwnVolume() error {
 	own := s.self.Directory.Instance
@@ -187,10 +185,27 @@ func (s *Store) AwaitElection(ctx context.Context) bool {
 func (s *Store) CaughtUp() bool {
 	select {
 	case <-s.caughtUp:
-		return true
+		return !s.replaced()
 	default:
 		return false
 	}
+}
+
+// ownVolume is whether this node's volume was replaced, at one version of the members.
+type ownVolume struct {
+	version  uint64
+	replaced bool
+}
+
+// replaced is CheckOwnVolume for each message: two atomic loads while no member changes.
+func (s *Store) replaced() bool {
+	version := s.Version(catalog.DomainMembers)
+	known := s.ownVolume.Load()
+	if known == nil || known.version != version {
+		known = &ownVolume{version, errors.Is(s.CheckOwnVolume(), model.ErrVolumeReplaced)}
+		s.ownVolume.Store(known)
+	}
+	return known.replaced
 }
 
 // Writable is nil while this node takes metadata writes: it leads and has passed

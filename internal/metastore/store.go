@@ -42,7 +42,8 @@ type Store struct {
 	quiet        atomic.Uint64           // committed index with no command between it and what is stored
 	caughtUp     chan struct{}           // closed once the replica was current
 	caughtUpOnce sync.Once
-	elected      chan struct{} // holds one once term was set
+	ownVolume    atomic.Pointer[ownVolume] // see replaced
+	elected      chan struct{}             // holds one once term was set
 
 	quit chan struct{} // closed by Close; the state machine's too
 	done chan struct{} // closed when the state machine stopped

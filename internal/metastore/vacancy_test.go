@@ -105,6 +105,9 @@ func TestMEM5ReplacedVolumeDoesNotRegisterItself(t *testing.T) {
 	must(t, s.CheckOwnVolume()) // alone, it is whom the cluster was recovered from
 	must(t, s.AddNonvoter(t.Context(), "other", "127.0.0.1:1", int(catalog.NewestType)))
 	must(t, s.registerSelf(t.Context()))
+	if s.CaughtUp() {
+		t.Error("it has caught up once, and goes on owning partitions")
+	}
 	if err := s.CheckOwnVolume(); !errors.Is(err, model.ErrVolumeReplaced) || s.Members()[0].Instance != heir {
 		t.Errorf("%v; on record: %+v", err, s.Members())
 	}

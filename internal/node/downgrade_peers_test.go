@@ -21,14 +21,21 @@ import (
 
 const clusterSecret = "0123456789abcdef0123456789abcdef"
 
-// freeAddr is one of loopback at which nobody listens.
+// freeAddr is one of loopback at which nobody listens, by TCP or by UDP: a node needs both.
 func freeAddr(t *testing.T) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
+	for range 100 {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer l.Close()
+		if c, err := net.ListenPacket("udp", l.Addr().String()); err == nil {
+			defer c.Close()
+			return l.Addr().String()
+		}
 	}
-	defer l.Close()
-	return l.Addr().String()
+	t.Fatal("no port is free for UDP")
+	return ""
 }
 
 // clusterSettings are those of the initial members of a cluster with security off.

@@ -255,8 +255,10 @@ func TestRS9NothingIsHandedToACopyThatLacksRecords(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		n0.running().HandOverAll(ctx, records{n0}.Range, func(string) bool { return true })
-		if w.set().Leader != "n2" {
-			t.Errorf("%+v", w.set())
+		had, _, _ := commitlog.Describe(n0.fs, logDir)
+		has, _, _ := commitlog.Describe(w.leader().fs, logDir) // n1's too, if it was refilled meanwhile
+		if w.leader() == n0 || has.SizeBytes != had.SizeBytes {
+			t.Errorf("the leader has %d of %d bytes: %+v", has.SizeBytes, had.SizeBytes, w.set())
 		}
 	})
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/disk"
+	"github.com/narad-mq/narad/internal/memory"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/partition"
 	"github.com/narad-mq/narad/internal/position"
@@ -46,6 +47,7 @@ type Options struct {
 	Logger   *slog.Logger
 	Registry prometheus.Registerer // nil = unregistered
 	Codec    commitlog.Codec
+	Memory   memory.Budget // the broker uses Cache and Dedup; zero = unlimited
 
 	IdleEviction   time.Duration // close logs not used for so long; 0 = never
 	ColdWalk       time.Duration // look for expired segments of closed logs this often; 0 = never

@@ -15,6 +15,7 @@ import (
 	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/ingress"
+	"github.com/narad-mq/narad/internal/memory"
 	"github.com/narad-mq/narad/internal/metastore"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/telemetry"
@@ -58,6 +59,7 @@ type Options struct {
 	Clock     clock.Clock
 	Logger    *slog.Logger
 	Registry  prometheus.Registerer // nil = unregistered
+	Memory    *memory.Pool          // for batches that were read and not yet committed; nil = unlimited
 
 	MaxBatchRecords int           // of a slab, at most slabRecordsMax; 0 = DefaultMaxBatchRecords
 	MaxBatchBytes   int           // keys and payloads of a slab; 0 = DefaultMaxBatchBytes

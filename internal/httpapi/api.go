@@ -17,6 +17,7 @@ import (
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/config"
 	"github.com/narad-mq/narad/internal/httpserver"
+	"github.com/narad-mq/narad/internal/memory"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/remote"
 	"github.com/narad-mq/narad/internal/router"
@@ -69,6 +70,7 @@ type Options struct {
 	Logger   *slog.Logger
 	Registry prometheus.Registerer // nil = metrics are kept but not exported
 	Metrics  http.Handler          // serves /metrics; nil = 404
+	Memory   *memory.Pool          // for the bodies of produce requests; nil = unlimited
 	// Starting is why the node is not ready before Begin, if it can tell; it may be nil.
 	Starting func() error
 }
@@ -94,6 +96,7 @@ type API struct {
 	consumeCap  *identityCap
 	produceCap  *identityCap
 	batchBudget byteBudget
+	bodies      *memory.Pool
 
 	starting func() error
 	serving  atomic.Pointer[Backends] // nil until Begin
@@ -127,6 +130,7 @@ func New(o Options) *API {
 		writeBudget: max(o.Config.WriteTimeout-writeMargin, writeMargin),
 		consumeCap:  newIdentityCap(o.Config.MaxConsumeInFlightPerID, "consume"),
 		produceCap:  newIdentityCap(o.Config.MaxProduceInFlightPerID, "produce"),
+		bodies:      o.Memory,
 	}
 	if !a.secured {
 		a.everybody = access.SecurityOff()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/disk"
+	"github.com/narad-mq/narad/internal/memory"
 	"github.com/narad-mq/narad/internal/metastore"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/telemetry"
@@ -73,6 +74,7 @@ type Options struct {
 	Schemas   Schemas
 	Placement Placement
 	Confirmer Confirmer
+	Memory    *memory.Pool // for records on their way from the WAL to their partitions; nil = unlimited
 
 	// CaughtUp reports whether Directory has been current since the start: until then a topic that it lacks
 	// may be there. nil = yes.

@@ -63,6 +63,7 @@ var floors = map[string]floor{
 	"internal/identity": {level: 2},
 	"internal/datadir":  {level: 2},
 
+	"internal/memory":    {level: 1},
 	"internal/model":     {level: 1},
 	"internal/disk":      {level: 1},
 	"internal/rawjson":   {level: 1},

@@ -19,9 +19,10 @@ import (
 
 func (n *Node) listen(context.Context) error {
 	registerProcess(n.reg, n.build)
+	n.memory.Register(n.reg)
 	n.api = httpapi.New(httpapi.Options{
 		Config: n.cfg.HTTP, Secured: n.cfg.Security.Enabled, Clock: n.clk, Logger: n.log, Registry: n.reg,
-		Metrics: telemetry.NewBudget(n.reg, n.cfg.Metrics.MaxBytes), Starting: n.starting,
+		Metrics: telemetry.NewBudget(n.reg, n.cfg.Metrics.MaxBytes), Starting: n.starting, Memory: n.memory.Requests,
 	})
 	if err := n.setClusterSecret(); err != nil {
 		return err

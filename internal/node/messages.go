@@ -99,7 +99,7 @@ func (n *Node) openBroker(context.Context) error {
 	})
 	n.broker, err = broker.Open(broker.Options{
 		FS: disk.OS{}, DataDir: n.dataDir(), Node: n.cfg.Cluster.NodeID, Volume: n.dir.Instance, Topics: n.store, Replicas: n.copies,
-		Clock: n.clk, Logger: n.log, Registry: n.reg, Codec: codec,
+		Clock: n.clk, Logger: n.log, Registry: n.reg, Codec: codec, Memory: n.memory,
 		IdleEviction:   time.Duration(s.IdleLogEvictionMS) * time.Millisecond,
 		ColdWalk:       time.Duration(s.ColdRetentionWalkMS) * time.Millisecond,
 		OffsetInterval: time.Duration(s.OffsetCommitIntervalMS) * time.Millisecond,
@@ -150,7 +150,7 @@ func (n *Node) openIngress(context.Context) (err error) {
 		FS:       disk.OS{}, Dir: path.Join(n.dataDir(), datadir.WAL), Node: n.cfg.Cluster.NodeID,
 		Clock: n.clk, Logger: n.log, Registry: n.reg, Directory: n.store, Schemas: schemas,
 		Placement: n.router, Confirmer: n.store, Growing: !s.IngressWALPrealloc, ReserveBytes: reserve,
-		Draining: n.members.Draining, HandOn: n.handOn,
+		Draining: n.members.Draining, HandOn: n.handOn, Memory: n.memory.Dispatch,
 	})
 	return err
 }
@@ -185,7 +185,7 @@ func (n *Node) openFanout(context.Context) (err error) {
 		FS: disk.OS{}, DataDir: n.dataDir(), Node: n.cfg.Cluster.NodeID,
 		Replica: n.store, Leader: n.store, Parents: n.broker, Placement: n.router, Peers: n.router,
 		Remote: fanout.Remote{Sender: send, FirstUnsettled: n.broker.FirstUnsettled},
-		Clock:  n.clk, Logger: n.log, Registry: n.reg,
+		Clock:  n.clk, Logger: n.log, Registry: n.reg, Memory: n.memory.Fanout,
 		MaxBatchRecords: f.MaxBatchRecords, MaxBatchBytes: f.MaxBatchBytes, Linger: time.Duration(f.LingerMS) * time.Millisecond,
 	})
 	if err == nil {

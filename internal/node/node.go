@@ -22,6 +22,7 @@ import (
 	"github.com/narad-mq/narad/internal/identity"
 	"github.com/narad-mq/narad/internal/ingress"
 	"github.com/narad-mq/narad/internal/membership"
+	"github.com/narad-mq/narad/internal/memory"
 	"github.com/narad-mq/narad/internal/metastore"
 	"github.com/narad-mq/narad/internal/noderpc"
 	"github.com/narad-mq/narad/internal/peer"
@@ -53,6 +54,7 @@ type Node struct {
 	log     *slog.Logger
 	clk     clock.Clock
 	reg     *prometheus.Registry
+	memory  memory.Budget
 	began   time.Time
 	failed  chan error // why the node cannot go on; see fail
 
@@ -97,7 +99,7 @@ type Node struct {
 func Start(ctx context.Context, cfg config.Config, secrets Secrets, build Build, log *slog.Logger) (*Node, error) {
 	n := &Node{
 		cfg: cfg, secrets: secrets, build: build, log: log, clk: clock.Real(), reg: prometheus.NewRegistry(),
-		failed: make(chan error, 1),
+		memory: memory.NewBudget(memory.Limit()), failed: make(chan error, 1),
 	}
 	n.began = n.clk.Now()
 	for _, step := range []func(context.Context) error{

@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -11,6 +12,58 @@ import (
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/model"
 )
+
+// Close takes the node down, in the reverse order of who relies on whom. A step that
+// fails is logged and the next still runs.
+func (n *Node) Close() error {
+	c := closing{log: n.log}
+	if n.api != nil {
+		n.api.Stop() // balancers look elsewhere from here on
+	}
+	if n.recovered.Load() {
+		n.awaitRejoined()
+	}
+	closePart(&c, "stop the leader's duties", n.controller)
+	n.handOver()         // before the drain: the others go on without an election
+	if n.router != nil { // it has served consumers
+		n.handOverPartitions()    // those with copies go on elsewhere, leases and all
+		n.awaitSettled()          // while acks still come in, at this node and through the others
+		n.router.ReleaseWaiters() // parked long polls end now, or the drain would wait for them
+		n.broker.ReleaseWaiters()
+	}
+	if n.listeners != nil {
+		c.do("drain http", func() error { return n.listeners.close(n.cfg.HTTP.ShutdownGrace) })
+	}
+	if n.ingress != nil { // after the last produce
+		n.ingress.Drain(dispatchMax)
+		n.ingress.StopDispatch() // what it leaves stays in the WAL for the next start
+	}
+	if n.stopRecovery != nil {
+		n.stopRecovery()
+	}
+	closePart(&c, "leave the membership", n.members) // its heartbeats need the clients
+	closePart(&c, "stop polling", n.poller)
+	if n.rpcServer != nil {
+		n.rpcServer.Drain() // each of them learns what became of its request
+	}
+	closePart(&c, "stop serving other nodes", n.rpcServer) // what they took here and did not get is given back
+	closePart(&c, "stop routing", n.router)
+	closePart(&c, "stop telling of deletes", n.purges)
+	closePart(&c, "stop fan-out", n.fanout) // slabs in flight end before the logs they go to
+	closePart(&c, "stop reclaiming", n.reclaimer)
+	closePart(&c, "close partitions", n.broker) // acks, then the high watermark of each log
+	closePart(&c, "stop copying", n.copies)
+	closePart(&c, "close ingress", n.ingress) // the last checkpoint: after the commits it stands for
+	closePart(&c, "close remotes", n.remotes)
+	closePart(&c, "stop seeding", n.seeder)
+	closePart(&c, "close access", n.auth)
+	closePart(&c, "stop asking other nodes", n.rpcClient)
+	closePart(&c, "close metastore", n.store) // last: everything above reads it
+	if !n.dir.Instance.IsZero() {             // it has said that it starts
+		n.log.Info("narad serve stopped")
+	}
+	return errors.Join(c.errs...)
+}
 
 // What a stop waits for at most, besides http.shutdown_grace and the drain of package noderpc.
 const (

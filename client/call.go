@@ -246,9 +246,12 @@ func refusal(resp *http.Response, base string) *Error {
 	if err != nil {
 		return e // the status says enough
 	}
-	var j struct{ Error, Code string }
+	var j struct {
+		Error, Code string
+		Reasons     *[]Blocker
+	}
 	if json.Unmarshal(b, &j) == nil && j.Error != "" {
-		e.Message, e.Code = j.Error, j.Code
+		e.Message, e.Code, e.reasons = j.Error, j.Code, j.Reasons
 	} else {
 		e.Message = strings.TrimSpace(string(b))
 	}

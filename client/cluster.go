@@ -22,6 +22,9 @@ type Member struct {
 	Voter           bool          `json:"voter"`  // it counts toward the quorum
 	Leader          bool          `json:"leader"` // of the metadata
 	HeartbeatAge    time.Duration `json:"-"`
+	// Unreachable is set as soon as the member is known not to respond. Status stays alive until
+	// the member has been unreachable for long enough to count as dead.
+	Unreachable bool `json:"unreachable,omitempty"`
 	// With detail one of these: what the member says of itself, or why it did not.
 	NodeStatus  *NodeStatus `json:"node_status,omitempty"`
 	StatusError string      `json:"status_error,omitempty"`
@@ -158,7 +161,7 @@ func (c *Client) RecoverPartition(ctx context.Context, topic string, partition i
 }
 
 // Decommission has a member leave the cluster: what it has moves to others, and then it is
-// removed. It is ErrConflict, with the reasons, where that could not end. acceptLoss is for a
+// removed. It is ErrConflict where that could not end; Error.Reasons says why. acceptLoss is for a
 // dead member whose volume is gone: what it took and nobody else has is given up. Admins only.
 func (c *Client) Decommission(ctx context.Context, id string, acceptLoss bool) error {
 	r := &request{op: opChange, method: http.MethodPost, path: decommissionPath(id), query: flag("accept_loss", acceptLoss), want: http.StatusNoContent}

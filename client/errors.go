@@ -43,6 +43,17 @@ type Error struct {
 	Message    string        // for people
 	Node       string        // base URL of the node that answered
 	RetryAfter time.Duration // what the server asked to wait; 0 = nothing
+
+	reasons *[]Blocker // a pointer, so that Error stays comparable
+}
+
+// Reasons lists why a decommission was rejected, as CheckDecommission does. It is nil for any other
+// error, and when the server is too old to send the list.
+func (e *Error) Reasons() []Blocker {
+	if e.reasons == nil {
+		return nil
+	}
+	return *e.reasons
 }
 
 func (e *Error) Error() string {

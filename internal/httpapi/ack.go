@@ -11,9 +11,18 @@ import (
 
 var ackParams = [...]string{"receipt_handle", "extend"}
 
-// ack serves POST /v1/topics/{topic}/ack. A handle in the query selects
-// the single form, whose body is ignored.
-func (a *API) ack(c *call, be *Backends) error {
+// ack serves POST /v1/topics/{topic}/ack.
+func (a *API) ack(c *call, be *Backends) error { return a.settle(c, be, model.Ack) }
+
+// nack serves POST /v1/topics/{topic}/nack.
+func (a *API) nack(c *call, be *Backends) error { return a.settle(c, be, model.Nack) }
+
+// extend serves POST /v1/topics/{topic}/extend.
+func (a *API) extend(c *call, be *Backends) error { return a.settle(c, be, model.Extend) }
+
+// settle applies op to the handle in the query or, without one, to the list in the body. The
+// parameter extend can turn an ack into either of the other two.
+func (a *API) settle(c *call, be *Backends, op model.SettleOp) error {
 	if err := c.caller.MayConsume(c.topic); err != nil {
 		return err
 	}
@@ -21,9 +30,11 @@ func (a *API) ack(c *call, be *Backends) error {
 	if err := onceEach(c.query, ackParams[:], p[:]); err != nil {
 		return err
 	}
-	op, err := settleOp(p[1])
-	if err != nil {
-		return err
+	if op == model.Ack {
+		var err error
+		if op, err = settleOp(p[1]); err != nil {
+			return err
+		}
 	}
 	if !p[0].set {
 		return a.ackBatch(c, be, op)

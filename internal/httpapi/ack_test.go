@@ -139,3 +139,28 @@ func BenchmarkAckHandler(b *testing.B) {
 		b.Fatal(w.status)
 	}
 }
+
+// TestA17NackAndExtend: both routes take one handle or a list, and neither acks.
+func TestA17NackAndExtend(t *testing.T) {
+	n := newNode(t, nil)
+	n.create(t, "t")
+	n.do(t, "POST", "/v1/topics/t/produce", "x").expect(t, 202, "")
+	single := func(verb, handle string, status int) {
+		t.Helper()
+		n.do(t, "POST", "/v1/topics/t/"+verb+"?receipt_handle="+handle, "").expect(t, status, map[int]string{400: "invalid_receipt_handle", 410: "lease_gone"}[status])
+	}
+	batch := func(verb, handle string, status int) {
+		t.Helper()
+		n.do(t, "POST", "/v1/topics/t/"+verb, `{"receipt_handles":["`+handle+`"]}`).expect(t, 200, fmt.Sprint(`{"results":[{"status":`, status))
+	}
+	for _, send := range []func(string, string, int){single, batch} {
+		m := n.take(t, "t", "")
+		send("extend", m.Handle, 204)
+		send("extend", m.Handle, 204)
+		send("nack", m.Handle, 204)
+		send("nack", m.Handle, 410)
+		send("extend", m.Handle, 410)
+		send("nack", "x", 400)
+	}
+	single("ack", n.take(t, "t", "").Handle, 204)
+}

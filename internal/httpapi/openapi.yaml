@@ -21,6 +21,7 @@ paths:
           description: page size; above 1000 counts as 1000
           schema:
             type: integer
+            format: int32
             minimum: 1
             default: 100
         - name: messages
@@ -99,6 +100,7 @@ paths:
           description: this partition alone
           schema:
             type: integer
+            format: int32
             minimum: 0
       responses:
         "200":
@@ -236,6 +238,7 @@ paths:
           description: page size
           schema:
             type: integer
+            format: int32
             minimum: 1
             maximum: 1000
             default: 20
@@ -244,6 +247,7 @@ paths:
           description: payloads are cut to this
           schema:
             type: integer
+            format: int32
             minimum: 0
             maximum: 1048576
             default: 1024
@@ -252,6 +256,7 @@ paths:
           description: this partition alone
           schema:
             type: integer
+            format: int32
             minimum: 0
       responses:
         "200":
@@ -298,6 +303,7 @@ paths:
           description: this partition alone
           schema:
             type: integer
+            format: int32
             minimum: 0
       responses:
         "200":
@@ -350,7 +356,9 @@ paths:
           description: this partition alone
           schema:
             type: integer
+            format: int32
             minimum: 0
+        - $ref: "#/components/parameters/client"
       responses:
         "200":
           description: Done on every partition and every copy in sync.
@@ -388,6 +396,7 @@ paths:
           description: this partition alone
           schema:
             type: integer
+            format: int32
             minimum: 0
       requestBody:
         required: true
@@ -548,6 +557,8 @@ paths:
     post:
       operationId: pauseChild
       summary: Stop a remote child where it is
+      parameters:
+        - $ref: "#/components/parameters/client"
       requestBody:
         required: false
         content:
@@ -586,6 +597,8 @@ paths:
     post:
       operationId: resumeChild
       summary: Check the target of a remote child, and have it go on at once
+      parameters:
+        - $ref: "#/components/parameters/client"
       requestBody:
         required: false
         content:
@@ -676,6 +689,7 @@ paths:
           description: overrides key
           schema:
             type: integer
+            format: int32
             minimum: 0
         - name: Idempotency-Key
           in: header
@@ -794,12 +808,14 @@ paths:
           description: this partition alone
           schema:
             type: integer
+            format: int32
             minimum: 0
         - name: offset
           in: query
           description: read this stored message, leased or not, acked or not; needs partition
           schema:
             type: integer
+            format: int64
             minimum: 0
         - name: since
           in: query
@@ -811,8 +827,16 @@ paths:
           description: answer with a batch of at most this many; needs an X-Narad-Client header, excludes offset
           schema:
             type: integer
+            format: int32
             minimum: 1
             maximum: 100
+        - name: X-Narad-Client
+          in: header
+          description: any text, such as the name of your program; required with max
+          schema:
+            type: string
+            minLength: 1
+            default: openapi
       responses:
         "200":
           description: A message, or with max a batch.
@@ -861,19 +885,118 @@ paths:
       - $ref: "#/components/parameters/topic"
     post:
       operationId: ack
-      summary: Settle, extend or give back one lease, or up to 100
+      summary: Acknowledge one message, or up to 100; they are not delivered again
       parameters:
-        - name: receipt_handle
-          in: query
-          description: one handle; the body is ignored then
-          schema:
-            type: string
+        - $ref: "#/components/parameters/receiptHandle"
         - name: extend
           in: query
-          description: true or 1 restarts the lease, 0 gives the message back, false or absent acks
+          description: the older form of the routes extend (true or 1) and nack (0); false or absent acks
           schema:
             type: string
             enum: ["false", "true", "0", "1"]
+        - $ref: "#/components/parameters/client"
+      requestBody:
+        required: false
+        description: The batch form, at most 64 KiB.
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/AckBatch"
+      responses:
+        "200":
+          description: One result per handle, in order.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/AckResults"
+        "204":
+          description: Done.
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "413":
+          $ref: "#/components/responses/TooLarge"
+        "415":
+          $ref: "#/components/responses/MediaType"
+        "421":
+          $ref: "#/components/responses/Moved"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "502":
+          $ref: "#/components/responses/NoAnswer"
+        "503":
+          $ref: "#/components/responses/OwnerUnavailable"
+  /v1/topics/{topic}/nack:
+    parameters:
+      - $ref: "#/components/parameters/topic"
+    post:
+      operationId: nack
+      summary: Give back one message, or up to 100, to be delivered again
+      parameters:
+        - $ref: "#/components/parameters/receiptHandle"
+        - $ref: "#/components/parameters/client"
+      requestBody:
+        required: false
+        description: The batch form, at most 64 KiB.
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/AckBatch"
+      responses:
+        "200":
+          description: One result per handle, in order.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/AckResults"
+        "204":
+          description: Done.
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "413":
+          $ref: "#/components/responses/TooLarge"
+        "415":
+          $ref: "#/components/responses/MediaType"
+        "421":
+          $ref: "#/components/responses/Moved"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "502":
+          $ref: "#/components/responses/NoAnswer"
+        "503":
+          $ref: "#/components/responses/OwnerUnavailable"
+  /v1/topics/{topic}/extend:
+    parameters:
+      - $ref: "#/components/parameters/topic"
+    post:
+      operationId: extend
+      summary: Restart one lease, or up to 100, for the topic's visibility timeout
+      parameters:
+        - $ref: "#/components/parameters/receiptHandle"
+        - $ref: "#/components/parameters/client"
       requestBody:
         required: false
         description: The batch form, at most 64 KiB.
@@ -1285,6 +1408,8 @@ paths:
     post:
       operationId: reencryptRemotes
       summary: Seal the passwords of remotes under the current cluster secret
+      parameters:
+        - $ref: "#/components/parameters/client"
       responses:
         "200":
           description: What became of each remote.
@@ -1350,6 +1475,8 @@ paths:
       operationId: forgetServer
       summary: Remove a Raft server that never became a member
       description: It touches no data. A server with a member record, or named by an assignment, is refused.
+      parameters:
+        - $ref: "#/components/parameters/client"
       responses:
         "200":
           description: Removed.
@@ -1402,6 +1529,7 @@ paths:
           schema:
             type: boolean
             default: false
+        - $ref: "#/components/parameters/client"
       responses:
         "200":
           description: The answer to a dry run.
@@ -1461,6 +1589,7 @@ paths:
           description: Members that are down, with commas between them, of which what they have accepted and not handed on is left out.
           schema:
             type: string
+        - $ref: "#/components/parameters/client"
       responses:
         "200":
           description: The archive, as it is read. If the backup fails on its way, the connection ends before the answer does.
@@ -1524,6 +1653,7 @@ paths:
           description: topics in the answer
           schema:
             type: integer
+            format: int32
             minimum: 1
             maximum: 1000
             default: 100
@@ -1563,6 +1693,8 @@ paths:
           required: true
           schema:
             type: integer
+            format: int32
+        - $ref: "#/components/parameters/client"
       responses:
         "204":
           description: Done.
@@ -1598,6 +1730,7 @@ paths:
           required: true
           schema:
             type: integer
+            format: int32
         - name: from
           in: query
           required: true
@@ -1610,6 +1743,7 @@ paths:
           description: must be true; the messages that the copy lacks are given up
           schema:
             type: boolean
+        - $ref: "#/components/parameters/client"
       responses:
         "204":
           description: Done.
@@ -1645,6 +1779,7 @@ paths:
           schema:
             type: boolean
             default: false
+        - $ref: "#/components/parameters/client"
       responses:
         "200":
           description: What sets out by it.
@@ -1741,6 +1876,21 @@ components:
       type: http
       scheme: basic
   parameters:
+    client:
+      name: X-Narad-Client
+      in: header
+      required: true
+      description: any text, such as the name of your program; a request that has no JSON body gets 415 without it
+      schema:
+        type: string
+        minLength: 1
+        default: openapi
+    receiptHandle:
+      name: receipt_handle
+      in: query
+      description: one handle; leave it out to send a list in the body
+      schema:
+        type: string
     remote:
       name: name
       in: path
@@ -1859,6 +2009,7 @@ components:
           description: seconds
           schema:
             type: integer
+            format: int32
       content:
         application/json:
           schema:
@@ -1888,6 +2039,7 @@ components:
           description: seconds, where it is known
           schema:
             type: integer
+            format: int32
       content:
         application/json:
           schema:
@@ -1902,6 +2054,7 @@ components:
           description: seconds, where it is known
           schema:
             type: integer
+            format: int32
       content:
         application/json:
           schema:
@@ -1939,11 +2092,14 @@ components:
           description: being decommissioned
         owned_partitions:
           type: integer
+          format: int32
         copies:
           type: integer
+          format: int32
           description: of partitions that others lead
         outbound_moves:
           type: integer
+          format: int32
           description: copies on their way to another member
         voter:
           type: boolean
@@ -1988,8 +2144,10 @@ components:
             $ref: "#/components/schemas/Blocker"
         owned_partitions:
           type: integer
+          format: int32
         copies:
           type: integer
+          format: int32
           description: of partitions that others lead
     NodeStatus:
       type: object
@@ -2019,6 +2177,7 @@ components:
           type: string
         partition:
           type: integer
+          format: int32
         from:
           type: string
           description: empty for one copy more
@@ -2043,9 +2202,11 @@ components:
           description: target_stuck with detail alone
         copied_bytes:
           type: integer
+          format: int64
           description: with detail, of a copy that is being made
         remaining_bytes:
           type: integer
+          format: int64
     PartitionList:
       type: object
       required: [next_page_token, partitions]
@@ -2065,6 +2226,7 @@ components:
           type: string
         partition:
           type: integer
+          format: int32
         leader:
           type: string
           description: empty while nobody does
@@ -2080,9 +2242,11 @@ components:
             type: string
         epoch:
           type: integer
+          format: int64
           description: grows with every change
         wanted:
           type: integer
+          format: int32
           description: copies that its topic is to have; `replicas` follows a change of that within seconds
     Error:
       type: object
@@ -2103,6 +2267,7 @@ components:
           $ref: "#/components/schemas/BlockedRecord"
         lag_messages:
           type: integer
+          format: int64
           description: of unshipped_records, committed and not at the target
         lag_complete:
           type: boolean
@@ -2183,6 +2348,7 @@ components:
             - internal
             - disk_reserve
             - node_draining
+            - overloaded
             - schema_busy
             - batch_body_budget
             - control_plane_unavailable
@@ -2220,25 +2386,33 @@ components:
           pattern: "^[0-9a-f]{32}$"
         partitions:
           type: integer
+          format: int32
         retention_ms:
           type: integer
+          format: int64
           description: 0 keeps forever
         visibility_timeout_ms:
           type: integer
+          format: int64
           description: length of a lease
         max_in_flight_per_partition:
           type: integer
+          format: int64
         max_acked_ahead_per_partition:
           type: integer
+          format: int64
           description: gaps among its acked messages at which a partition delivers only what is in them
         created_at:
           type: integer
+          format: int64
           description: Unix seconds
         replicas:
           type: integer
+          format: int32
           description: copies that each partition is to have; absent for one
         min_in_sync:
           type: integer
+          format: int32
           description: copies that have to have a message before it is visible; absent for one copy
         owner:
           type: string
@@ -2259,6 +2433,7 @@ components:
           pattern: "^[0-9a-f]{16}$"
         fanout_delay_ms:
           type: integer
+          format: int64
           description: of a delay child
         remote:
           $ref: "#/components/schemas/RemoteChild"
@@ -2267,6 +2442,7 @@ components:
           description: of a child; where its copy begins, by partition of the parent
           items:
             type: integer
+            format: int64
     Children:
       type: object
       required: [parent, parent_id, children]
@@ -2291,8 +2467,10 @@ components:
           type: string
         delay_ms:
           type: integer
+          format: int64
         lag_messages:
           type: integer
+          format: int64
           description: committed to the parent and not in the child yet
         lag_complete:
           type: boolean
@@ -2351,6 +2529,7 @@ components:
           enum: [attach, unconsumed, earliest]
         lanes:
           type: integer
+          format: int32
         paused:
           type: boolean
         pause_reason:
@@ -2360,6 +2539,7 @@ components:
           description: for admins
         paused_at_ms:
           type: integer
+          format: int64
         skip:
           type: object
           description: offsets that were given up, by partition
@@ -2375,17 +2555,22 @@ components:
       properties:
         partition:
           type: integer
+          format: int32
         node:
           type: string
         start_offset:
           type: integer
+          format: int64
         next_offset:
           type: [integer, "null"]
+          format: int64
           description: the first that the target may lack; null where the owner did not report
         high_watermark:
           type: [integer, "null"]
+          format: int64
         ack_frontier:
           type: [integer, "null"]
+          format: int64
           description: the first that is not acked in the parent
         state:
           type: string
@@ -2399,13 +2584,16 @@ components:
       properties:
         partition:
           type: integer
+          format: int32
         offset:
           type: integer
+          format: int64
         state:
           type: string
           enum: [rejected_record, record_too_large]
         committed_at_ms:
           type: integer
+          format: int64
           description: when it was committed to the parent, in Unix milliseconds
     CreatedStub:
       allOf:
@@ -2426,6 +2614,7 @@ components:
           type: array
           items:
             type: integer
+            format: int64
         checks:
           type: array
           items:
@@ -2454,8 +2643,10 @@ components:
       properties:
         partition:
           type: integer
+          format: int32
         offset:
           type: integer
+          format: int64
     AttachChild:
       type: object
       required: [child]
@@ -2464,6 +2655,7 @@ components:
           type: string
         delay_ms:
           type: integer
+          format: int64
           description: fixed as long as the child is attached
         remote:
           type: string
@@ -2476,6 +2668,7 @@ components:
           enum: [attach, unconsumed, earliest]
         lanes:
           type: integer
+          format: int32
           description: requests in flight for each partition, 1 (the default) to 8
         dry_run:
           type: boolean
@@ -2506,13 +2699,17 @@ components:
       properties:
         ready:
           type: integer
+          format: int64
         leased:
           type: integer
+          format: int64
         oldest_ready_age_ms:
           type: integer
+          format: int64
           description: since its commit; 0 without any
         oldest_unsettled_age_ms:
           type: integer
+          format: int64
           description: the same, ready or leased
     PeekPage:
       type: object
@@ -2527,6 +2724,7 @@ components:
           description: that did not answer
           items:
             type: integer
+            format: int32
         next:
           type: string
           description: empty at the end
@@ -2540,11 +2738,14 @@ components:
               type: boolean
             size:
               type: integer
+              format: int32
               description: bytes of the whole payload
             age_ms:
               type: integer
+              format: int64
             lease_ends_in_ms:
               type: integer
+              format: int64
               description: 0 of a ready one
     Offsets:
       type: object
@@ -2559,26 +2760,32 @@ components:
           description: that did not answer
           items:
             type: integer
+            format: int32
     PartitionOffset:
       type: object
       required: [partition, offset]
       properties:
         partition:
           type: integer
+          format: int32
         offset:
           type: integer
+          format: int64
     Purged:
       type: object
       required: [purged]
       properties:
         purged:
           type: integer
+          format: int64
           description: ready messages that were settled
         freed_bytes:
           type: integer
+          format: int64
           description: of one copy
         kept:
           type: integer
+          format: int64
           description: records that a purge of storage had to leave
     Seek:
       type: object
@@ -2595,6 +2802,7 @@ components:
           properties:
             schema_version:
               type: integer
+              format: int32
               description: 0 without a schema
             schema: {}
             messages:
@@ -2612,22 +2820,30 @@ components:
       properties:
         index:
           type: integer
+          format: int32
         segments:
           type: integer
+          format: int32
         oldest_offset:
           type: integer
+          format: int64
         next_offset:
           type: integer
+          format: int64
         high_watermark:
           type: integer
+          format: int64
           description: one past the last visible offset
         first_unsettled_offset:
           type: integer
+          format: int64
           description: the first offset that is not acked
         size_bytes:
           type: integer
+          format: int64
         oldest_segment_at:
           type: integer
+          format: int64
           description: Unix seconds
         owner_node:
           type: string
@@ -2652,12 +2868,14 @@ components:
             type: string
         epoch:
           type: integer
+          format: int64
           description: grows with each change of who leads, is to hold a copy or is in sync
         behind_bytes:
           type: object
           description: what each copy lacks that is being made, by node
           additionalProperties:
             type: integer
+            format: int64
         stuck:
           type: array
           description: those of these nodes whose copies have got no further for a minute, and the one that has refused the lead for as long
@@ -2671,19 +2889,26 @@ components:
           type: string
         partitions:
           type: integer
+          format: int32
         retention_ms:
           type: integer
+          format: int64
         visibility_timeout_ms:
           type: integer
+          format: int64
         max_in_flight_per_partition:
           type: integer
+          format: int64
         max_acked_ahead_per_partition:
           type: integer
+          format: int64
         replicas:
           type: integer
+          format: int32
           description: copies of each partition, each on another node
         min_in_sync:
           type: integer
+          format: int32
           description: copies that have to have a message before it is visible; 0 is most of replicas
         schema:
           type: [object, boolean]
@@ -2693,6 +2918,7 @@ components:
           description: make it a child of this topic
         fanout_delay_ms:
           type: integer
+          format: int64
           description: of a child
         owner:
           type: string
@@ -2702,27 +2928,35 @@ components:
       properties:
         visibility_timeout_ms:
           type: integer
+          format: int64
           description: of leases taken or extended from now on; 0 is the default
         retention_ms:
           type: integer
+          format: int64
         max_in_flight_per_partition:
           type: integer
+          format: int64
         max_acked_ahead_per_partition:
           type: integer
+          format: int64
         replicas:
           type: integer
+          format: int32
           description: up and down; the partitions follow
         min_in_sync:
           type: integer
+          format: int32
           description: 0 is most of replicas
         partitions:
           type: integer
+          format: int32
           description: more than there are
         schema:
           type: [object, boolean, "null"]
           description: the next version; null removes the schema
         schema_base_version:
           type: integer
+          format: int32
           description: apply schema only on this version; 0 is none
     SchemaHistory:
       type: object
@@ -2732,6 +2966,7 @@ components:
           type: string
         version:
           type: integer
+          format: int32
         versions:
           type: array
           items:
@@ -2740,6 +2975,7 @@ components:
             properties:
               version:
                 type: integer
+                format: int32
               schema:
                 type: [object, boolean]
     ProduceBatch:
@@ -2774,12 +3010,15 @@ components:
                 enum: [base64]
               partition:
                 type: integer
+                format: int32
               source_offset:
                 type: integer
+                format: int64
                 description: required with origin; rises
                 minimum: 0
               source_time_ms:
                 type: integer
+                format: int64
                 description: required with origin; when the source stored it; does not fall
                 minimum: 0
               idempotency_key:
@@ -2793,20 +3032,24 @@ components:
       properties:
         accepted:
           type: integer
+          format: int32
     Place:
       type: object
       required: [partition, offset]
       properties:
         partition:
           type: integer
+          format: int32
         offset:
           type: integer
+          format: int64
     Committed:
       type: object
       required: [accepted, positions]
       properties:
         accepted:
           type: integer
+          format: int32
         positions:
           description: Of each message, in the order of the batch.
           type: array
@@ -2820,8 +3063,10 @@ components:
           type: string
         partition:
           type: integer
+          format: int32
         offset:
           type: integer
+          format: int64
         key:
           type: string
         key_encoding:
@@ -2835,12 +3080,14 @@ components:
           description: what a string is, base64 or the JSON string that was stored; absent when it is text
         timestamp:
           type: integer
+          format: int64
           description: commit time, Unix seconds
         receipt_handle:
           type: string
           description: of the lease; absent when read by offset
         delivery_count:
           type: integer
+          format: int32
           description: 1 for the first delivery; absent when read by offset
     MessageBatch:
       type: object
@@ -2873,6 +3120,7 @@ components:
             properties:
               status:
                 type: integer
+                format: int32
                 description: what the single form would have answered
               error:
                 type: string
@@ -2909,26 +3157,31 @@ components:
       properties:
         max_in_flight:
           type: integer
+          format: int32
           minimum: 1
           maximum: 256
           default: 32
         request_timeout_ms:
           type: integer
+          format: int64
           minimum: 5000
           maximum: 120000
           default: 30000
         idle_conn_timeout_ms:
           type: integer
+          format: int64
           minimum: 1000
           maximum: 300000
           default: 30000
         conn_max_age_ms:
           type: integer
+          format: int64
           minimum: 10000
           maximum: 3600000
           default: 300000
         check_interval_ms:
           type: integer
+          format: int64
           minimum: 10000
           maximum: 3600000
           default: 60000
@@ -2962,12 +3215,14 @@ components:
               type: string
         credential_version:
           type: integer
+          format: int64
         ca_pem_sha512:
           type: string
         limits:
           $ref: "#/components/schemas/RemoteLimits"
         revision:
           type: integer
+          format: int64
         created_at:
           type: string
           format: date-time
@@ -2993,6 +3248,7 @@ components:
           enum: [ready, stale, credential_unreadable, node_insecure, missing, unknown]
         credential_version:
           type: integer
+          format: int64
         key_version:
           type: string
         fingerprint:
@@ -3026,6 +3282,7 @@ components:
               format: date-time
             seals:
               type: integer
+              format: int64
         remotes:
           type: array
           items:
@@ -3096,6 +3353,7 @@ components:
           type: string
         credential_version:
           type: integer
+          format: int64
         target_id:
           type: string
         rtt_ms:
@@ -3110,6 +3368,7 @@ components:
       properties:
         max_messages:
           type: integer
+          format: int32
         zstd:
           type: boolean
         origins:
@@ -3153,8 +3412,10 @@ components:
           type: boolean
         created_at_ms:
           type: integer
+          format: int64
         updated_at_ms:
           type: integer
+          format: int64
     Grant:
       type: object
       required: [action]

@@ -28,6 +28,8 @@ var routes = [...]route{
 	{method: "GET", path: "/v1/topics/{topic}/consume", op: "consume", handle: (*API).consume, noHead: true},
 	{method: "POST", path: "/v1/topics/{topic}/ack", op: "ack", handle: (*API).ack},
 	{method: "POST", path: "/v1/topics/{topic}/produce/batch", op: "produce", handle: (*API).produceBatch},
+	{method: "POST", path: "/v1/topics/{topic}/nack", op: "nack", handle: (*API).nack},
+	{method: "POST", path: "/v1/topics/{topic}/extend", op: "extend", handle: (*API).extend},
 
 	{method: "POST", path: "/v1/topics", op: "create topic", handle: (*API).createTopic, change: noderpc.OpCreateTopic},
 	{method: "GET", path: "/v1/topics", op: "list topics", handle: (*API).listTopics},

@@ -83,6 +83,9 @@ var (
 	// ErrDiskReserve: free space is below storage.reserve_bytes plus what is kept free for
 	// records not dispatched yet; nothing was written.
 	ErrDiskReserve = errors.New("disk almost full")
+	// ErrOverloaded: the node has no room for more work now. Wrap it as "%w: cause": the client
+	// gets the text from the sentinel's on.
+	ErrOverloaded = errors.New("the node is overloaded; nothing was stored; retry")
 	// ErrNodeDraining: the node is being decommissioned; nothing was stored.
 	ErrNodeDraining = errors.New("this node is being decommissioned and takes no messages: produce through another one")
 	// ErrTooLarge: a message, key and payload together, does not fit a WAL record.

@@ -71,6 +71,7 @@ var refusals = [...]refusalRow{
 	{is: ErrUsersUnknown, status: 503, code: "not_ready", retryAfter: "1"},
 	{is: ErrAuthUnavailable, status: 500, code: "authentication_unavailable"},
 	{is: ErrCommitUnknown, status: 500, code: "outcome_unknown"},
+	{is: ErrOverloaded, status: 503, code: "overloaded", retryAfter: "1", own: true},
 	{is: ErrSchemaBusy, status: 503, code: "schema_busy"},
 	{is: ErrShuttingDown, status: 503, code: "shutting_down"},
 	{is: ErrOwnerDown, status: 503, code: "owner_down", retryAfter: "1", plain: true},

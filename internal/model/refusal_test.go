@@ -1,6 +1,9 @@
 package model
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
 
 // The row of each sentinel is the first that matches it: none hides another.
 func TestRefusalsHideNone(t *testing.T) {
@@ -18,5 +21,12 @@ func TestClientsAreNotToldWhatNodesAre(t *testing.T) {
 	}
 	if r, ok := RefuseClient(ErrIncarnation); ok {
 		t.Errorf("a client is answered %+v", r)
+	}
+}
+
+func TestOverloadedTellsTheClientItsCause(t *testing.T) {
+	r, _ := RefuseClient(fmt.Errorf("accept: %w", fmt.Errorf("%w: the dispatcher is behind", ErrOverloaded)))
+	if want := (Refusal{Status: 503, Code: "overloaded", Text: ErrOverloaded.Error() + ": the dispatcher is behind", RetryAfter: "1"}); r != want {
+		t.Errorf("%+v, want %+v", r, want)
 	}
 }

@@ -447,6 +447,7 @@ func openAPI(p *probe) {
 	bodies := map[string]string{ // that pass, up to the rights and the name
 		"POST /v1/topics": `{"name":"conformance-refused"}`, "PATCH /v1/topics/{topic}": `{"retention_ms":3600000}`,
 		"POST /v1/topics/{topic}/produce": "x", "POST /v1/topics/{topic}/produce/batch": batch(`{"payload":1}`), "POST /v1/topics/{topic}/ack": handles(`"0:0:1"`, 1),
+		"POST /v1/topics/{topic}/nack": handles(`"0:0:1"`, 1), "POST /v1/topics/{topic}/extend": handles(`"0:0:1"`, 1),
 		"PUT /v1/users/{username}/grants": `{"grants":[]}`, "PUT /v1/users/{username}/password": `{"new_password":"x"}`,
 		"POST /v1/topics/{parent}/children": fmt.Sprintf(`{"child":%q}`, child), "POST /v1/topics/{topic}/seek": `{"to":"oldest"}`,
 	}

@@ -6,7 +6,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 )
 
@@ -26,10 +25,8 @@ var (
 
 // timeSpelling matches a date, an optional time of day and an optional zone. A space may stand
 // for the plus sign of the zone, because that is what an unescaped plus becomes in a URL query.
-var timeSpelling = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^(\d{4}-\d\d-\d\d)(?:[Tt ](\d\d:\d\d)(:\d\d(?:[.,]\d+)?)?` +
-		`(?: ?([Zz]|UTC|GMT)| ?([-+ ])(\d\d)(?::?(\d\d))?(?: [A-Z]{3,5})?)?)?$`)
-})
+var timeSpelling = regexp.MustCompile(`^(\d{4}-\d\d-\d\d)(?:[Tt ](\d\d:\d\d)(:\d\d(?:[.,]\d+)?)?` +
+	`(?: ?([Zz]|UTC|GMT)| ?([-+ ])(\d\d)(?::?(\d\d))?(?: [A-Z]{3,5})?)?)?$`)
 
 // ParseTime reads the usual spellings of a time: RFC 3339, a date alone, a date and a time of day
 // with T or a space between them, Unix seconds (the timestamp of a message) and Unix milliseconds.
@@ -42,7 +39,7 @@ func ParseTimeIn(s string, loc *time.Location) (time.Time, error) {
 	if t, err := time.Parse(time.RFC3339, s); err == nil {
 		return t, nil
 	}
-	m := timeSpelling().FindStringSubmatch(s)
+	m := timeSpelling.FindStringSubmatch(s)
 	if m == nil {
 		return parseUnixTime(s)
 	}

@@ -28,7 +28,8 @@ type ConsumeRequest struct {
 	Wait      time.Duration // how long to wait for the first record; 0 = not at all
 }
 
-func (r *ConsumeRequest) check() error {
+// Check returns ErrInvalid for a request that is out of bounds.
+func (r *ConsumeRequest) Check() error {
 	if r.Max < 1 || r.Max > model.ScanMessagesMax || r.Partition < anyPartition {
 		return fmt.Errorf("%w: consume of %d messages from partition %d", model.ErrInvalid, r.Max, r.Partition)
 	}
@@ -87,7 +88,7 @@ func (b *Broker) Consumer(req ConsumeRequest) Consumer {
 // ErrUnavailable when a log kept closing, the context's, and for a partition asked for by
 // number I/O errors.
 func (c *Consumer) Take(ctx context.Context) ([]model.Delivery, error) {
-	if err := c.req.check(); err != nil {
+	if err := c.req.Check(); err != nil {
 		return nil, err
 	}
 	for range resolveTriesMax {
@@ -133,9 +134,9 @@ func (c *Consumer) scan(t *topic, v *model.TopicView) error {
 	}
 	c.retry = 0
 	n := len(v.Owners)
-	start := t.nextStart(n)
+	order := t.rotate.begin(c.budget.Messages)
 	for i := range n {
-		p := (start + i) % n
+		p := order.visit(i, n)
 		if v.Owners[p] != c.b.opts.Node {
 			continue
 		}
@@ -143,6 +144,8 @@ func (c *Consumer) scan(t *topic, v *model.TopicView) error {
 			continue
 		}
 		err := c.from(t, v, p)
+		full := c.budget.Messages <= 0 || c.budget.Bytes <= 0
+		t.slot(p).setDrained(!full)
 		if errors.Is(err, model.ErrNotOwner) {
 			continue // it has gone to another node since v
 		}
@@ -156,7 +159,7 @@ func (c *Consumer) scan(t *topic, v *model.TopicView) error {
 			}
 			return err
 		}
-		if c.budget.Messages <= 0 || c.budget.Bytes <= 0 {
+		if full {
 			return nil
 		}
 	}
@@ -174,7 +177,11 @@ func (c *Consumer) avoid(t *topic, p int, err error) {
 
 // avoids reports whether a partition is passed over, and notes until when.
 func (c *Consumer) avoids(t *topic, p int) bool {
-	left := time.Duration(t.slot(p).avoid.Load() - c.b.now())
+	until := t.slot(p).avoid.Load()
+	if until == 0 {
+		return false // the usual case needs no clock
+	}
+	left := time.Duration(until - c.b.now())
 	if left > 0 && (c.retry == 0 || left < c.retry) {
 		c.retry = left
 	}

@@ -86,9 +86,9 @@ func (r *visit) reserve(w *waiter, limit int) bool {
 		return r.reserveFrom(w.pin, w, limit)
 	}
 	n := len(r.v.Owners)
-	start := r.t.nextStart(n)
+	order := r.t.rotate.begin(limit)
 	for i := range n {
-		if r.reserveFrom((start+i)%n, w, limit) {
+		if r.reserveFrom(order.visit(i, n), w, limit) {
 			return true
 		}
 	}

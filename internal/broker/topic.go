@@ -34,7 +34,7 @@ type topic struct {
 	waiters waiters
 	seq     atomic.Uint64 // wakes so far; see the package comment
 	queued  atomic.Bool   // on the pump's list
-	rotate  atomic.Uint32 // where the next scan starts
+	rotate  rotation
 	waits   *waitMetrics
 }
 
@@ -48,6 +48,7 @@ type slot struct {
 	ledAt    uint64                              // epoch at which roles last found it led here, 0 = elsewhere; that goroutine's
 	used     atomic.Int64                        // monotonic ns of the last use
 	avoid    atomic.Int64                        // monotonic ns until which consumers are served from others: its disk failed
+	drained  atomic.Bool                         // the last consume that visited it got less than it wanted
 	absent   atomic.Bool                         // the directory is known not to exist; cleared under opening when a commit makes it
 	heir     atomic.Bool                         // its copy was left a queue and is closed, and it has not been opened since
 	led      atomic.Bool                         // it has been open since this process came to lead it
@@ -120,14 +121,6 @@ func (t *topic) all() []*slot {
 		return *p
 	}
 	return nil
-}
-
-// nextStart is where the next scan of n partitions begins.
-func (t *topic) nextStart(n int) int {
-	if n == 0 {
-		return 0
-	}
-	return int((t.rotate.Add(1) - 1) % uint32(n))
 }
 
 // caps are the lease limits of a view.

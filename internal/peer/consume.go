@@ -29,8 +29,9 @@ const MaxWait = math.MaxUint32 * time.Millisecond
 
 // Queue is this node's part of the queues: it never asks another node. Consume answers
 // nothing, and no error, when nothing came within the wait. Release puts back records that
-// reached nobody.
+// reached nobody. Backlogged is how many of this node's partitions of a topic have a backlog.
 type Queue interface {
+	Backlogged(topic string) int
 	Consume(ctx context.Context, req ConsumeRequest) ([]model.Delivery, error)
 	Read(ctx context.Context, topic string, partition int, offset int64) (model.Message, bool, error)
 	Settle(ctx context.Context, topic string, h model.Handle, op model.SettleOp) error
@@ -120,6 +121,16 @@ func consumeGate(body []byte) noderpc.Gate {
 // back when their visibility times out, or at once where the owner learned of it. The
 // records belong to the caller.
 func (c *Client) Consume(ctx context.Context, addr string, r ConsumeRequest) ([]model.Delivery, error) {
+	got, _, err := c.Take(ctx, addr, r)
+	return got, err
+}
+
+// BacklogUnknown is the backlog of a response without one: it has no records, is for a single
+// partition, or comes from an older release.
+const BacklogUnknown = -1
+
+// Take is Consume, and also returns how many of the leader's partitions of the topic have a backlog.
+func (c *Client) Take(ctx context.Context, addr string, r ConsumeRequest) (got []model.Delivery, backlogged int, err error) {
 	budget := probeBudget
 	if r.Wait > 0 {
 		budget = r.Wait + pollMargin
@@ -127,11 +138,11 @@ func (c *Client) Consume(ctx context.Context, addr string, r ConsumeRequest) ([]
 	if r.Claim {
 		r.Claimer = c.self
 	}
-	out, err := c.consume(ctx, addr, budget, consumeMessage{r, queueOffset})
-	if err == nil && len(out) > r.Max {
-		return nil, fmt.Errorf("%s at %s: %d messages answered, %d asked for", noderpc.OpConsume, addr, len(out), r.Max)
+	got, backlogged, err = c.consume(ctx, addr, budget, consumeMessage{r, queueOffset})
+	if err == nil && len(got) > r.Max {
+		return nil, BacklogUnknown, fmt.Errorf("%s at %s: %d messages answered, %d asked for", noderpc.OpConsume, addr, len(got), r.Max)
 	}
-	return out, err
+	return got, backlogged, err
 }
 
 // Read is a replay read of one record; false when the offset is not written yet.
@@ -140,7 +151,7 @@ func (c *Client) Read(ctx context.Context, addr, topic string, partition int, of
 		return model.Message{}, false, fmt.Errorf("%w: offset %d", model.ErrInvalid, offset)
 	}
 	m := consumeMessage{ConsumeRequest{Topic: topic, Partition: partition, Max: 1}, offset}
-	out, err := c.consume(ctx, addr, replayBudget, m)
+	out, _, err := c.consume(ctx, addr, replayBudget, m)
 	if err != nil || len(out) == 0 {
 		return model.Message{}, false, err
 	}
@@ -152,27 +163,28 @@ func (c *Client) Read(ctx context.Context, addr, topic string, partition int, of
 	return got, true, nil
 }
 
-func (c *Client) consume(ctx context.Context, addr string, budget time.Duration, m consumeMessage) ([]model.Delivery, error) {
+func (c *Client) consume(ctx context.Context, addr string, budget time.Duration, m consumeMessage) ([]model.Delivery, int, error) {
 	if err := m.check(); err != nil {
-		return nil, err
+		return nil, BacklogUnknown, err
 	}
 	e := c.encoder()
 	defer c.recycle(e)
 	shapes, err := m.encode(e)
 	if err != nil {
-		return nil, err
+		return nil, BacklogUnknown, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, budget)
 	defer cancel()
 	res, err := accepted(c.sendCompatible(ctx, addr, noderpc.OpConsume, *e, shapes))
 	if err != nil || res.Status == http.StatusNoContent {
-		return nil, err
+		return nil, BacklogUnknown, err
 	}
-	out, err := decodeDeliveries(noderpc.NewDecoder(res.Body), m.Topic)
+	d := noderpc.NewDecoder(res.Body)
+	out, err := decodeDeliveries(d, m.Topic)
 	if err != nil {
-		return nil, fmt.Errorf("%s at %s: answer: %w", noderpc.OpConsume, addr, err)
+		return nil, BacklogUnknown, fmt.Errorf("%s at %s: answer: %w", noderpc.OpConsume, addr, err)
 	}
-	return out, nil
+	return out, decodeBacklogged(d), nil
 }
 
 // deliveryBytesMin is what a record takes besides key and payload: partition, offset,
@@ -223,6 +235,20 @@ func decodeDeliveries(d *noderpc.Decoder, topic string) ([]model.Delivery, error
 	return out, d.Err()
 }
 
+// backloggedBytes is the size of the optional field after the deliveries. Older releases ignore it.
+const backloggedBytes = 4
+
+// decodeBacklogged reads that field.
+func decodeBacklogged(d *noderpc.Decoder) int {
+	if !d.More() {
+		return BacklogUnknown
+	}
+	if n := int(d.I32()); d.Err() == nil && n >= 0 {
+		return n
+	}
+	return BacklogUnknown // it is only a hint, and the records are leased already
+}
+
 // ServeQueue serves ops 2, 3, 18, 19, 32 and 37. A record that was reserved for a caller who is
 // gone, or that does not fit the answer, is released at once (SET-3).
 func (s Server) ServeQueue(q Queue) {
@@ -257,6 +283,9 @@ func serveConsume(ctx context.Context, q Queue, r ConsumeRequest) (noderpc.Respo
 		return empty(), nil
 	}
 	res, n := deliver(got)
+	if r.Partition == AnyPartition {
+		(*noderpc.Encoder)(&res.Body).AppendI32(int32(q.Backlogged(r.Topic)))
+	}
 	hs := handles(got)
 	if n < len(hs) {
 		q.Release(r.Topic, hs[n:])
@@ -267,7 +296,7 @@ func serveConsume(ctx context.Context, q Queue, r ConsumeRequest) (noderpc.Respo
 
 // deliver encodes the answer and returns how many of ds it carries.
 func deliver(ds []model.Delivery) (noderpc.Response, int) {
-	size := lengthBytes
+	size := lengthBytes + backloggedBytes
 	for i := range ds {
 		size += deliveryBytesMin + lengthBytes + len(ds[i].Key) + len(ds[i].Payload)
 	}

@@ -31,6 +31,8 @@ func (q *queue) Consume(ctx context.Context, r ConsumeRequest) ([]model.Delivery
 	return q.consume(ctx, r)
 }
 
+func (q *queue) Backlogged(string) int { return 3 }
+
 func (q *queue) Read(_ context.Context, topic string, p int, offset int64) (model.Message, bool, error) {
 	return q.read(topic, p, offset)
 }
@@ -61,6 +63,25 @@ func leased(topic string, n, size int) []model.Delivery {
 		}
 	}
 	return ds
+}
+
+// The backlog follows the deliveries, where a release that does not know it stops reading.
+func TestRT2_ResponseReportsTheBacklog(t *testing.T) {
+	q := &queue{consume: func(context.Context, ConsumeRequest) ([]model.Delivery, error) { return leased("t", 1, 1), nil }}
+	old, _ := deliver(leased("t", 1, 1))
+	res, err := serveConsume(t.Context(), q, ConsumeRequest{Topic: "t", Partition: AnyPartition, Max: 1})
+	if want := string(old.Body) + "\x00\x00\x00\x03"; err != nil || string(res.Body) != want {
+		t.Fatalf("response %x, want %x: %v", res.Body, want, err)
+	}
+	for tail, want := range map[string]int{
+		"\x00\x00\x00\x03": 3, "\x00\x00\x00\x00": 0, "": BacklogUnknown, "\x00": BacklogUnknown, "\x80\x00\x00\x00": BacklogUnknown,
+	} {
+		d := noderpc.NewDecoder(append(slices.Clone(old.Body), tail...))
+		got, err := decodeDeliveries(d, "t")
+		if backlog := decodeBacklogged(d); err != nil || len(got) != 1 || backlog != want {
+			t.Errorf("tail %x: %d messages, backlog %d, want %d: %v", tail, len(got), backlog, want, err)
+		}
+	}
 }
 
 func TestConsume(t *testing.T) {

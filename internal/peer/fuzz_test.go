@@ -165,6 +165,9 @@ func FuzzAnswers(f *testing.F) {
 		if ds, err := decodeDeliveries(noderpc.NewDecoder(b), "t"); err == nil && len(ds) > repliesMax {
 			t.Fatalf("%d deliveries", len(ds))
 		}
+		if n := decodeBacklogged(noderpc.NewDecoder(b)); n < BacklogUnknown {
+			t.Fatalf("%d partitions with a backlog", n)
+		}
 		if page, err := decodeBacklog(noderpc.NewDecoder(b)); err == nil && len(page.encode()) != len(b) {
 			t.Fatalf("backlog %+v", page)
 		}

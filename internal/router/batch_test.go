@@ -21,8 +21,8 @@ func TestCB6_BatchWithRoomAsksTheOtherOwners(t *testing.T) {
 			inCluster(t, 3, func(t *testing.T, c *cluster) {
 				c.create("t", "n0", "n1", "n2")
 				if othersFirst {
+					c.commit(0, "t", 0, "uses the turn of this node")
 					c.any(0, 0)
-					pause(othersEvery)
 				}
 				for p := range 3 {
 					c.commit(p, "t", p, "a", "b")
@@ -32,7 +32,7 @@ func TestCB6_BatchWithRoomAsksTheOtherOwners(t *testing.T) {
 					t.Errorf("%+v, others first %v: %v, %d asked", tc, othersFirst, a, c.calls("consume"))
 				}
 				for i, d := range a.got {
-					if d.Offset != int64(i%2) {
+					if string(d.Payload) != []string{"a", "b"}[i%2] {
 						t.Errorf("%+v: record %d is %d/%d", tc, i, d.Partition, d.Offset)
 					}
 				}

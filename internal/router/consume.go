@@ -10,9 +10,6 @@ import (
 )
 
 const (
-	// othersEvery is how long messages at other owners may wait for their turn while this
-	// node has enough of its own for everybody who asks it.
-	othersEvery = time.Second
 	// silentFor is how long consumes pass by an owner that stalled or failed.
 	silentFor = time.Second
 	// askWarnEvery limits the lines about an owner that fails consumes.
@@ -56,28 +53,25 @@ func (r *Router) consume(ctx context.Context, req broker.ConsumeRequest) (got []
 	return got, true, err
 }
 
-// consumeAny takes from this node's partitions, then from the other owners, else from whoever
-// has something first.
+// consumeAny takes what the topic's leaders have now, else from whoever has something first.
 func (r *Router) consumeAny(ctx context.Context, to *route, req broker.ConsumeRequest) ([]model.Delivery, error) {
 	c := r.Local.Consumer(req)
-	asked, waiting := r.othersFirst(to), false
+	waiting := false
 	defer func() {
 		if waiting {
 			r.tokens.leave(req.Topic)
 		}
 	}()
-	if asked {
-		if got := r.askOthers(ctx, req, nil); len(got) > 0 {
-			return r.fillHere(ctx, req, got), nil
-		}
-	}
 	for {
-		got, err := c.Take(ctx)
+		var got []model.Delivery
+		var err error
+		if waiting || len(to.others) == 0 {
+			got, err = c.Take(ctx)
+		} else {
+			got, err = r.gather(ctx, to, req, &c)
+		}
 		if err != nil {
 			return got, err
-		}
-		if !asked && len(got) < req.Max {
-			asked, got = true, r.askOthers(ctx, req, got)
 		}
 		if len(got) > 0 {
 			return got, nil // never beside an error: nobody would give them back
@@ -110,83 +104,109 @@ func (r *Router) consumeAny(ctx context.Context, to *route, req broker.ConsumeRe
 // yields shows that there is more to wait for: others that are parked get their turn at once.
 func (r *Router) follow(ctx context.Context, req broker.ConsumeRequest, owner string) (got []model.Delivery) {
 	if owner == "" {
-		if got = r.askOthers(ctx, req, nil); len(got) > 0 {
+		if got = r.askOthers(ctx, req); len(got) > 0 {
 			r.Local.Refer(req.Topic, "")
 		}
 	} else if o := r.Table.member(owner); o.Addr != "" {
-		if got = r.ask(ctx, o, peer.ConsumeRequest{Topic: req.Topic, Partition: -1, Max: req.Max, Claim: true}); len(got) > 0 {
+		if got, _, _ = r.ask(ctx, o, peer.ConsumeRequest{Topic: req.Topic, Partition: -1, Max: req.Max, Claim: true}); len(got) > 0 {
 			r.tokens.renew(req.Topic)
 		}
 	}
 	return got
 }
 
-// othersFirst reports whether the other owners are to be asked before this node. That is
-// one consume's task at a time: once in othersEvery while they have nothing, and about
-// half of the time while they have.
-func (r *Router) othersFirst(to *route) bool {
-	if len(to.others) == 0 {
-		return false
-	}
-	now, due := r.now(), to.othersDue.Load()
-	return now >= due && to.othersDue.CompareAndSwap(due, now+int64(othersEvery)) && due > 0
-}
-
-// askOthers asks the other owners of a topic one after the other, starting at another one each
-// time, until the batch that begins with got is full (CB-6). All of it is given back if the client
-// leaves meanwhile.
-func (r *Router) askOthers(ctx context.Context, req broker.ConsumeRequest, got []model.Delivery) []model.Delivery {
+// askOthers is gather without this node.
+func (r *Router) askOthers(ctx context.Context, req broker.ConsumeRequest) []model.Delivery {
 	view, err := r.Table.topic(req.Topic)
 	if err != nil {
-		return got
+		return nil
 	}
-	to, had := r.Table.route(view), len(got)
-	fills := view.VisibilityTimeoutMS >= fillLeaseMin.Milliseconds() && r.now() >= to.fillDue.Load()
-	if len(to.others) == 0 || had > 0 && (!fills || room(got, req.Max) == 0) {
-		return got // the others keep their turn
+	to := r.Table.route(view)
+	if len(to.others) == 0 {
+		return nil
 	}
-	began, start := r.now(), int(r.next.Add(1)%uint32(len(to.others)))
-	for i := range to.others {
-		want := room(got, req.Max)
-		if want == 0 || ctx.Err() != nil || len(got) > 0 && (!fills || r.now()-began >= int64(fillFor)) {
-			break
-		}
-		if o := to.others[(start+i)%len(to.others)]; o.Alive && !r.isSilent(o) {
-			got = r.join(ctx, req.Topic, got, r.ask(ctx, o, peer.ConsumeRequest{Topic: req.Topic, Partition: -1, Max: want}))
-		}
+	got, _ := r.gather(ctx, to, req, nil) // fails only when ctx is done, which the caller sees itself
+	return got
+}
+
+// gather asks the leaders of a topic in the order of its rotation, each at most once, until the
+// batch is full (RT-2, CB-6). local takes from this node, and nil leaves this node out. An empty
+// result means that local has looked, so it may park. If the client leaves meanwhile, all
+// messages are given back.
+func (r *Router) gather(ctx context.Context, to *route, req broker.ConsumeRequest, local *broker.Consumer) (got []model.Delivery, err error) {
+	if err := req.Check(); err != nil {
+		return nil, err
 	}
 	now := r.now()
-	if fills && len(got) > 0 && room(got, req.Max) > 0 {
-		to.fillDue.Store(now + int64(fillPause))
+	fills := to.view.VisibilityTimeoutMS >= fillLeaseMin.Milliseconds() && now >= to.fillDue.Load()
+	skip := make([]bool, 1+len(to.others))
+	skip[self] = local == nil
+	var leasedAt int64 // no lease of the batch is older
+	for ; room(got, req.Max) > 0 && ctx.Err() == nil; now = r.now() {
+		if len(got) == 0 {
+			leasedAt = now
+		}
+		localOnly := len(got) > 0 && (!fills || now-leasedAt >= int64(fillFor))
+		for i, o := range to.others {
+			skip[i+1] = skip[i+1] || localOnly || !o.Alive || r.isSilent(o)
+		}
+		want := room(got, req.Max)
+		i, ok := to.turns.next(now, want, skip)
+		if !ok {
+			if fills && len(got) > 0 {
+				to.fillDue.Store(now + int64(fillPause))
+			}
+			break
+		}
+		skip[i] = true
+		switch {
+		case i != self:
+			got = r.join(ctx, req.Topic, got, r.askInTurn(ctx, to, i, want))
+			continue
+		case len(got) > 0:
+			got = r.fillHere(ctx, req, got)
+		default:
+			if got, err = local.Take(ctx); err != nil {
+				return got, err
+			}
+		}
+		to.turns.served(self, r.Local.Backlogged(req.Topic))
 	}
-	switch {
-	case ctx.Err() != nil:
+	if err := ctx.Err(); err != nil {
 		r.Release(ctx, req.Topic, got)
-		return nil
-	case len(got) > had:
-		to.othersDue.Store(now + (now - began))
-	default:
-		to.othersDue.Store(now + int64(othersEvery))
+		return nil, err
+	}
+	return got, nil
+}
+
+// askInTurn asks the leader with index i in the topic's rotation, and records the outcome there.
+func (r *Router) askInTurn(ctx context.Context, to *route, i, want int) []model.Delivery {
+	got, backlogged, failed := r.ask(ctx, to.others[i-1], peer.ConsumeRequest{Topic: to.view.Name, Partition: -1, Max: want})
+	if len(got) > 0 {
+		to.turns.served(i, backlogged)
+	} else if ctx.Err() == nil {
+		to.turns.missed(i, r.now(), failed)
 	}
 	return got
 }
 
-// ask sends one consume that does not wait. An owner that gives no answer, or fails, is
-// passed by for a while. Records for a client that left meanwhile are given back.
-func (r *Router) ask(ctx context.Context, o Target, q peer.ConsumeRequest) []model.Delivery {
-	got, err := r.Peers.Consume(ctx, o.Addr, q)
+// ask sends one consume that does not wait; see peer.Client.Take for backlogged. A leader that
+// does not respond has failed, and is skipped for a while. Records for a client that left
+// meanwhile are given back.
+func (r *Router) ask(ctx context.Context, o Target, q peer.ConsumeRequest) (got []model.Delivery, backlogged int, failed bool) {
+	got, backlogged, err := r.Peers.Take(ctx, o.Addr, q)
 	if ctx.Err() != nil {
 		r.Release(ctx, q.Topic, got)
-		return nil
+		return nil, 0, false
 	}
 	if err != nil {
-		if !refused(err) {
+		if failed = !refused(err); failed {
 			r.silent.Store(o.ID, r.Clock.Now().Add(silentFor))
 		}
 		r.warn.Warn(r.Logger, o.ID, "owner did not serve a consume", "owner", o.ID, "topic", q.Topic, "err", err)
-		return nil
+		return nil, 0, failed
 	}
-	return got
+	return got, backlogged, false
 }
 
 func (r *Router) isSilent(o Target) bool {

@@ -36,6 +36,9 @@ func (in Inbound) Consume(ctx context.Context, q peer.ConsumeRequest) ([]model.D
 	return got, err
 }
 
+// Backlogged is how many of this node's partitions of a topic have a backlog.
+func (in Inbound) Backlogged(topic string) int { return in.r.Local.Backlogged(topic) }
+
 // Read is a replay read of a partition this node owns.
 func (in Inbound) Read(ctx context.Context, topic string, partition int, offset int64) (model.Message, bool, error) {
 	return in.r.Local.Read(ctx, topic, partition, offset)

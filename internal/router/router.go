@@ -2,8 +2,8 @@
 // knows where a partition lives; callers never look at owners.
 //
 // A request for one partition (pinned consume, replay, settlement) is served here or
-// forwarded to the partition's owner. A queue consume takes what this node's partitions
-// have; then each other owner is asked once, without waiting; then the consumer parks in
+// forwarded to the partition's owner. A queue consume asks the topic's leaders, this node
+// among them, in rotation and without waiting; if none has a message, the consumer parks in
 // the broker's queue, and this node leaves tokens with the other owners, so that they tell
 // it when they have a record (WAIT-1 to WAIT-5). What other nodes ask of this one is served
 // by Inbound and never forwarded again.
@@ -15,7 +15,6 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/narad-mq/narad/internal/broker"
@@ -42,9 +41,8 @@ type Router struct {
 	ownerless *ownerless
 	pins      pins
 	warn      *telemetry.Limiter
-	epoch     time.Time     // now counts from here
-	next      atomic.Uint32 // where the next round of the other owners starts
-	silent    sync.Map      // owner id -> when consumes ask it again, time.Time
+	epoch     time.Time // now counts from here
+	silent    sync.Map  // owner id -> when consumes ask it again, time.Time
 
 	stopping context.Context // done from ReleaseWaiters on
 	stop     context.CancelFunc

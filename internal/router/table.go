@@ -59,8 +59,8 @@ type route struct {
 	local  bool             // this node owns a partition
 	others []Target         // the other owners with an address, each once, ascending by id
 
-	othersDue atomic.Int64 // on Router.now: from when on the other owners are asked first
-	fillDue   atomic.Int64 // and from when on for a batch that has messages already
+	turns   *rotation    // which leader a consume asks next; nil without others
+	fillDue atomic.Int64 // on Router.now: from when on others are asked for a batch that has messages already
 }
 
 // NewTable makes a table for the member node.
@@ -132,6 +132,13 @@ func (t *Table) route(v *model.TopicView) *route {
 		}
 	}
 	slices.SortFunc(r.others, byID)
+	if len(r.others) > 0 {
+		var old *rotation
+		if ok {
+			old = known.(*route).turns
+		}
+		r.turns = newRotation(t.node, r, old)
+	}
 	if !ok && m.size.Add(1) > routesMax {
 		m.routes.Clear() // mostly topics that are gone
 		m.size.Store(1)

@@ -2,11 +2,9 @@ package client
 
 import (
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/base64"
 	"fmt"
 	"log/slog"
-	"os"
 	"time"
 )
 
@@ -84,28 +82,6 @@ func (o *options) validate() error {
 	return nil
 }
 
-// loadCAFile makes the file of WithCAFile a part of the TLS settings.
-func (o *options) loadCAFile() error {
-	if o.caFile == nil {
-		return nil
-	}
-	if o.tls = o.tls.Clone(); o.tls == nil {
-		o.tls = &tls.Config{}
-	}
-	if *o.caFile == "" {
-		return nil
-	}
-	bundle, err := os.ReadFile(*o.caFile)
-	if err != nil {
-		return fmt.Errorf("narad client: CA file: %w", err)
-	}
-	o.tls.RootCAs = x509.NewCertPool()
-	if !o.tls.RootCAs.AppendCertsFromPEM(bundle) {
-		return fmt.Errorf("narad client: CA file %s holds no certificate in PEM form", *o.caFile)
-	}
-	return nil
-}
-
 // Option changes a Client being made.
 type Option func(*options)
 
@@ -145,8 +121,8 @@ func WithBasicAuth(user, password string) Option {
 func WithTLS(cfg *tls.Config) Option { return func(o *options) { o.tls = cfg } }
 
 // WithCAFile has https base URLs verified against the certificates of a PEM file in place of the
-// system's, or those of WithTLS. New reads it. An empty path keeps those, and still makes https
-// the default scheme.
+// system's, or those of WithTLS. New reads the file, which is UTF-8 or UTF-16 and at most 4 MiB.
+// An empty path keeps those certificates, and still makes https the default scheme.
 func WithCAFile(path string) Option { return func(o *options) { o.caFile = &path } }
 
 // WithName sets the X-Narad-Client header, by which the server tells programs from

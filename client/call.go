@@ -58,7 +58,7 @@ func (c *Client) do(ctx context.Context, r *request) (reply, error) {
 	}
 	for attempt := 1; ; attempt++ {
 		if c.closed.Load() {
-			return reply{}, ErrClosed
+			return reply{attempts: attempt - 1, unsure: unsure}, wrap(ErrClosed, r.op, attempt-1, unsure)
 		}
 		n := c.nodes.pick(time.Now(), last)
 		last = n
@@ -195,6 +195,9 @@ func (c *Client) open(ctx context.Context, base string, r *request) (*http.Respo
 	}
 	if r.idempotencyKey != "" {
 		req.Header["Idempotency-Key"] = []string{r.idempotencyKey}
+		// With this header net/http would resend the request by itself when a reused connection
+		// breaks, and hide an attempt that may have been stored. It cannot without GetBody.
+		req.GetBody = nil
 	}
 	if c.auth != "" {
 		req.Header["Authorization"] = []string{c.auth}
@@ -289,7 +292,7 @@ func (c *Client) doJSON(ctx context.Context, r *request, in, out any) error {
 		return err
 	}
 	if err := json.Unmarshal(rep.body, out); err != nil {
-		return fmt.Errorf("narad client: %s %s: answer: %w", r.method, r.path, err)
+		return unreadable(fmt.Errorf("narad client: %s %s: answer: %w", r.method, r.path, err), r.op)
 	}
 	return nil
 }

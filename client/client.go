@@ -32,7 +32,8 @@ type Client struct {
 	opt   options
 	auth  string // Authorization header, "" = none
 
-	closed atomic.Bool
+	closed       atomic.Bool
+	noBatchReads atomic.Pointer[time.Time] // when a server last turned out to have none
 }
 
 // New makes a client for a list of base URLs separated by commas, such as

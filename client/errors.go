@@ -25,6 +25,7 @@ var (
 	ErrTooLarge        = errors.New("narad: too large")               // 413, or found out before sending
 	ErrThrottled       = errors.New("narad: throttled")               // 429
 	ErrUnavailable     = errors.New("narad: temporarily unavailable") // 421, 503
+	ErrOverloaded      = errors.New("narad: overloaded")              // 503: nothing was stored, slow down; also ErrUnavailable
 	ErrServer          = errors.New("narad: server failed")           // other 5xx
 )
 
@@ -83,7 +84,7 @@ func (e *Error) Is(target error) bool {
 	case 429:
 		return target == ErrThrottled
 	case 421, 503:
-		return target == ErrUnavailable
+		return target == ErrUnavailable || target == ErrOverloaded && e.Code == codeOverloaded
 	}
 	return e.Status >= 500 && target == ErrServer
 }
@@ -125,7 +126,7 @@ func (e *ConnError) Unwrap() error { return e.Err }
 // callError is what a call returns: the last attempt's error, and what is known of
 // all of them.
 type callError struct {
-	err       error // an *Error or a *ConnError
+	err       error // usually an *Error or a *ConnError
 	attempts  int
 	uncertain bool // some attempt may have taken effect
 	retryable bool
@@ -169,18 +170,24 @@ const (
 )
 
 // wrap makes the error of a call. err is nil, an *Error, a *ConnError or a mistake
-// found before anything was sent, which it returns as it is.
+// found before it was sent, which it returns as it is unless an earlier attempt may have
+// taken effect.
 func wrap(err error, o op, attempts int, unsure bool) error {
 	if err == nil {
 		return nil
 	}
 	var refused *Error
 	var broken *ConnError
-	if !errors.As(err, &refused) && !errors.As(err, &broken) {
+	if !errors.As(err, &refused) && !errors.As(err, &broken) && !unsure {
 		return err
 	}
 	unsure = unsure || mayHaveApplied(err, o)
 	return &callError{err: err, attempts: attempts, uncertain: unsure, retryable: transient(err)}
+}
+
+// unreadable makes the error of a call that succeeded with a response that cannot be understood.
+func unreadable(err error, o op) error {
+	return &callError{err: err, uncertain: o != opRead && o != opReceive}
 }
 
 // transient reports whether the cause of err may pass.
@@ -211,8 +218,8 @@ func mayHaveApplied(err error, o op) bool {
 	switch {
 	case e.Status == http.StatusServiceUnavailable && o == opSettle:
 		return false // not applied
-	case e.Status == http.StatusAccepted:
-		return true // by an older release, which does not wait for commits
+	case e.Status < 300:
+		return true // another success than expected, as from an older release that does not wait for commits
 	case e.Status == http.StatusServiceUnavailable:
 		// A node's own refusal carries a code; one without is from something between,
 		// which may have passed the request on.
@@ -241,6 +248,8 @@ const (
 	codeUnreadable     = "record_unreadable"
 	codeOutcomeUnknown = "outcome_unknown"
 	codeIncomplete     = "incomplete"
+	codeOverloaded     = "overloaded"
+	codeTopicNotFound  = "topic_not_found"
 )
 
 // aboutNode reports whether a refusal speaks of the node that answered, so that
@@ -249,7 +258,7 @@ func aboutNode(e *Error, o op) bool {
 	switch e.Code {
 	case "not_ready", "shutting_down", "disk_reserve", "batch_body_budget", "too_many_in_flight", "authentication_busy", "node_draining":
 		return true
-	case "not_enough_replicas":
+	case "not_enough_replicas", codeOverloaded: // moving on at once would only spread the load
 		return false
 	}
 	// Every node accepts a produce, whoever owns the partition.

@@ -92,7 +92,7 @@ func (c *Client) ProduceBatchCommitted(ctx context.Context, topic string, ms []M
 		return nil, err
 	}
 	if len(answer.Positions) != len(ms) {
-		return nil, fmt.Errorf("produce to %s: the answer has %d positions for %d messages", topic, len(answer.Positions), len(ms))
+		return nil, unreadable(fmt.Errorf("produce to %s: the answer has %d positions for %d messages", topic, len(answer.Positions), len(ms)), opProduce)
 	}
 	return answer.Positions, nil
 }

@@ -8,12 +8,8 @@ import (
 	"time"
 )
 
-const (
-	// replayAhead is how many reads of a replay are under way at once.
-	replayAhead = 16
-	// replayPatience is how long a replay waits for a partition nobody can read now.
-	replayPatience = 30 * time.Second
-)
+// replayPatience is how long a replay waits for a partition nobody can read now.
+const replayPatience = 30 * time.Second
 
 // ReplayOptions narrow a Replay. The zero value reads the whole topic.
 type ReplayOptions struct {
@@ -168,42 +164,25 @@ func (r *replay) place(at int64) Delivery {
 	return Delivery{Topic: r.topic, Partition: r.partition, Offset: at}
 }
 
-// read is one read under way.
-type read struct {
-	d   Delivery
-	ok  bool
-	err error
-}
-
-// stretch yields the records of [at, end), several reads ahead, until one fails. It
-// returns the offset it came to, and why it stopped there.
+// stretch yields the records of [at, end), batch by batch, until a read fails. It returns the
+// offset it came to, and why it stopped there.
 func (r *replay) stretch(ctx context.Context, at, end int64) (int64, error) {
-	ctx, cancel := context.WithCancel(ctx)
-	var ahead []chan read // for at, at+1, ...
-	defer func() {
-		cancel()
-		for _, c := range ahead {
-			<-c
+	for at < end {
+		batch, err := r.c.ReadBatch(ctx, r.topic, r.partition, at, int(min(end-at, ReadMax)))
+		if err != nil {
+			return at, fmt.Errorf("replay %s/%d@%d: %w", r.topic, r.partition, at, err)
 		}
-	}()
-	for next := at; at < end; at++ {
-		for ; next < end && next < at+replayAhead; next++ {
-			c, offset := make(chan read, 1), next
-			ahead = append(ahead, c)
-			go func() {
-				d, ok, err := r.c.Read(ctx, r.topic, r.partition, offset)
-				c <- read{d, ok, err}
-			}()
-		}
-		got := <-ahead[0]
-		ahead = ahead[1:]
-		switch {
-		case got.err != nil:
-			return at, fmt.Errorf("replay %s/%d@%d: %w", r.topic, r.partition, at, got.err)
-		case !got.ok: // the log ends before where it ended: it is another one now
+		if len(batch) == 0 { // the log ends before where it ended: it is another one now
 			return end, nil
-		case !r.yield(got.d, nil):
-			return at, errStopped
+		}
+		for _, d := range batch {
+			if err := ctx.Err(); err != nil {
+				return at, err
+			}
+			if !r.yield(d, nil) {
+				return at, errStopped
+			}
+			at++
 		}
 	}
 	return at, nil

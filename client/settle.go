@@ -131,10 +131,10 @@ func (c *Client) settleOnce(ctx context.Context, topic string, handles []string,
 	}
 	results, err := decodeResults(rep.body)
 	if err != nil {
-		return nil, rep, fmt.Errorf("narad client: settle in %s: answer: %w", topic, err)
+		return nil, rep, unreadable(fmt.Errorf("narad client: settle in %s: answer: %w", topic, err), opSettle)
 	}
 	if len(results) != len(handles) {
-		return nil, rep, fmt.Errorf("narad client: settle in %s: %d results for %d handles", topic, len(results), len(handles))
+		return nil, rep, unreadable(fmt.Errorf("narad client: settle in %s: %d results for %d handles", topic, len(results), len(handles)), opSettle)
 	}
 	return results, rep, nil
 }

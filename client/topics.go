@@ -115,11 +115,13 @@ func (c *Client) CreateTopic(ctx context.Context, in CreateTopic) (Topic, error)
 // existing topic looks like is not compared with in.
 func (c *Client) EnsureTopic(ctx context.Context, in CreateTopic) (Topic, error) {
 	t, err := c.CreateTopic(ctx, in)
-	if errors.Is(err, ErrExists) && !errors.Is(err, ErrNameTaken) || Uncertain(err) {
+	if unsure := Uncertain(err); unsure || errors.Is(err, ErrExists) && !errors.Is(err, ErrNameTaken) {
 		var d TopicDetails
 		if d, err = c.DescribeTopic(ctx, in.Name); err == nil {
 			t = d.Topic
 			t.Messages, t.Partial = nil, false // as if it had been made
+		} else if unsure {
+			err = wrap(err, opRead, 1, true)
 		}
 	}
 	return t, err

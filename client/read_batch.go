@@ -1,0 +1,98 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strconv"
+	"sync"
+	"time"
+)
+
+// ReadMax is the most messages that one ReadBatch returns.
+const ReadMax = 1000
+
+const (
+	// singleReadsMax is how many single reads, sent at once, stand in for a batch read.
+	singleReadsMax = 16
+	// batchReadRetry is how long single reads are used after a server turned out to have no batch
+	// reads. The cluster may be in the middle of an upgrade.
+	batchReadRetry = time.Minute
+)
+
+// ReadBatch returns up to limit consecutive messages of a partition, starting at offset, without
+// leasing them. limit is clamped to 1 to ReadMax. A short batch does not mean that the partition
+// ends there; an empty one means that offset is at or past the end. An error is about offset
+// itself, as with Read: a batch ends before a damaged record.
+//
+// With a server that has no batch reads it sends several single reads at once.
+func (c *Client) ReadBatch(ctx context.Context, topic string, partition int, offset int64, limit int) ([]Delivery, error) {
+	limit = min(max(limit, 1), ReadMax)
+	if since := c.noBatchReads.Load(); since != nil && time.Since(*since) < batchReadRetry {
+		return c.readEach(ctx, topic, partition, offset, limit)
+	}
+	ds, err := c.readBatch(ctx, topic, partition, offset, limit)
+	if !errors.Is(err, errNoBatchReads) {
+		return ds, err
+	}
+	c.noBatchReads.Store(new(time.Now()))
+	return c.readEach(ctx, topic, partition, offset, limit)
+}
+
+var errNoBatchReads = errors.New("the server has no batch reads")
+
+func (c *Client) readBatch(ctx context.Context, topic string, partition int, offset int64, limit int) ([]Delivery, error) {
+	q := url.Values{"partition": {strconv.Itoa(partition)}, "offset": {strconv.FormatInt(offset, 10)}, "max": {strconv.Itoa(limit)}}
+	rep, err := c.do(ctx, &request{op: opRead, method: http.MethodGet, path: topicPath(topic, "/replay"), query: q, want: http.StatusOK, orEmpty: true})
+	if e, ok := errors.AsType[*Error](err); ok && unknownRoute(e) {
+		return nil, errNoBatchReads
+	}
+	if err != nil || rep.status == http.StatusNoContent {
+		return nil, err
+	}
+	ds, bad, err := decodeMessages(rep.body, topic)
+	if err != nil {
+		return nil, fmt.Errorf("narad client: read from %s: answer: %w", topic, err)
+	}
+	n := 0
+	for n < min(len(ds), limit) && ds[n].Offset == offset+int64(n) {
+		n++
+	}
+	switch {
+	case n > 0:
+		return ds[:n], nil
+	case bad != nil:
+		return nil, bad
+	}
+	return nil, errNoBatchReads // what responded is not that route
+}
+
+// unknownRoute reports whether e rejects the path of a request, not the request: it comes from an
+// older server, or from a proxy that lets only the routes of one through.
+func unknownRoute(e *Error) bool {
+	return e.Status == http.StatusNotFound && e.Code != codeTopicNotFound || e.Status == http.StatusForbidden && e.Code == ""
+}
+
+// readEach is ReadBatch by single reads.
+func (c *Client) readEach(ctx context.Context, topic string, partition int, offset int64, limit int) ([]Delivery, error) {
+	var (
+		ds    = make([]Delivery, min(limit, singleReadsMax))
+		found = make([]bool, len(ds))
+		errs  = make([]error, len(ds))
+		reads sync.WaitGroup
+	)
+	for i := range ds {
+		reads.Go(func() { ds[i], found[i], errs[i] = c.Read(ctx, topic, partition, offset+int64(i)) })
+	}
+	reads.Wait()
+	n := 0
+	for n < len(ds) && found[n] {
+		n++
+	}
+	if n == 0 {
+		return nil, errs[0]
+	}
+	return ds[:n], nil
+}

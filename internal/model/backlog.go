@@ -41,6 +41,10 @@ type PeekRequest struct {
 	Limit   int   `json:"limit"`
 	Bytes   int   `json:"bytes"`   // what is left of PeekBytesMax
 	Preview int   `json:"preview"` // bytes of each payload
+
+	// Replay, if above 0, asks for so many consecutive stored messages from From on instead, settled or
+	// not, and whole. Limit is 0 then, so a node that does not know the field returns an empty page.
+	Replay int `json:"replay,omitempty"`
 }
 
 // Take counts a message against the bounds of the request.

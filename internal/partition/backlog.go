@@ -56,6 +56,9 @@ func (p *Partition) ConfirmEnd(ctx context.Context) error {
 
 // Peek looks at unsettled messages and changes nothing. Damaged records are left out.
 func (p *Partition) Peek(ctx context.Context, q model.PeekRequest) (page model.PeekPage, err error) {
+	if q.Replay > 0 {
+		return p.replayPage(q.From, q.Replay)
+	}
 	if err := p.ConfirmEnd(ctx); err != nil {
 		return page, err
 	}

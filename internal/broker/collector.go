@@ -36,7 +36,7 @@ func newCollector(b *Broker) *collector {
 	return &collector{
 		b:         b,
 		inventory: newInventory(b),
-		lag:       per("narad_consumer_lag_messages", "High watermark minus committed frontier."),
+		lag:       per("narad_consumer_lag_messages", "Messages that are not acked yet: ready or leased."),
 		age:       per("narad_oldest_unconsumed_message_age_seconds", "Age of the oldest unacked message, 0 when caught up."),
 		dropped:   per("narad_consumer_dropped_messages", "Messages deleted by retention before they were acked."),
 		inflight:  per("narad_inflight_size", "Leases out."),
@@ -150,8 +150,8 @@ func (c *collector) collectPartition(ch chan<- prometheus.Metric, g *partition.G
 	if !g.Loaded {
 		return // the frontier is not known yet: no lag rather than a wrong one
 	}
-	gauge(c.lag, float64(max(0, g.HighWatermark-g.Frontier)))
-	gauge(c.dropped, float64(max(0, g.OldestOffset-g.Frontier)))
+	gauge(c.lag, float64(g.Ready+g.Leased))
+	gauge(c.dropped, float64(g.Dropped))
 	gauge(c.age, float64(d.OldestUnsettledAgeMS)/1000)
 }
 

@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -77,7 +78,7 @@ func TestMetricsOfAnOpenPartition(t *testing.T) { // O10
 		"narad_bytes_produced_total{1,orders}":           8,
 		"narad_messages_consumed_total{1,orders}":        3,
 		"narad_bytes_consumed_total{1,orders}":           6,
-		"narad_consumer_lag_messages{1,orders}":          4,
+		"narad_consumer_lag_messages{1,orders}":          3,
 		"narad_inflight_size{1,orders}":                  1,
 		"narad_acked_ahead_size{1,orders}":               1,
 		"narad_consumer_dropped_messages{1,orders}":      0,
@@ -100,6 +101,34 @@ func TestMetricsOfAnOpenPartition(t *testing.T) { // O10
 	if _, ok := got["narad_consumer_lag_messages{0,orders}"]; ok {
 		t.Error("a partition without files has gauges")
 	}
+}
+
+// Messages that were acked ahead of a leased one are not lag, and not lost when retention deletes them.
+func TestAckedMessagesAreNeitherLagNorDropped(t *testing.T) {
+	const lag, dropped = "narad_consumer_lag_messages{0,orders}", "narad_consumer_dropped_messages{0,orders}"
+	r := newRig(t)
+	v := r.create(view("orders", 1, func(v *model.TopicView) { v.RetentionMS = 3_600_000 }))
+	r.commit("orders", 0, slices.Repeat([]string{"x"}, 1000)...)
+	r.one("orders")
+	for range 999 {
+		r.ack(r.one("orders"))
+	}
+	r.wantSeries(map[string]float64{lag: 1, dropped: 0})
+
+	r.reopen()
+	if err := r.b.Recover(context.Background(), r.topic.all()); err != nil {
+		t.Fatal(err)
+	}
+	newInventory(r.b).pass()
+	r.wantSeries(map[string]float64{lag: 1, dropped: 0})
+
+	r.one("orders")
+	r.advance(10*time.Minute, func() bool {
+		st, err := r.b.Describe(v, 0)
+		return err == nil && st.OldestOffset == 1000
+	}, "retention to delete the segment")
+	r.scrapeUntil(lag, 0)
+	r.scrapeUntil(dropped, 1)
 }
 
 func TestOldestUnconsumedAge(t *testing.T) {

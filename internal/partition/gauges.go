@@ -11,6 +11,7 @@ type Gauges struct {
 	commitlog.Stats
 	lease.Depth       // of the records that are retained
 	Frontier    int64 // oldest unresolved offset
+	Dropped     int64 // unresolved records that retention has deleted
 	InFlight    int   // live leases
 	Gaps        int   // what was left behind, see lease.Table.Gaps
 	Loaded      bool  // queue state is known; else all but Stats is zero
@@ -34,6 +35,10 @@ func (p *Partition) Gauges() Gauges {
 func (s *queue) gauges(g *Gauges) {
 	g.Frontier, g.InFlight, g.Gaps, g.Loaded = s.table.Frontier(), s.table.InFlight(), s.table.Gaps(), true
 	g.Depth = s.table.Depth(g.OldestOffset, g.HighWatermark)
+	if g.Frontier < g.OldestOffset {
+		deleted := s.table.Depth(g.Frontier, g.OldestOffset)
+		g.Dropped = deleted.Ready + deleted.Leased
+	}
 }
 
 // GaugesAt is the state of a closed partition by what its files say.

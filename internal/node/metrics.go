@@ -39,6 +39,14 @@ func registerBoot(reg prometheus.Registerer, took interface{ Seconds() float64 }
 	}))
 }
 
+// registerRenamed exports a gauge under its name and, for existing dashboards, its deprecated name.
+func registerRenamed(reg prometheus.Registerer, name, deprecated, help string, value func() float64) {
+	reg.MustRegister(
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: deprecated, Help: "Deprecated: use " + name + ". " + help}, value),
+	)
+}
+
 // startPoller reads what may hang on a sick volume, so that a scrape never does.
 func (n *Node) startPoller() *telemetry.Poller {
 	gauge := func(name, help string) prometheus.Gauge {
@@ -47,16 +55,14 @@ func (n *Node) startPoller() *telemetry.Poller {
 		n.reg.MustRegister(g)
 		return g
 	}
-	n.reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "narad_topics_total", Help: "Topics in the cluster.",
-	}, func() float64 {
+	registerRenamed(n.reg, "narad_topics", "narad_topics_total", "Topics in the cluster.", func() float64 {
 		count := 0
 		n.store.Range(func(*model.TopicView) bool { count++; return true })
 		return float64(count)
-	}))
-	n.reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "narad_partitions_total", Help: "Partitions owned by this node.",
-	}, func() float64 { return float64(n.store.OwnedPartitions(n.cfg.Cluster.NodeID)) }))
+	})
+	registerRenamed(n.reg, "narad_partitions_led", "narad_partitions_total", "Partitions led by this node.", func() float64 {
+		return float64(n.store.OwnedPartitions(n.cfg.Cluster.NodeID))
+	})
 	dir := n.cfg.Storage.DataDir
 	return telemetry.NewPoller("vitals", n.clk, n.log, n.reg, telemetry.Source{
 		Name: "data_dir", Into: gauge("narad_data_dir_available_bytes", "Free bytes on the data directory's file system."),

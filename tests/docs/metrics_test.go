@@ -46,8 +46,8 @@ func sorted(labels []string) string {
 	return strings.Join(out, ",")
 }
 
-// scraped returns the series a node exports, in the same form.
-func scraped(t *testing.T, url string) map[string]string {
+// exposition returns the text of a node's /metrics.
+func exposition(t *testing.T, url string) string {
 	t.Helper()
 	resp, err := http.Get(url + "/metrics")
 	if err != nil {
@@ -58,13 +58,20 @@ func scraped(t *testing.T, url string) map[string]string {
 	if err != nil {
 		t.Fatal(err)
 	}
+	return string(body)
+}
+
+// scraped returns the series a node exports, in the same form as documented.
+func scraped(t *testing.T, url string) map[string]string {
+	t.Helper()
+	body := exposition(t, url)
 	types := map[string]string{}
-	for _, m := range regexp.MustCompile(`(?m)^# TYPE (narad_\S+) (\w+)$`).FindAllStringSubmatch(string(body), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^# TYPE (narad_\S+) (\w+)$`).FindAllStringSubmatch(body, -1) {
 		types[m[1]] = m[2]
 	}
 	rows := map[string]string{}
 	label := regexp.MustCompile(`(\w+)="`)
-	for _, m := range regexp.MustCompile(`(?m)^(narad_[a-z0-9_]+)(\{.*\})? `).FindAllStringSubmatch(string(body), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^(narad_[a-z0-9_]+)(\{.*\})? `).FindAllStringSubmatch(body, -1) {
 		name := m[1]
 		for _, suffix := range []string{"_bucket", "_sum", "_count"} {
 			if base := strings.TrimSuffix(name, suffix); types[base] == "histogram" {

@@ -47,7 +47,11 @@ func userWithoutPassword(root *cobra.Command) bool {
 var clientPrefix = regexp.MustCompile(`(?m)(^|: )narad( client)?: `)
 
 // errorText is an error for a line that says already whose it is.
-func errorText(err error) string { return clientPrefix.ReplaceAllString(err.Error(), "$1") }
+// It may quote a server or a user, so control characters are escaped.
+func errorText(err error) string {
+	text := strings.ReplaceAll(err.Error(), "\r\n", "\n") // as in the error page of a proxy
+	return printable(clientPrefix.ReplaceAllString(text, "$1"), false)
+}
 
 // didYouMean is a line that names the commands an unknown verb may stand for: those of that name
 // anywhere, else those of a similar one in its place. "" = none.

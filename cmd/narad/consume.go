@@ -1,26 +1,21 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"strings"
+	"io"
 	"time"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
 	"github.com/narad-mq/narad/client"
 )
 
-// Pace of the commands that keep going.
 const (
-	followWait      = 5 * time.Second       // one long poll of --follow
-	retryDelayFirst = 50 * time.Millisecond // after a failed request, doubling
-	retryDelayMax   = 5 * time.Second       // longest pause between tries
+	followWait  = 5 * time.Second  // one long poll of --follow
+	ackRetryMax = 10 * time.Second // how long one ack is retried
+	stopGrace   = 3 * time.Second  // how long acks and nacks may take after SIGINT or SIGTERM
 )
 
 // consumeFlags are the flags of narad consume.
@@ -31,7 +26,6 @@ type consumeFlags struct {
 	follow    bool
 	ack       bool
 	raw       bool
-	dated     bool // times are printed with their dates
 }
 
 func consumeCommand(r *remote) *cobra.Command {
@@ -39,8 +33,8 @@ func consumeCommand(r *remote) *cobra.Command {
 	c := &cobra.Command{
 		Use: "consume <topic>", Short: "Lease messages and print them",
 		Long: "Lease messages and print them, one a line: [p<partition> @<offset>] key=<key> <time> <payload> <handle>.\n" +
-			"Without --ack a message comes back when its lease ends; settle it with 'narad ack <topic> <handle>'.\n" +
-			"With --ack each message is acked once it was printed.",
+			"Without --ack a message comes back when its lease ends; settle it with 'narad ack', 'narad nack' or 'narad extend'.\n" +
+			"With --ack each message is acked once it was printed. Control characters are escaped, except with --raw.",
 		Example: "  narad consume orders --ack\n  narad consume orders --follow --ack --json",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -61,7 +55,7 @@ func consumeCommand(r *remote) *cobra.Command {
 					return fmt.Errorf("consume %q: %w", args[0], err)
 				}
 				if len(ds) > 0 || left == 0 {
-					return f.handle(cmd.Context(), cl, r, args[0], ds)
+					return f.consumer(cl, r, args[0]).deliver(cmd.Context(), ds)
 				}
 			}
 		},
@@ -75,242 +69,92 @@ func consumeCommand(r *remote) *cobra.Command {
 	return c
 }
 
-// run consumes until the context ends; failures that may pass are retried with a
-// growing pause. Ctrl-C after any number of messages is a normal end.
+// run consumes until the context ends, which is a normal end. It outlasts every failure that may pass.
 func (f *consumeFlags) run(ctx context.Context, cl *client.Client, r *remote, topic string) error {
-	delay := retryDelayFirst
-	for total := 0; ; {
+	c := f.consumer(cl, r, topic)
+	retry := retrier{notes: r.err, what: fmt.Sprintf("consume %q", topic)}
+	for ctx.Err() == nil {
 		ds, err := cl.Receive(ctx, topic, client.ReceiveOptions{Wait: followWait, Max: f.max, Pin: client.Partition(f.partition)})
-		switch {
-		case ctx.Err() != nil:
-			fmt.Fprintf(r.err, "%d message(s)\n", total)
-			return nil
-		case err != nil && !client.Retryable(err):
-			return fmt.Errorf("consume %q: %w", topic, err)
-		case err != nil:
-			fmt.Fprintf(r.err, "narad: consume %q: %v; trying again\n", topic, errorText(err))
-			if !pause(ctx, delay) {
-				return nil
+		if err != nil && len(ds) == 0 {
+			if err := retry.failed(ctx, err); err != nil {
+				return err
 			}
-			delay = min(2*delay, retryDelayMax)
 			continue
 		}
-		delay = retryDelayFirst
-		// What was taken is printed and acked even while stopping: its lease is ours.
-		if err := f.handle(context.WithoutCancel(ctx), cl, r, topic, ds); err != nil {
+		retry.succeeded()
+		if err != nil {
+			note(r.err, "%v", errorText(err))
+		}
+		switch err := c.deliver(ctx, ds); {
+		case errors.Is(err, errNotAcked) && (ctx.Err() != nil || mayPass(err) || errors.Is(err, client.ErrLeaseLost) || topicMissing(err)):
+			note(r.err, "%v", errorText(err))
+		case err != nil && !errors.Is(err, context.Canceled):
 			return err
 		}
-		total += len(ds)
 	}
+	fmt.Fprintf(r.err, "%d message(s)\n", c.printed)
+	return nil
 }
 
-func (f *consumeFlags) handle(ctx context.Context, cl *client.Client, r *remote, topic string, ds []client.Delivery) error {
-	for _, d := range ds {
-		if err := f.print(r, d); err != nil {
+// consumer prints leased messages, and acks each one after it was written out.
+type consumer struct {
+	client  *client.Client
+	topic   string
+	ack     bool
+	out     io.Writer
+	format  messageFormat
+	printed int
+}
+
+func (f *consumeFlags) consumer(cl *client.Client, r *remote, topic string) *consumer {
+	format := r.messageFormat(f.raw)
+	format.handles = !f.ack
+	return &consumer{client: cl, topic: topic, ack: f.ack, out: r.out, format: format}
+}
+
+var errNotAcked = errors.New("printed, but not acked, so it may be delivered again")
+
+// deliver prints and acks a batch, also while the command is stopping: the leases are ours. At the
+// first failure it gives back the messages that are not printed yet, whose leases are as old as
+// the one that may just have expired.
+func (c *consumer) deliver(running context.Context, ds []client.Delivery) error {
+	ctx, cancel := outlast(running, stopGrace)
+	defer cancel()
+	for i, d := range ds {
+		if err := c.format.print(c.out, d); err != nil {
+			c.giveBack(ctx, ds[i:])
 			return err
 		}
-		if !f.ack {
+		c.printed++
+		if !c.ack {
 			continue
 		}
-		if err := cl.Ack(ctx, topic, d.Handle); err != nil {
-			return fmt.Errorf("ack %s of %q: %w", d.Handle, topic, err)
+		if err := c.ackPatiently(ctx, d.Handle); err != nil {
+			c.giveBack(ctx, ds[i+1:])
+			return fmt.Errorf("[p%d @%d] of %q was %w: %w", d.Partition, d.Offset, c.topic, errNotAcked, err)
 		}
 	}
 	return nil
 }
 
-func (f *consumeFlags) print(r *remote, d client.Delivery) error {
-	w := r.out
-	var err error
-	switch {
-	case r.json:
-		e := json.NewEncoder(w)
-		e.SetEscapeHTML(false) // it would rewrite payloads
-		err = e.Encode(jsonMessage(d))
-	case f.raw:
-		_, err = w.Write(append(bytes.Clone(d.Payload), '\n'))
-	default:
-		line := messageLine(d, f.dated, interactive(w))
-		if !f.ack && d.Handle != "" {
-			line += " " + d.Handle
-		}
-		_, err = fmt.Fprintln(w, line)
-	}
-	return err
-}
-
-// pause waits d; false means the context ended first.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-func replayCommand(r *remote) *cobra.Command {
-	var partition int
-	var since string
-	var o client.ReplayOptions
-	out := consumeFlags{dated: true}
-	c := &cobra.Command{
-		Use: "replay <topic>", Short: "Read stored messages again, without leases",
-		Long: "Read stored messages again, one partition after the other, without leases. Consumers notice nothing.",
-		Example: "  narad replay orders --since 24h\n  narad replay orders --since 2026-01-31 --json\n" +
-			"  narad replay orders --partition 0 --from 100 --to 200",
-		Args: cobra.ExactArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			given := cmd.Flags().Changed
-			switch {
-			case partition < 0 && (given("from") || given("to")):
-				return usageError{errors.New("--from and --to are offsets of one partition: say which with --partition")}
-			case o.From < 0 || given("to") && o.To <= o.From:
-				return usageError{fmt.Errorf("--from %d --to %d: want 0 <= from < to", o.From, o.To)}
-			case since != "":
-				if o.Since, err = parseSince("since", since, time.Now()); err != nil {
-					return err
-				}
-			}
-			o.Pin = client.Partition(partition)
-			cl, err := r.open()
-			if err != nil {
-				return err
-			}
-			n := 0
-			var missing []error
-			for d, err := range cl.Replay(cmd.Context(), args[0], o) {
-				switch {
-				case errors.Is(err, client.ErrUnreadable):
-					fmt.Fprintf(r.err, "narad: %v; going on behind it\n", errorText(err))
-					continue
-				case client.Retryable(err):
-					missing = append(missing, err)
-					continue
-				case err == nil:
-					err = out.print(r, d)
-				}
-				if err != nil {
-					return fmt.Errorf("replay of %q after %d messages: %w", args[0], n, err)
-				}
-				n++
-			}
-			fmt.Fprintf(r.err, "%d message(s) replayed\n", n)
-			if len(missing) > 0 {
-				return fmt.Errorf("not all of %q could be read; try again when these nodes are back:\n%w", args[0], errors.Join(missing...))
-			}
-			return nil
-		},
-	}
-	c.Flags().StringVar(&since, "since", "", "only what was committed since then: how long ago, such as 24h or 7d, or a time such as 2026-01-31")
-	partitionVar(c, &partition, "partition to read (-1 = all, one after the other)")
-	c.Flags().Int64Var(&o.From, "from", 0, "with --partition: first offset (default: the oldest retained)")
-	c.Flags().Int64Var(&o.To, "to", 0, "with --partition: offset to stop before (default: the end when the command starts)")
-	c.Flags().BoolVar(&out.raw, "raw", false, "print payloads alone")
-	return c
-}
-
-func ackCommand(r *remote) *cobra.Command {
-	var extend, nack bool
-	c := &cobra.Command{
-		Use: "ack <topic> <handle>...", Short: "Settle leases: ack, extend or give back",
-		Example: "  narad ack orders 2:1187:5530917400218863\n  narad ack orders 2:1187:5530917400218863 --extend",
-		Args:    cobra.MinimumNArgs(2),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			if extend && nack {
-				return usageError{errors.New("--extend and --nack exclude each other")}
-			}
-			cl, err := r.open()
-			if err != nil {
-				return err
-			}
-			settle := cl.Ack
-			switch {
-			case extend:
-				settle = cl.Extend
-			case nack:
-				settle = cl.Nack
-			}
-			var failed error
-			for _, h := range args[1:] {
-				if err := settle(cmd.Context(), args[0], h); err != nil {
-					failed = errors.Join(failed, fmt.Errorf("%s: %w", h, err))
-				}
-			}
-			return failed
-		},
-	}
-	c.Flags().BoolVar(&extend, "extend", false, "restart the lease instead of acking")
-	c.Flags().BoolVar(&nack, "nack", false, "give the message back instead of acking")
-	return c
-}
-
-// messageLine is the one-line form of a message: JSON verbatim, text as text, binary
-// as hex with its size (CLI-4). On a terminal control characters are escaped.
-func messageLine(d client.Delivery, dated, terminal bool) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "[p%d @%d] ", d.Partition, d.Offset)
-	if len(d.Key) > 0 {
-		if utf8.Valid(d.Key) {
-			fmt.Fprintf(&b, "key=%s ", printable(string(d.Key), terminal))
-		} else {
-			fmt.Fprintf(&b, "key=%s(binary) ", hex.EncodeToString(d.Key))
+// ackPatiently retries an ack for ackRetryMax while the cluster is unavailable or throttles.
+func (c *consumer) ackPatiently(ctx context.Context, handle string) error {
+	until := time.Now().Add(ackRetryMax)
+	for delay := retryDelayFirst; ; delay = min(2*delay, retryDelayMax) {
+		err := c.client.Ack(ctx, c.topic, handle)
+		if !client.Retryable(err) || time.Until(until) < delay || !pause(ctx, delay) {
+			return err
 		}
 	}
-	layout := time.TimeOnly
-	if dated {
-		layout = time.DateTime
-	}
-	b.WriteString(d.Timestamp.Local().Format(layout))
-	b.WriteByte(' ')
-	if utf8.Valid(d.Payload) {
-		b.WriteString(printable(string(d.Payload), terminal))
-	} else {
-		fmt.Fprintf(&b, "%s (%d bytes)", hex.EncodeToString(d.Payload), len(d.Payload))
-	}
-	return b.String()
 }
 
-func printable(s string, terminal bool) string {
-	if !terminal {
-		return s
+// giveBack nacks messages. If that fails, they come back when their leases expire.
+func (c *consumer) giveBack(ctx context.Context, ds []client.Delivery) {
+	var handles []string
+	for _, d := range ds {
+		handles = append(handles, d.Handle)
 	}
-	return strings.Map(func(c rune) rune {
-		if c < ' ' && c != '\t' || c == 0x7f {
-			return utf8.RuneError
-		}
-		return c
-	}, s)
-}
-
-// jsonMessage is the message object as the server sends it, but for white space in the
-// payload.
-func jsonMessage(d client.Delivery) map[string]any {
-	m := map[string]any{
-		"topic": d.Topic, "partition": d.Partition, "offset": d.Offset, "timestamp": d.Timestamp.Unix(),
+	if len(handles) > 0 {
+		_, _ = c.client.NackBatch(ctx, c.topic, handles)
 	}
-	switch {
-	case !utf8.Valid(d.Payload):
-		m["payload"], m["payload_encoding"] = d.Payload, "base64"
-	case !json.Valid(d.Payload):
-		m["payload"] = string(d.Payload)
-	default:
-		m["payload"] = json.RawMessage(d.Payload)
-		if bytes.TrimLeft(d.Payload, " \t\r\n")[0] == '"' {
-			m["payload_encoding"] = "json"
-		}
-	}
-	if len(d.Key) > 0 {
-		if utf8.Valid(d.Key) {
-			m["key"] = string(d.Key)
-		} else {
-			m["key"], m["key_encoding"] = d.Key, "base64"
-		}
-	}
-	if d.Handle != "" {
-		m["receipt_handle"], m["delivery_count"] = d.Handle, d.DeliveryCount
-	}
-	return m
 }

@@ -53,6 +53,7 @@ func run(ctx context.Context, args []string, io stdio) int {
 	root := newRoot(io)
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
+	io.err = stoppable(ctx, io.err)
 	var usage usageError
 	switch {
 	case err == nil:
@@ -88,10 +89,15 @@ func newRoot(io stdio) *cobra.Command {
 	root.SetErr(io.err)
 	root.SetFlagErrorFunc(flagError)
 	rem := newRemote(io, root)
+	// For the client verbs only: a node keeps its log for as long as it takes to stop.
+	root.PersistentPreRun = func(cmd *cobra.Command, _ []string) {
+		rem.out, rem.err = stoppable(cmd.Context(), io.out), stoppable(cmd.Context(), io.err)
+	}
 	root.AddCommand(
 		serveCommand(io), serverCommand(rem), versionCommand(rem), contextCommand(rem),
 		topicCommand(rem), produceCommand(rem), consumeCommand(rem), subscribeCommand(rem), replayCommand(rem),
-		ackCommand(rem), userCommand(rem), remoteCommand(rem), clusterCommand(rem), benchCommand(rem),
+		ackCommand(rem), nackCommand(rem), extendCommand(rem),
+		userCommand(rem), remoteCommand(rem), clusterCommand(rem), benchCommand(rem),
 		backupCommand(rem), restoreCommand(rem),
 	)
 	strict(root)

@@ -1,23 +1,30 @@
 package main
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io"
+	"strings"
 	"text/tabwriter"
 
 	"github.com/narad-mq/narad/client"
 )
 
 // show prints a result (CLI-6): with --json the value, else what text writes for people, in which
-// tabs set columns apart.
+// tabs set columns apart. Other control characters, newlines aside, are escaped.
 func (r *remote) show(value any, text func(io.Writer)) error {
 	if r.json {
 		return printJSON(r.out, value)
 	}
-	tw := tabwriter.NewWriter(r.out, 0, 0, 2, ' ', 0)
-	text(tw)
-	return tw.Flush()
+	var plain strings.Builder
+	text(&plain)
+	var table bytes.Buffer
+	tw := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)
+	_, _ = io.WriteString(tw, printable(plain.String(), false)) // a buffer takes all
+	_ = tw.Flush()
+	_, err := table.WriteTo(r.out)
+	return err
 }
 
 // say is show for a result that is one sentence to people.
@@ -57,8 +64,22 @@ func showAs[T any](r *remote, value T, text func(io.Writer, T)) error {
 }
 
 func printJSON(w io.Writer, v any) error {
-	enc := json.NewEncoder(w)
-	enc.SetEscapeHTML(false)
-	enc.SetIndent("", "  ")
-	return enc.Encode(v)
+	b, err := encodeJSON(v, "  ", interactive(w))
+	if err == nil {
+		_, err = w.Write(b)
+	}
+	return err
+}
+
+// encodeJSON encodes a value and a newline. JSON allows C1 controls and bidirectional overrides in
+// strings: they are escaped for a terminal, which keeps the value, and left alone for programs.
+func encodeJSON(v any, indent string, terminal bool) ([]byte, error) {
+	var b bytes.Buffer
+	enc := json.NewEncoder(&b)
+	enc.SetEscapeHTML(false) // it would rewrite payloads
+	enc.SetIndent("", indent)
+	if err := enc.Encode(v); err != nil || !terminal {
+		return b.Bytes(), err
+	}
+	return []byte(printable(b.String(), false)), nil
 }

@@ -20,7 +20,7 @@ func attachRemote(ctx context.Context, r *remote, cl *client.Client, parent, chi
 		return err
 	}
 	for _, text := range got.Warnings {
-		fmt.Fprintln(r.err, "warning:", text)
+		fmt.Fprintln(r.err, "warning:", printable(text, true))
 	}
 	verb := "copies"
 	if got.DryRun {

@@ -1,0 +1,93 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/narad-mq/narad/client"
+)
+
+// Pace of the commands that run until they are interrupted.
+const (
+	retryDelayFirst = 50 * time.Millisecond // after a failed request, doubling
+	retryDelayMax   = 5 * time.Second       // longest pause between tries
+	recreateWait    = 30 * time.Second      // for a deleted topic to be created again
+)
+
+// retrier decides which failures such a command waits out, and reports them on standard error.
+type retrier struct {
+	notes io.Writer
+	what  string // what the command does, to begin a note with
+
+	worked       bool          // some request has succeeded, so the address and the topic are right
+	delay        time.Duration // of the last pause; 0 = the last request succeeded
+	missingSince time.Time     // zero = the topic is not known to be missing
+}
+
+// failed pauses before the next try. It returns an error if there is to be none, and nil if ctx ended.
+func (r *retrier) failed(ctx context.Context, err error) error {
+	switch {
+	case ctx.Err() != nil:
+		return nil
+	case topicMissing(err) && r.worked:
+		if r.missingSince.IsZero() {
+			r.missingSince = time.Now()
+			note(r.notes, "%s: the topic was deleted; waiting %v for it to be created again", r.what, recreateWait)
+		}
+		if time.Since(r.missingSince) >= recreateWait {
+			return fmt.Errorf("%s: %w", r.what, err)
+		}
+	case !mayPass(err), !r.worked && misconfigured(err):
+		return fmt.Errorf("%s: %w", r.what, err)
+	default:
+		note(r.notes, "%s: %v; trying again", r.what, errorText(err))
+	}
+	r.delay = min(max(2*r.delay, retryDelayFirst), retryDelayMax)
+	pause(ctx, r.delay)
+	return nil
+}
+
+func (r *retrier) succeeded() {
+	if r.delay > 0 {
+		note(r.notes, "%s: working again", r.what)
+	}
+	r.worked, r.delay, r.missingSince = true, 0, time.Time{}
+}
+
+// mayPass reports whether the same request may succeed later.
+func mayPass(err error) bool {
+	return client.Retryable(err) || errors.Is(err, client.ErrTopicChanged)
+}
+
+func topicMissing(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && e.Code == "topic_not_found"
+}
+
+// misconfigured reports whether a node could not be reached because of the command's TLS settings.
+func misconfigured(err error) bool {
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	return untrusted || errors.Is(err, http.ErrSchemeMismatch)
+}
+
+// note reports something that does not end the command.
+func note(w io.Writer, format string, args ...any) {
+	fmt.Fprintf(w, "narad: %s\n", printable(fmt.Sprintf(format, args...), true))
+}
+
+// pause waits d; false means the context ended first.
+func pause(ctx context.Context, d time.Duration) bool {
+	t := time.NewTimer(d)
+	defer t.Stop()
+	select {
+	case <-t.C:
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

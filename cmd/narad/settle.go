@@ -1,0 +1,64 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/narad-mq/narad/client"
+)
+
+// settlement is Ack, Nack or Extend of the client.
+type settlement func(cl *client.Client, ctx context.Context, topic, handle string) error
+
+func ackCommand(r *remote) *cobra.Command {
+	var extend, nack bool
+	c := settleCommand(r, "ack", "Acknowledge messages: they are not delivered again", (*client.Client).Ack)
+	ack := c.RunE
+	c.RunE = func(cmd *cobra.Command, args []string) error {
+		switch {
+		case extend && nack:
+			return usageError{errors.New("--extend and --nack exclude each other")}
+		case extend:
+			return extendCommand(r).RunE(cmd, args)
+		case nack:
+			return nackCommand(r).RunE(cmd, args)
+		}
+		return ack(cmd, args)
+	}
+	c.Flags().BoolVar(&extend, "extend", false, "do not ack; the same as 'narad extend'")
+	c.Flags().BoolVar(&nack, "nack", false, "do not ack; the same as 'narad nack'")
+	return c
+}
+
+func nackCommand(r *remote) *cobra.Command {
+	return settleCommand(r, "nack", "Give leased messages back: they are delivered again", (*client.Client).Nack)
+}
+
+func extendCommand(r *remote) *cobra.Command {
+	return settleCommand(r, "extend", "Restart leases with the topic's full visibility timeout", (*client.Client).Extend)
+}
+
+// settleCommand is a verb that settles each handle, and fails with those that it could not.
+func settleCommand(r *remote, verb, short string, settle settlement) *cobra.Command {
+	return &cobra.Command{
+		Use: verb + " <topic> <handle>...", Short: short,
+		Example: fmt.Sprintf("  narad %s orders 2:1187:5530917400218863\n  narad %[1]s orders \"$first\" \"$second\"", verb),
+		Args:    cobra.MinimumNArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			cl, err := r.open()
+			if err != nil {
+				return err
+			}
+			var failed []error
+			for _, h := range args[1:] {
+				if err := settle(cl, cmd.Context(), args[0], h); err != nil {
+					failed = append(failed, fmt.Errorf("%s: %w", h, err))
+				}
+			}
+			return errors.Join(failed...)
+		},
+	}
+}

@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -43,7 +44,7 @@ func (e *MessageError) Unwrap() error { return e.Err }
 //
 // Refusals, nothing stored: model.ErrTopicNotFound, ErrDelayedChild, ErrInvalid
 // (`partition out of range`, a payload the topic's schema refuses), ErrTooLarge,
-// ErrSchemaBusy, ErrDiskReserve, ErrNodeDraining, ErrUnavailable, and the context's
+// ErrSchemaBusy, ErrDiskReserve, ErrOverloaded, ErrNodeDraining, ErrUnavailable, and the context's
 // error while the message was not staged. model.ErrWALFailed leaves the outcome
 // open: the record may be delivered after a restart.
 func (in *Ingress) Accept(ctx context.Context, topic string, m Message) error {
@@ -66,6 +67,11 @@ func (in *Ingress) Accept(ctx context.Context, topic string, m Message) error {
 			return err
 		}
 	}
+	t, err := in.admit(ctx, view, amount{1, int64(r.Size())}, false)
+	if err != nil {
+		return err
+	}
+	defer in.admission.release(t)
 	return in.log.Append(ctx, r)
 }
 
@@ -87,11 +93,48 @@ func (in *Ingress) AcceptMany(ctx context.Context, topic string, ms []Message) e
 	if err != nil {
 		return err
 	}
-	entries := make([]wal.Entry, len(ms))
-	for i := range records {
-		entries[i] = &records[i]
+	t, err := in.admit(ctx, view, amountOf(records), false)
+	if err != nil {
+		return err
 	}
-	return in.log.AppendMany(ctx, entries)
+	defer in.admission.release(t)
+	return in.log.AppendMany(ctx, byPartition(records, view.Partitions))
+}
+
+// byPartition returns the records grouped by partition, each group in its original order. If
+// they have to wait in the WAL, the dispatcher then remembers one run per partition instead of
+// one per record.
+func byPartition(records []record, partitions int) []wal.Entry {
+	next := make([]int, partitions+1) // where each partition's next record goes
+	for i := range records {
+		next[records[i].partition+1]++
+	}
+	for p := range partitions {
+		next[p+1] += next[p]
+	}
+	entries := make([]wal.Entry, len(records))
+	for i := range records {
+		p := records[i].partition
+		entries[next[p]] = &records[i]
+		next[p]++
+	}
+	return entries
+}
+
+func amountOf(records []record) (n amount) {
+	for i := range records {
+		n.add(amount{1, int64(records[i].Size())})
+	}
+	return n
+}
+
+// admit waits for the topic's turn to store n more, and reports a produce that is rejected.
+func (in *Ingress) admit(ctx context.Context, view *model.TopicView, n amount, commits bool) (*ticket, error) {
+	t, err := in.admission.admit(ctx, identity{view.Name, view.ID}, n, commits)
+	if errors.Is(err, model.ErrOverloaded) {
+		in.metrics.rejections.WithLabelValues(view.Name, rejectOverloaded).Inc()
+	}
+	return t, err
 }
 
 // records makes the records of a batch, if none of its messages is refused.

@@ -210,6 +210,11 @@ func (in *Ingress) commit(ctx context.Context, view *model.TopicView, ms []Messa
 	if err != nil {
 		return nil, err
 	}
+	t, err := in.admit(ctx, view, amountOf(records), true)
+	if err != nil {
+		return nil, err
+	}
+	defer in.admission.release(t)
 	began := in.clock.Now()
 	defer func() { in.metrics.committed.Observe(in.clock.Now().Sub(began).Seconds()) }()
 	places := make([]Place, len(ms))

@@ -162,7 +162,7 @@ func TestConfirmationsAreBounded(t *testing.T) {
 // sees every seq exactly once and is told what to read from the file.
 func TestHandoverAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		h := newHandover()
+		h := newHandover(handoverBytesMax)
 		h.start(1)
 		end, frontier, fromFile := uint64(1), uint64(1), uint64(0)
 		consume := func(limit int) {
@@ -220,7 +220,7 @@ var someEntries = func() []wal.Entry {
 }()
 
 func TestHandoverBytesBound(t *testing.T) {
-	h := newHandover()
+	h := newHandover(handoverBytesMax)
 	h.start(1)
 	big := &record{topic: "t"}
 	big.Payload = make([]byte, 1<<20)

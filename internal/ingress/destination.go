@@ -127,3 +127,13 @@ type flight struct {
 	budget   time.Duration
 	hung     bool
 }
+
+// fresh returns how many records of a commit count in load.records.
+func (f *flight) fresh() (n int) {
+	for i := range f.items {
+		if !f.items[i].rec.reread {
+			n++
+		}
+	}
+	return n
+}

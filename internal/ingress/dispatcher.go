@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/clock"
+	"github.com/narad-mq/narad/internal/memory"
 	"github.com/narad-mq/narad/internal/metastore"
 	"github.com/narad-mq/narad/internal/wal"
 )
@@ -23,6 +24,9 @@ type dispatcher struct {
 	handOn    func(ctx context.Context, records [][]byte) error
 	sched     *scheduler
 	fresh     *handover
+	admission *admission
+	memory    *memory.Pool
+	reported  int64 // bytes that memory was told of
 	group     group // being placed, from memory
 
 	results chan result
@@ -48,11 +52,11 @@ type answer struct {
 // resultsBuffer lets flights end without waiting for the loop.
 const resultsBuffer = 4 * slotsMax
 
-func newDispatcher(o Options, log *wal.Log, h *handover, sched *scheduler) *dispatcher {
+func newDispatcher(o Options, log *wal.Log, h *handover, sched *scheduler, adm *admission) *dispatcher {
 	ctx, cancel := context.WithCancel(context.Background())
 	return &dispatcher{
 		log: log, clock: o.Clock, logger: o.Logger, confirmer: o.Confirmer, handOn: o.HandOn,
-		sched: sched, fresh: h,
+		sched: sched, fresh: h, admission: adm, memory: o.Memory,
 		results: make(chan result, resultsBuffer), answers: make(chan answer, confirmsMax),
 		stop: make(chan struct{}), done: make(chan struct{}), ctx: ctx, cancel: cancel,
 	}
@@ -62,6 +66,7 @@ func newDispatcher(o Options, log *wal.Log, h *handover, sched *scheduler) *disp
 // store the checkpoint, sleep until something happens.
 func (d *dispatcher) run() {
 	defer close(d.done)
+	defer d.account(0)
 	timer := d.clock.NewTimer(0)
 	defer timer.Stop()
 	for more := true; more || d.sleep(timer); {
@@ -72,6 +77,7 @@ func (d *dispatcher) run() {
 		default:
 		}
 		now := d.clock.Now()
+		d.sched.load.throttled = d.admission.throttled() > 0
 		d.collect(now)
 		d.sched.tick(now)
 		more = d.feed(now)
@@ -137,7 +143,7 @@ func (d *dispatcher) feed(now time.Time) (more bool) {
 		}
 		g, file := d.fresh.take(seq)
 		if d.group = g; len(g.entries) == 0 {
-			if file > seq {
+			if file > seq && s.roomAhead() {
 				d.start(s.readOn(file, now))
 			}
 			return false
@@ -200,10 +206,26 @@ func (d *dispatcher) settle(now time.Time) {
 		s.report.warn("produce dispatcher: storing the checkpoint", "", "checkpoint", s.track.base, "err", err)
 	}
 	s.look(now)
+	if s.load.throttled {
+		s.report.warn("slowing producers down: messages arrive faster than their partitions can store them", "")
+	}
+	d.admission.advance(&s.progress, s.track.base, s.track.frontier < s.ownFrom)
+	d.account(s.load.bytes + s.load.reread + d.fresh.held() + int64(s.survey.runs)*runBytes)
 	d.oldestAt.Store(s.survey.oldest)
 	unread := uint64(0)
 	for _, it := range s.unread {
 		unread += it.n
 	}
 	d.unread.Store(int64(unread))
+}
+
+// account tells the memory pool what the dispatcher holds. The dispatcher never waits for the
+// pool: its bounds are derived from the pool's size.
+func (d *dispatcher) account(bytes int64) {
+	if bytes > d.reported {
+		d.memory.Force(bytes - d.reported)
+	} else {
+		d.memory.Release(d.reported - bytes)
+	}
+	d.reported = bytes
 }

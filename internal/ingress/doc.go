@@ -16,6 +16,13 @@
 // commits; and the handover, a bounded queue that carries fresh records from the WAL's sync
 // to the loop without reading them back.
 //
+// # Back-pressure
+//
+// Producers may be only a small window ahead of the commits; beyond it they wait, and are
+// rejected after 5 s (admission). So while partitions are healthy, records go from memory to their
+// partitions and the WAL is never read. The dispatcher's other bounds come from the node's memory
+// budget (newBounds).
+//
 // # Topics with copies
 //
 // Their messages are answered after the commit, so they need no WAL while all is well: producers

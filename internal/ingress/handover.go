@@ -14,7 +14,8 @@ import (
 // not start at next is dropped, so one dropped group drops all later ones until
 // the dispatcher has caught up from the file and attaches again.
 type handover struct {
-	wake chan struct{} // one token: something became durable
+	wake     chan struct{} // one token: something became durable
+	bytesMax int64
 
 	mu      sync.Mutex // guards everything below; held for a few stores
 	groups  []group
@@ -31,7 +32,16 @@ type group struct {
 	entries []wal.Entry
 }
 
-func newHandover() *handover { return &handover{wake: make(chan struct{}, 1)} }
+func newHandover(bytesMax int64) *handover {
+	return &handover{wake: make(chan struct{}, 1), bytesMax: bytesMax}
+}
+
+// held returns the bytes that the handover holds.
+func (h *handover) held() int64 {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.bytes
+}
 
 // start says where the WAL's durable part ends before anything fresh arrives;
 // everything below next is in the file.
@@ -46,7 +56,7 @@ func (h *handover) push(first uint64, entries []wal.Entry) {
 	bytes := sizeOf(entries)
 	h.mu.Lock()
 	h.end = first + uint64(len(entries))
-	fits := h.records+len(entries) <= handoverRecordsMax && h.bytes+bytes <= handoverBytesMax
+	fits := h.records+len(entries) <= handoverRecordsMax && h.bytes+bytes <= h.bytesMax
 	if first == h.next && fits && !h.closed {
 		h.groups = append(h.groups, group{first, entries})
 		h.records += len(entries)

@@ -118,7 +118,8 @@ func (s *scheduler) hang(f *flight, now time.Time) {
 	f.owner.hung++
 	f.owner.inFlight--
 	s.load.slots--
-	s.load.records -= len(f.items)
+	s.load.records -= f.fresh()
+	s.progress.exempt(f.from)
 	if f.from.away == f {
 		f.from.away = nil
 	}

@@ -95,19 +95,20 @@ type Options struct {
 // Ingress accepts messages on this node and dispatches them to their owners.
 // All methods are safe for concurrent use.
 type Ingress struct {
-	clock    clock.Clock
-	dir      Directory
-	schemas  Schemas
-	leaves   func() bool // see Options.Draining
-	caughtUp func() bool // see Options
-	log      *wal.Log
-	metrics  *metrics
-	turns    *rotations
-	waits    *waits
-	disp     *dispatcher
-	numbers  *numbers
-	where    Placement
-	direct   *direct
+	clock     clock.Clock
+	dir       Directory
+	schemas   Schemas
+	leaves    func() bool // see Options.Draining
+	caughtUp  func() bool // see Options
+	log       *wal.Log
+	metrics   *metrics
+	turns     *rotations
+	waits     *waits
+	disp      *dispatcher
+	numbers   *numbers
+	where     Placement
+	direct    *direct
+	admission *admission
 
 	accepting atomic.Int64 // messages and batches that are being accepted
 
@@ -117,12 +118,14 @@ type Ingress struct {
 
 // Open recovers the WAL and starts to dispatch what it holds.
 func Open(o Options) (*Ingress, error) {
-	h, waits := newHandover(), newWaits()
+	bounds := newBounds(o.Memory.Size())
+	h, waits, adm := newHandover(bounds.handoverBytes), newWaits(), newAdmission(o.Clock, bounds.admitBytes)
 	log, err := wal.Open(wal.Options{
 		FS: o.FS, Dir: o.Dir, Clock: o.Clock, Logger: o.Logger, Registry: o.Registry,
 		SegmentBytes: o.SegmentBytes, Growing: o.Growing, ReserveBytes: o.ReserveBytes,
 		OnDurable: func(first uint64, entries []wal.Entry) {
 			waits.stored(first, entries) // before anything can be committed
+			adm.stored(first, entries)
 			h.push(first, entries)
 		},
 	})
@@ -130,17 +133,18 @@ func Open(o Options) (*Ingress, error) {
 		return nil, fmt.Errorf("open ingress: %w", err)
 	}
 	h.start(log.Next())
+	adm.start(log.Checkpoint(), log.Next())
 	in := &Ingress{
 		clock: o.Clock, dir: o.Directory, schemas: o.Schemas, leaves: o.Draining, caughtUp: o.CaughtUp, log: log,
-		metrics: newMetrics(), turns: newRotations(), waits: waits, numbers: newNumbers(), where: o.Placement,
+		metrics: newMetrics(), turns: newRotations(), waits: waits, numbers: newNumbers(), where: o.Placement, admission: adm,
 	}
 	in.direct = newDirect(in)
 	sched := newScheduler(o.Directory, o.Placement, o.Node, log.Checkpoint(), newReporter(in.metrics, o.Logger, o.Clock), waits)
-	sched.origin, sched.leaves = in.numbers.origin, o.Draining
+	sched.origin, sched.leaves, sched.bounds, sched.ownFrom = in.numbers.origin, o.Draining, bounds, log.Next()
 	if o.SegmentBytes > 0 {
 		sched.moving.every = o.SegmentBytes
 	}
-	in.disp = newDispatcher(o, log, h, sched)
+	in.disp = newDispatcher(o, log, h, sched, adm)
 	unregister, err := telemetry.RegisterAll(o.Registry, in.collectors()...)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open ingress: %w", err), log.Close())
@@ -190,6 +194,7 @@ func (in *Ingress) Drain(limit time.Duration) {
 func (in *Ingress) StopDispatch() {
 	in.stopOnce.Do(func() {
 		in.direct.close()
+		in.admission.stop()
 		close(in.disp.stop)
 	})
 	<-in.disp.done

@@ -12,6 +12,7 @@ import (
 // launch returns the next flight to start, nil when none is due or no slot free.
 func (s *scheduler) launch(now time.Time) *flight {
 	for s.load.slots < slotsMax {
+		s.owners[0].paused = s.load.reread > s.bounds.rereadBytes && s.load.slots > 0
 		// First, or a record that goes from one failing partition to the next would never be found waiting.
 		if s.leaving() && !now.Before(s.moving.yields) {
 			if f := s.move(now); f != nil {
@@ -65,14 +66,15 @@ func (s *scheduler) begin(d *destination, now time.Time) *flight {
 	return nil
 }
 
-// read gets records of d back from the WAL. While memory is full it is one.
+// read gets records of d back from the WAL. While their memory is full it waits for the commits
+// under way. If only hung commits hold that memory, it reads one record at a time.
 func (s *scheduler) read(d *destination, limit uint64, now time.Time) *flight {
 	o := s.owners[0]
 	if o.full() {
 		o.ready.set(d, now)
 		return nil
 	}
-	if !s.room() || s.load.bytes > heldBytesMax {
+	if s.load.reread > s.bounds.rereadBytes {
 		limit = 1
 	}
 	return &flight{from: d, owner: o, buffers: buffers{items: d.queue.popRecords(min(limit, readRecords))}}
@@ -205,7 +207,7 @@ func (s *scheduler) landed(r *result, now time.Time) {
 	f.at.landed(o, f.launched, now)
 	f.owner.failing = o == failed
 	if o == committed {
-		f.owner.measured(r.ended.Sub(f.launched), f.urgent, now)
+		f.owner.measured(r.ended.Sub(f.launched), f.urgent || s.load.throttled || d.queue.runs > 0 || len(f.items) >= queueMin, now)
 		s.waits.committed(f.items, f.at.partition, r.offset)
 		for _, it := range f.items {
 			s.done(it)
@@ -238,7 +240,7 @@ func (s *scheduler) forget(f *flight) {
 	if f.hung {
 		f.at.hung--
 		f.owner.hung--
-		s.load.records += len(f.items)
+		s.load.records += f.fresh()
 	} else {
 		s.load.slots--
 		f.owner.inFlight--

@@ -9,12 +9,21 @@ const (
 	windowMax            = 65536
 	queueMin             = 4096 // least per-destination queue cap, in records
 
+	// The bounds up to handoverBytesMax are lower where memory is short: see newBounds.
+
 	heldBytesMax = 256 << 20 // of records in memory; past it the WAL alone has what comes
 
 	// runsMax bounds the dispatcher's memory of records that wait in the WAL only: an
-	// item for each run of a destination's. From half of it on they are put together by
+	// item for each run of a destination's. From half of it on, short runs are joined by
 	// appending them again; at the bound nothing more is taken on.
 	runsMax = 4 << 20
+
+	rereadBytesMax = 64 << 20 // of records that were read back from the WAL for their partitions
+
+	// The window of admission: what producers may be ahead of the commits.
+	admitBytesMax   = 16 << 20
+	admitRecords    = 16384
+	shareDivisorMax = 16 // a topic whose commits are slow gets as little as this part of its share
 
 	handoverRecordsMax = 65536
 	handoverBytesMax   = 64 << 20
@@ -31,8 +40,12 @@ const (
 	freeRecords = 8192    // the memory of a larger batch is not kept
 	takeChunk   = 1024    // records taken on before results are looked at again
 	readRecords = 4096    // records read from the WAL at once
-	readBytes   = 8 << 20 // or so many bytes, and one record more
+	readBytes   = 4 << 20 // or so many bytes, and one record more
 	failuresMax = 4       // places in a row that are tried in vain, before the rest waits as well
+
+	// A run of so many records or bytes is long: it is not appended again just to save memory.
+	longRunRecords = 1024
+	longRunBytes   = 1 << 20
 
 	// moveEvery is how many bytes are accepted, besides twice what waits, before what
 	// waits is appended to the WAL again, if segments have their usual size; else it is
@@ -62,7 +75,34 @@ const (
 	drainPoll        = 5 * time.Millisecond // how often Drain looks whether anything is left
 	stopMoveBudget   = 5 * time.Second      // to append again what is left at a stop
 	commitWaitMax    = 5 * time.Second      // of a producer for its commit, once the message is in the WAL
+	admitWaitMax     = 5 * time.Second      // of a producer for admission; then it is rejected
+	admitHoldMax     = 2 * time.Second      // for which a produce that waits for its commit counts against other topics
 )
+
+// bounds are the limits that depend on the node's memory budget.
+type bounds struct {
+	handoverBytes int64
+	heldBytes     int64
+	rereadBytes   int64
+	admitBytes    int64
+	runs          int
+}
+
+// runBytes is the memory of one run, in a queue that has just doubled.
+const runBytes = 2 * 48
+
+// newBounds gives a quarter of the dispatcher's memory each to the handover, to fresh records,
+// to records read back from the WAL, and to runs. The window of admission fits into the first.
+func newBounds(memory int64) bounds {
+	quarter := memory / 4
+	return bounds{
+		handoverBytes: min(quarter, handoverBytesMax),
+		heldBytes:     min(quarter, heldBytesMax),
+		rereadBytes:   min(quarter, rereadBytesMax),
+		admitBytes:    min(quarter, admitBytesMax),
+		runs:          int(min(quarter/runBytes, runsMax)),
+	}
+}
 
 // window is how many records the dispatcher works on at once.
 func window(destinations int) int {

@@ -21,6 +21,7 @@ type metrics struct {
 const (
 	rejectDelayedChild = "delayed_child"
 	rejectRemoteChild  = "remote_child"
+	rejectOverloaded   = "overloaded"
 	rejectSchema       = "schema"
 )
 
@@ -62,6 +63,8 @@ func (in *Ingress) collectors() []prometheus.Collector {
 		gauge("narad_ingress_dispatch_backlog_records", "Durable next sequence minus stored checkpoint: what a restart would replay.",
 			func() float64 { return float64(in.Backlog()) }),
 		gauge("narad_ingress_dispatch_oldest_age_seconds", "Age of the oldest accepted record that is not done, 0 when there is none.", in.oldestAge),
+		gauge("narad_ingress_throttled_produces", "Produce requests that wait because their topic's messages arrive faster than they are committed.",
+			func() float64 { return float64(in.admission.throttled()) }),
 		gauge("narad_ingress_unreadable_records", "Accepted records that cannot be read from the ingress WAL; they are kept and tried again.",
 			func() float64 { return float64(in.disp.unread.Load()) }),
 	}

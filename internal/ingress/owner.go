@@ -32,6 +32,7 @@ type owner struct {
 	restUntil time.Time     // local only: no commit leaves before
 	inFlight  int           // commits to it, hung ones not
 	hung      int           // commits to it that hang
+	paused    bool          // the WAL only: the memory for what is read back is full
 	failing   bool          // the last commit that ended failed
 	ready     dueHeap       // destinations that wait for their turn
 	all       *[]*owner     // this one among them
@@ -48,6 +49,8 @@ func (o *owner) full() bool {
 	switch {
 	case o.local:
 		return false // what holds it up holds up accepting too
+	case o.paused:
+		return true
 	case o.node == walNode:
 		limit = readsMax
 	case o.troubled():
@@ -68,8 +71,8 @@ func (o *owner) full() bool {
 // clogged reports whether what waits for its turn may wait for long.
 func (o *owner) clogged() bool { return o.troubled() && o.full() }
 
-// measured notes a commit that took d and ended now. After an urgent one the others do not
-// have to rest, or a series of them would hold them up for ever.
+// measured notes a commit that took d and ended now. After an urgent one there is no rest:
+// a producer waits for it, or the dispatcher is behind.
 func (o *owner) measured(d time.Duration, urgent bool, now time.Time) {
 	d = max(d, 1)
 	if o.latency == 0 {

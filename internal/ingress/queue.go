@@ -19,6 +19,7 @@ type queue struct {
 	items []item
 	head  int   // of items: the first that is queued
 	bytes int64 // of all that are queued
+	runs  int   // items that are in the WAL only
 }
 
 func (q *queue) len() int     { return len(q.items) - q.head }
@@ -40,6 +41,26 @@ func (q *queue) push(it item) {
 		q.items, q.head = q.items[:n], 0
 	}
 	q.items = append(q.items, it)
+	if it.rec == nil {
+		q.runs++
+	}
+}
+
+// long reports whether a run is too long to be worth joining with others.
+func (it *item) long() bool { return it.n >= longRunRecords || it.bytes >= longRunBytes }
+
+// shortFirst moves the short runs to the front, in their order.
+func (q *queue) shortFirst() {
+	var long []item
+	short := q.items[q.head:q.head]
+	for _, it := range q.items[q.head:] {
+		if it.long() {
+			long = append(long, it)
+		} else {
+			short = append(short, it)
+		}
+	}
+	copy(q.items[q.head+len(short):], long)
 }
 
 // pop takes the first item, or as much of its run as limit allows.
@@ -57,8 +78,13 @@ func (q *queue) pop(limit uint64) item {
 	}
 	q.bytes -= it.bytes
 	*first = item{}
+	if it.rec == nil {
+		q.runs--
+	}
 	if q.head++; q.head == len(q.items) {
-		q.items, q.head = q.items[:0], 0
+		if q.items, q.head = q.items[:0], 0; cap(q.items) > freeRecords {
+			q.items = nil
+		}
 	}
 	return it
 }
@@ -76,7 +102,9 @@ func (q *queue) popRecords(limit uint64) (its []item) {
 // unshift puts items back before the first.
 func (q *queue) unshift(its []item) {
 	for i := range its {
-		q.bytes += its[i].bytes
+		if q.bytes += its[i].bytes; its[i].rec == nil {
+			q.runs++
+		}
 	}
 	if len(its) > q.head {
 		q.items, q.head = slices.Concat(its, q.items[q.head:]), 0

@@ -124,6 +124,7 @@ func moveToEnd(log *wal.Log, waits *waits, items []item) error {
 	for _, it := range items {
 		if it.rec != nil {
 			c := *it.rec // its bytes are shared, and the log hands it back as a new one
+			c.reread = false
 			copies = append(copies, waits.copied(it.seq, &c))
 		}
 	}

@@ -20,7 +20,8 @@ type moving struct {
 	doubted int64     // accept time of the newest record whose append failed, and may have left a copy; Unix ms
 	yields  time.Time // until when commits go first, since a hand-on failed: a partition may take its records
 	taken   int64     // bytes taken from the WAL since the last time
-	runs    int       // as many waited in the WAL after the last time
+	runs    int       // the fewest that waited in the WAL since the last time
+	joining bool      // only short runs are appended again, to save memory
 }
 
 // missed has records of a failed flight follow those that were appended again while it was under way.
@@ -28,7 +29,7 @@ type moving struct {
 func (s *scheduler) missed(f *flight) {
 	m := &s.moving
 	if s.leaving() { // no survey finds a record that is on such a flight whenever it looks
-		m.until = s.track.frontier
+		m.until, m.joining = s.track.frontier, false
 	}
 	if f.items[0].seq < m.until && !slices.Contains(m.left, f.from) {
 		m.left = append(m.left, f.from)
@@ -43,14 +44,14 @@ func (d *destination) waits() bool { return d.stuck || !d.well() }
 type survey struct {
 	at           time.Time // of the next one
 	oldest       int64     // accept time of the oldest record not done, Unix ms; 0 = none
-	runs         int       // items queued
+	runs         int       // queued, of records in the WAL only
 	destinations int
 }
 
 // look takes a survey, if it is time for one.
 func (s *scheduler) look(now time.Time) {
 	if s.track.open == 0 {
-		s.survey.oldest = 0
+		s.survey.oldest, s.survey.runs = 0, 0
 	}
 	if now.Before(s.survey.at) {
 		return
@@ -65,8 +66,8 @@ func (s *scheduler) look(now time.Time) {
 	for name, t := range s.topics {
 		idle := true
 		for _, d := range t.destinations {
-			if n := d.queue.len(); n > 0 {
-				v.runs += n
+			if d.queue.len() > 0 {
+				v.runs += d.queue.runs
 				waits += d.queue.bytes
 				older(d.queue.first().at)
 				if d.waits() {
@@ -87,8 +88,16 @@ func (s *scheduler) look(now time.Time) {
 	}
 	s.survey = v
 	m := &s.moving
-	if len(m.left) == 0 && len(stuck) > 0 && (s.leaving() || m.taken > m.every+2*waits || v.runs > runsMax/2 && v.runs > 2*m.runs) {
-		m.until, m.left, m.taken, m.runs = s.track.frontier, stuck, 0, v.runs
+	m.runs = min(m.runs, v.runs)
+	switch {
+	case len(m.left) > 0 || len(stuck) == 0:
+	case s.leaving() || m.taken > m.every+2*waits:
+		m.until, m.left, m.taken, m.runs, m.joining = s.track.frontier, stuck, 0, v.runs, false
+	case v.runs >= s.bounds.runs || v.runs > s.bounds.runs/2 && v.runs > m.runs+s.bounds.runs/4:
+		m.until, m.left, m.runs, m.joining = s.track.frontier, stuck, v.runs, true
+		for _, d := range stuck {
+			d.queue.shortFirst()
+		}
 	}
 }
 
@@ -106,7 +115,7 @@ func (s *scheduler) move(now time.Time) *flight {
 	f, records, bytes := &flight{owner: o, move: true, handOn: s.leaving()}, uint64(0), int64(0)
 	for len(m.left) > 0 && records < readRecords && bytes < readBytes {
 		d := m.left[len(m.left)-1]
-		if !d.waits() || d.queue.len() == 0 || d.queue.first().seq >= m.until {
+		if !d.waits() || d.queue.len() == 0 || d.queue.first().seq >= m.until || m.joining && d.queue.first().long() {
 			m.left = m.left[:len(m.left)-1]
 			continue
 		}
@@ -124,7 +133,7 @@ func (s *scheduler) move(now time.Time) *flight {
 
 // lost notes records that could not be read. Next time the last of them come first.
 func (s *scheduler) lost(it item, now time.Time) {
-	s.retryAt = now.Add(unreadableRetry)
+	s.retryAt, s.progress.exemptAll = now.Add(unreadableRetry), true
 	s.unread = append([]item{it}, s.unread...)
 }
 
@@ -179,6 +188,7 @@ func (s *scheduler) turned(r *result, now time.Time) {
 			s.lost(it, now)
 			continue
 		}
+		it.rec.reread = true
 		s.addMemory(it.rec)
 		back = append(back, it)
 	}
@@ -228,7 +238,10 @@ func (s *scheduler) mixed(r *result, now time.Time) {
 			}
 			s.lost(it, now)
 		case ahead:
-			s.enqueue(s.track.take(), it.rec, now)
+			if it.seq < s.ownFrom {
+				s.progress.of(it.rec.identity()).recovered.add(amount{1, it.bytes})
+			}
+			s.place(s.track.take(), it.rec, true, now)
 		case moved:
 			s.addMemory(it.rec)
 			s.done(it)

@@ -22,6 +22,7 @@ type record struct {
 	partition int32
 	urgent    bool // a producer waits for its commit; not known of one that was read from the WAL
 	tried     bool // a commit of it failed, and may have stored it all the same
+	reread    bool // it was read back from the WAL for its partition, and counts against that bound
 }
 
 // Size returns the exact number of bytes AppendTo appends.

@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"math"
 	"slices"
 	"time"
 )
@@ -10,35 +11,40 @@ import (
 // dispatcher feeds it records, results and the time, and asks what to do next.
 // One goroutine owns it, so it has no locks.
 type scheduler struct {
-	dir     Directory
-	where   Placement
-	node    string      // this node
-	origin  uint64      // of the records that this process accepted
-	leaves  func() bool // see Options.Draining
-	topics  map[string]*topicState
-	owners  []*owner // members commits went to, and the WAL's own files first
-	waiting dueHeap  // destinations for which something is tried at a time
-	track   *tracker
-	confirm *confirmations
-	report  *reporter
-	waits   *waits
-	load    load
-	moving  moving
-	survey  survey
-	rest    []item    // records of any destinations that a turn at the WAL had no room for
-	unread  []item    // records that could not be read from the WAL
-	retryAt time.Time // when they are tried again
+	dir      Directory
+	where    Placement
+	node     string      // this node
+	origin   uint64      // of the records that this process accepted
+	leaves   func() bool // see Options.Draining
+	topics   map[string]*topicState
+	owners   []*owner // members commits went to, and the WAL's own files first
+	waiting  dueHeap  // destinations for which something is tried at a time
+	track    *tracker
+	confirm  *confirmations
+	report   *reporter
+	waits    *waits
+	bounds   bounds
+	progress progress // since the dispatcher last told the admission
+	ownFrom  uint64   // first seq that this process accepted
+	load     load
+	moving   moving
+	survey   survey
+	rest     []item    // records of any destinations that a turn at the WAL had no room for
+	unread   []item    // records that could not be read from the WAL
+	retryAt  time.Time // when they are tried again
 }
 
 // load is what the dispatcher has in its hands.
 type load struct {
-	records int       // in memory, hung commits aside
-	bytes   int64     // in memory, hung commits included
-	slots   int       // flights, hung ones not
-	flights []*flight // under way, hung ones included
-	next    time.Time // earliest time a flight turns hung; zero = none
-	free    []buffers // of flights that landed, to be used again
-	ahead   bool      // the records at the frontier are being read
+	records   int       // in memory, hung commits aside
+	bytes     int64     // in memory, hung commits included
+	reread    int64     // bytes of records read back for their partitions; records and bytes leave them out
+	throttled bool      // producers wait for admission
+	slots     int       // flights, hung ones not
+	flights   []*flight // under way, hung ones included
+	next      time.Time // earliest time a flight turns hung; zero = none
+	free      []buffers // of flights that landed, to be used again
+	ahead     bool      // the records at the frontier are being read
 }
 
 func newScheduler(dir Directory, where Placement, node string, first uint64, report *reporter, waits *waits) *scheduler {
@@ -46,7 +52,7 @@ func newScheduler(dir Directory, where Placement, node string, first uint64, rep
 		dir: dir, where: where, node: node, topics: map[string]*topicState{},
 		owners: []*owner{{node: walNode}},
 		track:  newTracker(first), confirm: newConfirmations(), report: report, waits: waits,
-		moving: moving{every: moveEvery},
+		moving: moving{every: moveEvery}, bounds: newBounds(math.MaxInt64),
 	}
 }
 
@@ -94,12 +100,20 @@ func (s *scheduler) ownerOf(node string) *owner {
 
 // room reports whether another record may be taken on.
 func (s *scheduler) room() bool {
-	return s.load.records < heldMax(s.survey.destinations) && s.survey.runs < runsMax
+	return s.load.records < heldMax(s.survey.destinations) && s.survey.runs < s.bounds.runs
 }
+
+// roomAhead reports whether more may be read at the frontier. Reading waits for the commits under
+// way to free memory: records that do not fit would have to be read a second time.
+func (s *scheduler) roomAhead() bool { return s.load.bytes <= s.bounds.heldBytes || s.load.slots == 0 }
 
 // enqueue queues a record for the partition it was accepted for. It stays in memory if it
 // may leave soon; else the WAL has it.
-func (s *scheduler) enqueue(seq uint64, rec *record, now time.Time) {
+func (s *scheduler) enqueue(seq uint64, rec *record, now time.Time) { s.place(seq, rec, false, now) }
+
+// place is enqueue. A record that was just read at the frontier stays in memory even if its
+// queue is full: then the next read waits instead.
+func (s *scheduler) place(seq uint64, rec *record, read bool, now time.Time) {
 	d := s.destination(s.topic(rec.topic), rec.partition)
 	it := item{seq: seq, n: 1, bytes: int64(rec.Size()), at: rec.AcceptedAt, tried: rec.tried}
 	s.moving.taken += it.bytes
@@ -107,13 +121,19 @@ func (s *scheduler) enqueue(seq uint64, rec *record, now time.Time) {
 	if d.owner != nil && !d.rerouting(now) && d.owner.clogged() {
 		s.shed(d)
 	}
-	if !d.stuck && n < queueCap(s.survey.destinations) && s.load.bytes <= heldBytesMax {
+	if d.stuck {
+		s.progress.of(rec.identity()).stuck.add(amount{1, it.bytes})
+	}
+	// Behind records that only the WAL has, it would hold its memory until they are all committed.
+	if !d.stuck && d.queue.runs == 0 && (read || n < queueCap(s.survey.destinations) && s.load.bytes <= s.bounds.heldBytes) {
 		it.rec = rec
 		s.addMemory(rec)
 	} else {
 		rec.release()
 	}
+	runs := d.queue.runs
 	d.queue.push(it)
+	s.survey.runs += d.queue.runs - runs // the next survey would be too late for the bound
 	if n == 0 {
 		d.queuedAt = now
 	}
@@ -124,11 +144,19 @@ func (s *scheduler) enqueue(seq uint64, rec *record, now time.Time) {
 }
 
 func (s *scheduler) addMemory(rec *record) {
+	if rec.reread {
+		s.load.reread += rec.memory()
+		return
+	}
 	s.load.records++
 	s.load.bytes += rec.memory()
 }
 
 func (s *scheduler) releaseMemory(rec *record) {
+	if rec.reread {
+		s.load.reread -= rec.memory()
+		return
+	}
 	s.load.records--
 	s.load.bytes -= rec.memory()
 }
@@ -137,6 +165,7 @@ func (s *scheduler) releaseMemory(rec *record) {
 // WAL again.
 func (s *scheduler) done(it item) {
 	s.track.done(it.seq)
+	s.progress.of(it.rec.identity()).done.add(amount{1, int64(it.rec.Size())})
 	s.leave(&it)
 }
 
@@ -155,6 +184,7 @@ func (s *scheduler) shed(d *destination) {
 		return
 	}
 	d.stuck = true
+	s.progress.exempt(d)
 	for _, it := range d.queue.popRecords(^uint64(0)) {
 		if it.rec != nil {
 			s.leave(&it)

@@ -46,6 +46,11 @@ func (in *Ingress) CommitStream(ctx context.Context, topic string, s Stream, ms 
 	if err != nil {
 		return err
 	}
+	t, err := in.admit(ctx, view, amountOf(records), true)
+	if err != nil {
+		return err
+	}
+	defer in.admission.release(t)
 	origin, to := model.StreamOrigin(s.Origin, view.Partitions), map[int32][]int{}
 	for i, at := range s.Positions {
 		r := &records[i]

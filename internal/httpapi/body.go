@@ -10,6 +10,8 @@ import (
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/narad-mq/narad/internal/model"
 )
 
 // A body of at most exactMax declared bytes is read into one buffer of exactly
@@ -89,8 +91,8 @@ func bodyError(r *http.Request, err error) error {
 	var ref *refusal
 	var timeout net.Error
 	switch {
-	case errors.As(err, &ref):
-		return ref
+	case errors.As(err, &ref), errors.Is(err, model.ErrOverloaded):
+		return err
 	case errors.As(err, &timeout) && timeout.Timeout(): // first: net/http ends Ctx then too
 		return errBodyTimeout
 	case r.Context().Err() != nil, errors.Is(err, io.ErrUnexpectedEOF):
@@ -99,7 +101,7 @@ func bodyError(r *http.Request, err error) error {
 	return errBodyUnreadable
 }
 
-// coding is a Content-Encoding of a batch body.
+// coding is a Content-Encoding of a produce.
 type coding uint8
 
 const (
@@ -141,26 +143,28 @@ func (w *wire) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// readCompressed reads a batch body through its decoder. Both sides are bounded;
+// readCompressed reads a body of at most limit bytes through its decoder. Both sides are bounded;
 // what is held in memory, and counted against share, is the decoded one.
-func (p *decoders) readCompressed(r *http.Request, enc coding, share *budgetShare) ([]byte, error) {
+func (p *decoders) readCompressed(r *http.Request, enc coding, limit int, over *refusal, share *budgetShare) ([]byte, error) {
 	if r.ContentLength > batchBodyMax {
-		return nil, errBodyTooLarge
+		return nil, over
 	}
 	if r.ContentLength == 0 {
 		return nil, nil
 	}
 	w := &wire{src: r.Body, left: batchBodyMax}
 	defer func() { w.src = nil }() // a pooled decoder may still hold w
-	buf, err := p.decode(w, enc, share)
+	buf, err := p.decode(w, enc, func(z io.Reader) ([]byte, error) { return readGrowing(z, -1, limit, over, share) })
 	var ref *refusal
 	switch {
 	case err == nil:
 		return buf, nil
 	case w.err != nil:
 		return nil, bodyError(r, w.err)
-	case errors.As(err, &ref):
-		return nil, ref
+	case errors.As(err, &ref), errors.Is(err, model.ErrOverloaded):
+		return nil, err
+	case limit == bodyMax: // a single message need not be JSON
+		return nil, invalid("the body does not match its Content-Encoding: " + err.Error())
 	}
 	return nil, invalidJSON(err.Error())
 }
@@ -171,14 +175,17 @@ type decoders struct {
 	zstd sync.Pool // *zstd.Decoder
 }
 
-func (p *decoders) decode(src io.Reader, enc coding, share *budgetShare) ([]byte, error) {
+// readAll reads a decompressor to its end.
+type readAll func(io.Reader) ([]byte, error)
+
+func (p *decoders) decode(src io.Reader, enc coding, read readAll) ([]byte, error) {
 	if enc == codingGzip {
-		return p.gunzip(src, share)
+		return p.gunzip(src, read)
 	}
-	return p.unzstd(src, share)
+	return p.unzstd(src, read)
 }
 
-func (p *decoders) gunzip(src io.Reader, share *budgetShare) ([]byte, error) {
+func (p *decoders) gunzip(src io.Reader, read readAll) ([]byte, error) {
 	z, _ := p.gzip.Get().(*gzip.Reader)
 	if z == nil {
 		z = new(gzip.Reader)
@@ -187,10 +194,10 @@ func (p *decoders) gunzip(src io.Reader, share *budgetShare) ([]byte, error) {
 	if err := z.Reset(src); err != nil {
 		return nil, err
 	}
-	return readGrowing(z, -1, batchBodyMax, errBodyTooLarge, share)
+	return read(z)
 }
 
-func (p *decoders) unzstd(src io.Reader, share *budgetShare) ([]byte, error) {
+func (p *decoders) unzstd(src io.Reader, read readAll) ([]byte, error) {
 	z, _ := p.zstd.Get().(*zstd.Decoder)
 	if z == nil {
 		var err error
@@ -205,5 +212,5 @@ func (p *decoders) unzstd(src io.Reader, share *budgetShare) ([]byte, error) {
 	if err := z.Reset(src); err != nil {
 		return nil, err
 	}
-	return readGrowing(z, -1, batchBodyMax, errBodyTooLarge, share)
+	return read(z)
 }

@@ -173,7 +173,7 @@ func TestPB10_Wire(t *testing.T) {
 	body := append([]byte{0x50, 0x2a, 0x4d, 0x18, 0, 0, skip >> 16 & 0xff, skip >> 24}, make([]byte, skip)...)
 	for _, declared := range []int64{int64(len(body)), -1} {
 		r := &http.Request{Body: io.NopCloser(bytes.NewReader(body)), ContentLength: declared}
-		if _, err := new(decoders).readCompressed(r, codingZstd, nil); err != error(errBodyTooLarge) {
+		if _, err := new(decoders).readCompressed(r, codingZstd, batchBodyMax, errBodyTooLarge, nil); err != error(errBodyTooLarge) {
 			t.Errorf("declared length %d: %v", declared, err)
 		}
 	}

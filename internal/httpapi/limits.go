@@ -114,15 +114,25 @@ type byteBudget struct {
 	rejected func() // counts a refusal
 }
 
-// budgetShare is what one body holds of the budget. A nil share covers anything.
+// budgetShare is what one body holds of the budget, and of the node's memory. A nil share covers
+// anything.
 type budgetShare struct {
 	budget *byteBudget
 	held   int64
+	memory *bodyMemory // nil = not counted
 }
 
 // cover makes the hold enough for a body of size bytes.
 func (h *budgetShare) cover(size int) error {
-	if h == nil || h.budget.max == 0 || size <= budgetStep || int64(size) <= h.held {
+	if h == nil {
+		return nil
+	}
+	if h.memory != nil {
+		if err := h.memory.grow(int64(size)); err != nil {
+			return err
+		}
+	}
+	if h.budget.max == 0 || size <= budgetStep || int64(size) <= h.held {
 		return nil
 	}
 	more := (int64(size)+budgetStep-1)/budgetStep*budgetStep - h.held
@@ -135,7 +145,7 @@ func (h *budgetShare) cover(size int) error {
 	return nil
 }
 
-// release gives everything back. Idempotent.
+// release gives back what it holds of the budget. Idempotent.
 func (h *budgetShare) release() {
 	h.budget.used.Add(-h.held)
 	h.held = 0

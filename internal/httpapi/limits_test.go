@@ -292,7 +292,7 @@ func TestBodyErrors(t *testing.T) {
 			}
 			d := decoders{}
 			r.Body = io.NopCloser(io.MultiReader(strings.NewReader("\x1f\x8b\x08\x00"), iotest.ErrReader(tc.err)))
-			if _, err := d.readCompressed(r, codingGzip, nil); err != error(tc.want) {
+			if _, err := d.readCompressed(r, codingGzip, batchBodyMax, errBodyTooLarge, nil); err != error(tc.want) {
 				t.Errorf("%v, gzip: %v, want %v", tc.err, err, tc.want)
 			}
 		}

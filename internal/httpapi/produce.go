@@ -2,9 +2,12 @@ package httpapi
 
 import (
 	"context"
+	"errors"
+	"slices"
 	"strconv"
 
 	"github.com/narad-mq/narad/internal/ingress"
+	"github.com/narad-mq/narad/internal/model"
 )
 
 // Producer takes messages into this node's write-ahead log: they are durable
@@ -18,7 +21,7 @@ type Producer interface {
 }
 
 // produceParams are the documented query parameters of a produce.
-var produceParams = [...]string{"key", "partition", "committed"}
+var produceParams = [...]string{"key", "partition", "committed", "idempotency_key"}
 
 // produce serves POST /v1/topics/{topic}/produce (P-1 to P-24). The payload buffer is
 // handed down and never touched again.
@@ -32,6 +35,7 @@ func (a *API) produce(c *call, be *Backends) error {
 	}
 	defer share.release()
 	m, committed := ingress.Message{Partition: anyPartition}, false
+	keys := c.req.Header["Idempotency-Key"]
 	if c.query != "" {
 		var q [len(produceParams)]param
 		if err := onceEach(c.query, produceParams[:], q[:]); err != nil {
@@ -46,11 +50,16 @@ func (a *API) produce(c *call, be *Backends) error {
 		if committed, err = boolParam(produceParams[2], q[2]); err != nil {
 			return err
 		}
+		if q[3].set && !slices.Equal(keys, []string{q[3].value}) {
+			keys = append(slices.Clip(keys), q[3].value) // beside a different header it is one too many
+		}
 	}
-	if m.IdempotencyKey, err = idempotencyKey(c.req.Header["Idempotency-Key"]); err != nil {
+	if m.IdempotencyKey, err = idempotencyKey(keys); err != nil {
 		return err
 	}
-	if m.Payload, err = readBody(c.req, bodyMax, errMessageTooBig, nil); err != nil {
+	held := bodyMemory{pool: a.bodies}
+	defer held.release()
+	if m.Payload, err = a.readProduce(c, &held, bodyMax, errMessageTooBig); err != nil {
 		return err
 	}
 	if len(m.Payload) == 0 {
@@ -96,8 +105,8 @@ func appendPlace(dst []byte, p ingress.Place) []byte {
 	return append(dst, '}')
 }
 
-// produceBatch serves POST /v1/topics/{topic}/produce/batch (PB-1 to PB-20). The budget is
-// held while the body is read and decoded, the identity's cap until the answer.
+// produceBatch serves POST /v1/topics/{topic}/produce/batch (PB-1 to PB-20). It holds its memory
+// and its share of the identity's cap until the response.
 func (a *API) produceBatch(c *call, be *Backends) error {
 	if err := c.caller.MayProduce(c.topic); err != nil {
 		return err
@@ -111,7 +120,16 @@ func (a *API) produceBatch(c *call, be *Backends) error {
 	if err != nil {
 		return err
 	}
-	messages, stream, err := a.readBatch(c)
+	if c.req.Header["Idempotency-Key"] != nil {
+		return errBatchIdempotencyKey
+	}
+	held := bodyMemory{pool: a.bodies, batch: true}
+	defer held.release()
+	body, err := a.readProduce(c, &held, batchBodyMax, errBodyTooLarge)
+	if err != nil {
+		return err
+	}
+	messages, stream, err := decodeBatch(body)
 	if err != nil {
 		return err
 	}
@@ -172,24 +190,35 @@ func batchCommitted(query string) (committed bool, err error) {
 	if q[0].set || q[1].set {
 		return false, errBatchQuery
 	}
+	if q[3].set {
+		return false, errBatchIdempotencyKey
+	}
 	return boolParam(produceParams[2], q[2])
 }
 
-func (a *API) readBatch(c *call) ([]ingress.Message, *ingress.Stream, error) {
+var errBatchIdempotencyKey = &refusal{status: 400, code: errIdempotencyKey.code,
+	text: `a batch as a whole takes no idempotency key: give each message an "idempotency_key" field`}
+
+// readProduce waits for memory, then reads and decompresses a body of at most limit bytes. A larger
+// one is rejected with over.
+func (a *API) readProduce(c *call, held *bodyMemory, limit int, over *refusal) (body []byte, err error) {
 	enc, err := parseCoding(c.req.Header.Get("Content-Encoding"))
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	share := budgetShare{budget: &a.batchBudget}
+	if err := a.reserveBody(c, held, enc, int64(limit)); err != nil {
+		return nil, err
+	}
+	share := budgetShare{budget: &a.batchBudget, memory: held}
 	defer share.release()
-	var body []byte
 	if enc == codingNone {
-		body, err = readBody(c.req, batchBodyMax, errBodyTooLarge, &share)
+		body, err = readBody(c.req, limit, over, &share)
 	} else {
-		body, err = a.decoders.readCompressed(c.req, enc, &share)
+		body, err = a.decoders.readCompressed(c.req, enc, limit, over, &share)
 	}
-	if err != nil {
-		return nil, nil, err
+	if errors.Is(err, model.ErrOverloaded) {
+		held.release()
+		discardBody(c.req, int64(limit))
 	}
-	return decodeBatch(body)
+	return body, err
 }

@@ -1,0 +1,44 @@
+package cluster
+
+import (
+	"testing"
+	"time"
+
+	"github.com/narad-mq/narad/client"
+	"github.com/narad-mq/narad/internal/testutil"
+)
+
+// Far more producers than three replicas can serve wait for their turn, or are rejected before
+// anything is stored. None is left with an unknown outcome.
+func TestDSP11OverloadOfReplicasWaitsOrIsRejected(t *testing.T) {
+	testutil.Long(t)
+	c := form(t, 3, "NARAD_TOPIC_DEFAULT_REPLICAS=3", "GOMEMLIMIT=460MiB")
+	api := c.initial[0].client()
+	if _, err := api.CreateTopic(t.Context(), client.CreateTopic{Name: "busy", Partitions: 3}); err != nil {
+		t.Fatal(err)
+	}
+	c.whole("busy")
+	flood := testutil.Flood{Body: testutil.BatchBody(1000, false), For: 8 * time.Second}
+	for _, n := range c.initial {
+		flood.URLs = append(flood.URLs, n.url+"/v1/topics/busy/produce/batch")
+	}
+	accepted := int64(0)
+	for _, flood.Connections = range []int{8, 500} {
+		began := time.Now()
+		outcomes := flood.Run(t.Context())
+		t.Logf("%d producers: %v, %.0f messages/s", flood.Connections, outcomes, float64(1000*outcomes[testutil.Accepted])/time.Since(began).Seconds())
+		accepted += 1000 * int64(outcomes[testutil.Accepted])
+		for outcome, n := range outcomes {
+			if outcome != testutil.Accepted && outcome != "503 overloaded retry" {
+				t.Fatalf("%d requests of %d producers ended with %s", n, flood.Connections, outcome)
+			}
+		}
+	}
+	d, err := api.DescribeTopic(t.Context(), "busy")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if d.Messages.Ready < accepted {
+		t.Errorf("%d messages are ready, and %d were accepted", d.Messages.Ready, accepted)
+	}
+}

@@ -47,7 +47,7 @@ func appendMessageFields(dst []byte, m *model.Message) []byte {
 	case !utf8.Valid(m.Payload):
 		dst = rawjson.AppendBase64(dst, m.Payload)
 		dst = append(dst, `,"payload_encoding":"base64"`...)
-	case rawjson.Valid(m.Payload):
+	case rawjson.Portable(m.Payload): // other JSON goes as text: it would make the whole response unreadable
 		dst = append(dst, m.Payload...)
 		if firstByte(m.Payload) == '"' {
 			dst = append(dst, `,"payload_encoding":"json"`...) // else it would look like text

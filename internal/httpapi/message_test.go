@@ -28,7 +28,9 @@ func TestAppendDelivery(t *testing.T) {
 		{"controls", "", "\x00\b\f\n\r\t\x1f\x7f", `"payload":"\u0000\b\f\n\r\t\u001f` + "\x7f" + `"`},
 		{"binary", "", "\xff\x00", `"payload":"/wA=","payload_encoding":"base64"`},
 		{"JSON with bad UTF-8 is binary", "", "\"\xff\"", `"payload":"Iv8i","payload_encoding":"base64"`},
-		{"too deep is text", "", strings.Repeat("[", 10_001) + strings.Repeat("]", 10_001), `"payload":"[[[`},
+		{"too deep is text", "", strings.Repeat("[", 2000) + strings.Repeat("]", 2000), `"payload":"[[[`},
+		{"a huge number is text", "", `{"n":` + strings.Repeat("7", 5000) + "}", `"payload":"{\"n\":777`},
+		{"half a surrogate pair is text", "", `"\ud83d"`, `"payload":"\"\\ud83d\""`},
 		{"key", "k\n", "1", `"key":"k\n","payload":1`},
 		{"binary key", "\xfe", "1", `"key":"/g==","key_encoding":"base64","payload":1`},
 	} {

@@ -11,8 +11,15 @@ import (
 	"strconv"
 )
 
-// depthMax bounds nesting, in a request and in what is served as JSON.
+// depthMax bounds nesting in a request.
 const depthMax = 10_000
+
+// Bounds of what Portable accepts. jq 1.6 stops at 128 nested objects, Python at about 1,000 levels
+// and at 4,300 digits, Jackson at 1,000 digits.
+const (
+	portableDepthMax  = 100
+	portableNumberMax = 1000 // characters
+)
 
 var errNotJSON = errors.New("not JSON")
 
@@ -24,9 +31,10 @@ func (e Error) Error() string { return string(e) }
 // Scanner walks JSON text without copying or building values. It accepts exactly
 // what encoding/json accepts: strings may hold invalid UTF-8.
 type Scanner struct {
-	b     []byte
-	i     int
-	quiet bool // errors need no detail: nobody will read them
+	b        []byte
+	i        int
+	quiet    bool // errors need no detail: nobody will read them
+	portable bool // reject what Portable does
 }
 
 // NewScanner begins at the start of a text, which what it returns may share memory with.
@@ -35,6 +43,13 @@ func NewScanner(text []byte) *Scanner { return &Scanner{b: text} }
 // Valid reports whether b is exactly one JSON value within the depth bound.
 func Valid(b []byte) bool {
 	s := Scanner{b: b, quiet: true}
+	return s.value() == nil && s.End() == nil
+}
+
+// Portable reports whether b is one JSON value that common parsers can read: not deeply nested,
+// without a huge number, and without an escape for half of a surrogate pair.
+func Portable(b []byte) bool {
+	s := Scanner{b: b, quiet: true, portable: true}
 	return s.value() == nil && s.End() == nil
 }
 
@@ -154,7 +169,7 @@ func (s *Scanner) open(n *nesting) (opened bool, err error) {
 		_, _, err = s.str()
 		return false, err
 	case c == '{' || c == '[':
-		if !n.push(c == '{') {
+		if s.portable && n.depth == portableDepthMax || !n.push(c == '{') {
 			return false, Error("exceeded max depth")
 		}
 		s.i++
@@ -168,7 +183,11 @@ func (s *Scanner) open(n *nesting) (opened bool, err error) {
 		}
 		return true, nil
 	case c == '-' || c >= '0' && c <= '9':
-		return false, s.number()
+		from := s.i
+		if err = s.number(); s.portable && s.i-from > portableNumberMax {
+			err = errNotJSON
+		}
+		return false, err
 	case c == 't':
 		return false, s.literal("true")
 	case c == 'f':
@@ -329,6 +348,25 @@ func (s *Scanner) escape() error {
 		}
 		s.i++
 	}
+	if s.portable {
+		return s.surrogatePair()
+	}
+	return nil
+}
+
+// surrogatePair comes after a \u escape. If that is a high surrogate, it takes the low one that has
+// to follow; a low one that comes first is an error.
+func (s *Scanner) surrogatePair() error {
+	first := s.b[s.i-4 : s.i]
+	if first[0]|0x20 != 'd' || first[1] < '8' {
+		return nil
+	}
+	next := s.b[s.i:]
+	if first[1]|0x20 >= 'c' || len(next) < 6 || next[0] != '\\' || next[1] != 'u' ||
+		next[2]|0x20 != 'd' || next[3]|0x20 < 'c' || !hexDigit(next[3]) || !hexDigit(next[4]) || !hexDigit(next[5]) {
+		return errNotJSON
+	}
+	s.i += 6
 	return nil
 }
 

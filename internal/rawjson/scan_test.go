@@ -45,12 +45,30 @@ func TestJSONDepth(t *testing.T) {
 
 // FuzzValidJSON holds the scanner to encoding/json byte for byte.
 func FuzzValidJSON(f *testing.F) {
-	for _, s := range []string{"", `{"a":[1,2.5e-7,"x\u00e9\\",null,true]}`, "[[[[", `"12345678"`, "\"\xff\"", "-0.1e+5", "{}{}"} {
+	for _, s := range []string{"", `{"a":[1,2.5e-7,"x\u00e9\\",null,true]}`, "[[[[", `"12345678"`, "\"\xff\"", "-0.1e+5", "{}{}", `"\ud83d\ude00"`} {
 		f.Add([]byte(s))
 	}
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if got, want := Valid(b), json.Valid(b); got != want {
 			t.Fatalf("Valid(%q) = %v, encoding/json says %v", b, got, want)
 		}
+		if Portable(b) && !json.Valid(b) {
+			t.Fatalf("Portable(%q), which is not JSON", b)
+		}
 	})
+}
+
+func TestPortable(t *testing.T) {
+	nested := func(n int) string { return strings.Repeat(`{"a":`, n-1) + "[]" + strings.Repeat("}", n-1) }
+	digits := strings.Repeat("7", portableNumberMax)
+	for text, want := range map[string]bool{
+		nested(portableDepthMax): true, nested(portableDepthMax + 1): false,
+		"[" + digits + "]": true, "[" + digits + "7]": false, "0." + digits: false, `"` + digits + `7"`: true, "1e999": true,
+		`"\ud83d\ude00"`: true, `"\uDBFF\uDC00"`: true, `"\ud7ff\ue000"`: true, `"\\ud83d"`: true,
+		`"\ud83d"`: false, `"\ud83d and more"`: false, `"\ud83d\u0041"`: false, `"\ud83d\ud83d"`: false, `{"\ude00":1}`: false, `"\ud83d\udzzz"`: false,
+	} {
+		if got := Portable([]byte(text)); got != want {
+			t.Errorf("Portable(%.60s) = %v", text, got)
+		}
+	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/access"
 	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/rawjson"
 )
 
 // Bounds of a remote's fields.
@@ -56,9 +57,7 @@ func (f *Fields) applyTo(r *model.Remote) (location, error) {
 		return at, err
 	}
 	if f.Limits != nil {
-		dec := json.NewDecoder(bytes.NewReader(f.Limits))
-		dec.DisallowUnknownFields()
-		if err := dec.Decode(&r.Limits); err != nil {
+		if err := rawjson.DecodeStrict(f.Limits, "the value", &r.Limits); err != nil {
 			return at, invalid("limits: %v", err)
 		}
 	}

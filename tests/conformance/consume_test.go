@@ -229,8 +229,8 @@ func consumeMessage(p *probe) {
 			p.Errorf("receipt_handle %q of offset %d", m.Handle, i)
 		}
 	}
-	p.empty(s, topic, "")  // all are leased
-	const deepest = 10_000 // nesting that still counts as JSON; more is text
+	p.empty(s, topic, "") // all are leased
+	const deepest = 100   // nesting that still comes as JSON; more is text
 	for n, want := range map[int]string{deepest: `,"payload":[[`, deepest + 1: `,"payload":"[[`} {
 		p.produce(s, topic, "", strings.Repeat("[", n)+strings.Repeat("]", n))
 		if a := p.ask(s, "GET /v1/topics/"+topic+"/consume?wait=10s", ""); a.status != 200 || !strings.Contains(a.body, want) {

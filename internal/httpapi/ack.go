@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 
@@ -11,13 +12,16 @@ import (
 
 var ackParams = [...]string{"receipt_handle", "extend"}
 
+var errBodyBesideHandle = &refusal{status: 400, code: codeInvalid, text: "invalid argument: a request with receipt_handle in the query takes no body: the route (ack, nack or extend) says what to do, " +
+	"and a list of receipt_handles goes in the body without that parameter"}
+
 // ack serves POST /v1/topics/{topic}/ack.
 func (a *API) ack(c *call, be *Backends) error { return a.settle(c, be, model.Ack) }
 
-// nack serves POST /v1/topics/{topic}/nack.
+// nack serves POST /v1/topics/{topic}/nack (SET-5).
 func (a *API) nack(c *call, be *Backends) error { return a.settle(c, be, model.Nack) }
 
-// extend serves POST /v1/topics/{topic}/extend.
+// extend serves POST /v1/topics/{topic}/extend (SET-5).
 func (a *API) extend(c *call, be *Backends) error { return a.settle(c, be, model.Extend) }
 
 // settle applies op to the handle in the query or, without one, to the list in the body. The
@@ -41,6 +45,11 @@ func (a *API) settle(c *call, be *Backends, op model.SettleOp) error {
 	}
 	if p[0].value == "" {
 		return errHandleRequired
+	}
+	if c.req.ContentLength != 0 {
+		if words, err := c.strayWords(errBodyBesideHandle); err != nil || len(words) > 0 {
+			return cmp.Or[error](err, errBodyBesideHandle)
+		}
 	}
 	h, err := model.ParseHandle(p[0].value)
 	if err != nil {

@@ -43,7 +43,8 @@ func TestAck(t *testing.T) {
 	n.do(t, "POST", "/v1/topics/t/ack?extend=&receipt_handle="+m.Handle, "").expect(t, 400, "invalid argument: extend")
 	n.do(t, "POST", "/v1/topics/t/ack?extend=0&extend=0&receipt_handle="+m.Handle, "").expect(t, 400, "given more than once")
 	n.settle(t, "nope", m.Handle, "").expect(t, 404, "topic not found")
-	n.do(t, "POST", "/v1/topics/t/ack?receipt_handle="+m.Handle, "{not json").expect(t, 204, "")
+	n.do(t, "POST", "/v1/topics/t/ack?receipt_handle="+m.Handle, "{not json").expect(t, 400, "takes no body")
+	n.settle(t, "t", m.Handle, "").expect(t, 204, "")
 }
 
 // TestAckBatch covers AB-1 to AB-7.
@@ -140,8 +141,8 @@ func BenchmarkAckHandler(b *testing.B) {
 	}
 }
 
-// TestA17NackAndExtend: both routes take one handle or a list, and neither acks.
-func TestA17NackAndExtend(t *testing.T) {
+// TestSET5NackAndExtend: both routes take one handle or a list, and neither acks.
+func TestSET5NackAndExtend(t *testing.T) {
 	n := newNode(t, nil)
 	n.create(t, "t")
 	n.do(t, "POST", "/v1/topics/t/produce", "x").expect(t, 202, "")

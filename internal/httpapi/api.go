@@ -167,6 +167,7 @@ func (a *API) serve(w http.ResponseWriter, r *http.Request, ops bool) {
 	c := a.calls.Get().(*call)
 	*c = call{req: r, resp: w, stopping: a.stopping, start: a.clock.Now(), route: &unmatched}
 	c.path, c.query = target(r)
+	w.Header()["Cache-Control"] = noStoreHeader
 	a.metrics.inFlight.Inc()
 	defer a.finish(c)
 	if err := a.handle(c, ops); err != nil {
@@ -219,6 +220,9 @@ func (a *API) handle(c *call, ops bool) error {
 	case be == nil && !r.ops:
 		return errNotReady
 	}
+	if err := a.rejectUnsupported(c, be); err != nil {
+		return err
+	}
 	if r.change != 0 {
 		c.shownBy = be.Forward
 	}
@@ -261,7 +265,7 @@ func (a *API) refuse(c *call, err error) {
 	if r.status == 401 {
 		c.resp.Header().Set("WWW-Authenticate", challenge)
 	}
-	if r.status == statusClientGone {
+	if r.status == statusClientGone || r.aboutNode() {
 		c.resp.Header().Set("Connection", "close")
 	}
 	if r.from != nil {

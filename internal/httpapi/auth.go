@@ -32,7 +32,7 @@ func (a *API) readmit(c *call, be *Backends, err error) bool {
 	if err != nil || caller.Identity() == c.caller.Identity() {
 		return false
 	}
-	c.caller, c.req.Body = caller, io.NopCloser(bytes.NewReader(c.body))
+	c.caller, c.req.Body, c.req.ContentLength = caller, io.NopCloser(bytes.NewReader(c.body)), int64(len(c.body))
 	return true
 }
 

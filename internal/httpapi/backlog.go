@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -29,11 +28,8 @@ const (
 	previewDefault = 1024
 )
 
-// Bounds of a time (Q-35).
-const (
-	unixMillisMin int64 = 1e11        // in 1973; less is an offset, or seconds as in the timestamp of a message
-	seekAheadMax        = time.Minute // for a client whose clock is ahead
-)
+// seekAheadMax is how far in the future a seek may be, for a client whose clock is ahead (Q-35).
+const seekAheadMax = time.Minute
 
 // backlogQuery reads the parameter partition, and those of names.
 func backlogQuery(c *call, names ...string) (partition int, p []param, err error) {
@@ -42,12 +38,6 @@ func backlogQuery(c *call, names ...string) (partition int, p []param, err error
 		partition, err = partitionParam(p[len(names)])
 	}
 	return partition, p, err
-}
-
-// changeQuery is backlogQuery for purge and seek.
-func changeQuery(c *call, names ...string) (partition int, p []param, err error) {
-	partition, p, err = backlogQuery(c, names...)
-	return partition, p, cmp.Or(onlyParams(c.query, append(names, "partition")), err)
 }
 
 // peek serves GET /v1/topics/{topic}/messages (Q-31).
@@ -118,16 +108,24 @@ func parseTime(name, s string) (int64, error) {
 	case "newest":
 		return model.TimeNewest, nil
 	}
-	if t, err := time.Parse(time.RFC3339, s); err == nil {
-		return t.UnixMilli(), nil
+	t, err := model.ParseTime(s)
+	if err != nil {
+		return 0, invalid(fmt.Sprintf("%s %v; oldest and newest name the ends of the log", name, err))
 	}
-	if ms, err := strconv.ParseUint(s, 10, 63); err == nil {
-		if ms > 0 && int64(ms) < unixMillisMin {
-			return 0, invalid(fmt.Sprintf("%s %d is too small for Unix milliseconds: it takes no seconds and no offset", name, ms))
-		}
-		return int64(ms), nil
+	return t.UnixMilli(), nil
+}
+
+// timeField is a time in a body: a string, or a number such as the timestamp of a message. Any
+// other JSON is kept as it is written, and parseTime rejects it.
+type timeField string
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (f *timeField) UnmarshalJSON(text []byte) error {
+	if text[0] == '"' {
+		return json.Unmarshal(text, (*string)(f))
 	}
-	return 0, invalid(name + " must be a time like 2026-01-31T23:59:00Z, Unix milliseconds, oldest or newest")
+	*f = timeField(text)
+	return nil
 }
 
 // offsets serves GET /v1/topics/{topic}/offsets (Q-35).
@@ -149,10 +147,7 @@ func (a *API) offsets(c *call, be *Backends) error {
 // purge serves POST /v1/topics/{topic}/purge (Q-32).
 func (a *API) purge(c *call, be *Backends) error {
 	names := [...]string{"storage", "acked_only"}
-	partition, p, err := changeQuery(c, names[:]...)
-	if body, unread := readBody(c.req, bodyMax, errBodyTooLarge, nil); unread != nil || len(bytes.Trim(body, "{} \t\r\n")) > 0 {
-		err = invalid("a purge takes no body: storage, acked_only and partition are query parameters")
-	}
+	partition, p, err := backlogQuery(c, names[:]...)
 	storage, badStorage := boolParam("storage", p[0])
 	ackedOnly, badAckedOnly := boolParam("acked_only", p[1])
 	if err := cmp.Or(err, badStorage, badAckedOnly); err != nil {
@@ -172,11 +167,11 @@ func (a *API) purge(c *call, be *Backends) error {
 // seek serves POST /v1/topics/{topic}/seek (Q-35).
 func (a *API) seek(c *call, be *Backends) error {
 	var b struct {
-		To string `json:"to"`
+		To timeField `json:"to"`
 	}
-	partition, _, err := changeQuery(c)
+	partition, _, err := backlogQuery(c)
 	badBody := a.readJSON(c, errBodyTooLarge, &b)
-	at, badTime := parseTime("to", b.To)
+	at, badTime := parseTime("to", string(b.To))
 	if now := a.clock.Now(); at != model.TimeNewest && at > now.Add(seekAheadMax).UnixMilli() {
 		badTime = invalid(fmt.Sprintf("to %.40s is in the future (it is %s) and would skip every message: if that is meant, say newest",
 			b.To, now.UTC().Format(time.RFC3339)))
@@ -187,7 +182,7 @@ func (a *API) seek(c *call, be *Backends) error {
 	found, err := managing(a, c, be, func(ctx context.Context, view *model.TopicView) (router.Offsets, error) {
 		return be.Backlog.Seek(ctx, view, partition, at)
 	})
-	if err := a.audited(c, "topic.seek", c.topic, 200, err, slog.Int("partition", partition), slog.String("to", b.To)); err != nil {
+	if err := a.audited(c, "topic.seek", c.topic, 200, err, slog.Int("partition", partition), slog.String("to", string(b.To))); err != nil {
 		return err
 	}
 	return a.sendJSON(c, 200, found)

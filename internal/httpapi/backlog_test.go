@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
@@ -52,10 +53,29 @@ func TestQ35ASeekRefusesATimeThatCannotBeMeant(t *testing.T) {
 	now := time.Now()
 	seek(now.Add(time.Hour).Format(time.RFC3339), 400, "in the future")
 	seek(now.UnixMicro(), 400, "in the future")
-	seek(now.Unix(), 400, "no seconds and no offset")
-	seek(unixMillisMin-1, 400, "no seconds and no offset")
+	seek(now.Add(time.Hour).Unix(), 400, "in the future")
+	seek(17, 400, "not an offset")
+	seek(int64(1e11-1), 400, "not an offset")
 	n.do(t, "POST", "/v1/topics/t/purge", "").expect(t, 200, `"purged":1`)
-	for _, to := range []any{0, unixMillisMin, now.Add(seekAheadMax).UnixMilli(), "newest"} {
+	for _, to := range []any{0, int64(1e11), now.Unix(), now.Add(seekAheadMax).UnixMilli(), "newest"} {
 		seek(to, 200, "offsets")
 	}
+}
+
+func TestQ35EveryRouteTakesTheUsualSpellingsOfATime(t *testing.T) {
+	n := newNode(t, nil)
+	n.create(t, "t")
+	n.do(t, "POST", "/v1/topics/t/produce?committed=true&partition=0", "1").expect(t, 200, "{")
+	var m struct{ Timestamp json.Number }
+	if err := json.Unmarshal([]byte(n.do(t, "GET", "/v1/topics/t/consume", "").body), &m); err != nil {
+		t.Fatal(err)
+	}
+	for _, at := range []string{"2020-12-26", "2020-12-26T10:00:00", "2020-12-26 10:00:00+00:00", "2020-12-26T10:00:00+05:30", m.Timestamp.String()} {
+		sent := strings.ReplaceAll(at, " ", "%20") // and the plus as it is
+		n.do(t, "GET", "/v1/topics/t/offsets?partition=0&at="+sent, "").expect(t, 200, `"offset":0`)
+		n.do(t, "GET", "/v1/topics/t/consume?partition=0&since="+sent, "").expect(t, 200, `"offset":0`)
+		n.do(t, "POST", "/v1/topics/t/seek?partition=0", `{"to":"`+at+`"}`).expect(t, 200, `"offset":0`)
+	}
+	n.do(t, "POST", "/v1/topics/t/seek?partition=0", `{"to":`+m.Timestamp.String()+`}`).expect(t, 200, `"offset":0`)
+	n.do(t, "POST", "/v1/topics/t/seek", `{"to":true}`).expect(t, 400, "to must be a time like")
 }

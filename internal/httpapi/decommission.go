@@ -3,9 +3,11 @@ package httpapi
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 
 	"github.com/narad-mq/narad/internal/membership"
+	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
 )
 
@@ -32,7 +34,7 @@ func (a *API) decommission(c *call, be *Backends) error {
 		if err := a.readJSON(c, errBodyTooLarge, &ask); err != nil {
 			return err
 		}
-		return a.changeMember(c, be, c.topic, ask)
+		return withReasons(a.changeMember(c, be, c.topic, ask), be, c.topic)
 	}
 	if err := c.caller.MayAdminister(); err != nil {
 		return err
@@ -45,7 +47,24 @@ func (a *API) decommission(c *call, be *Backends) error {
 	if dryRun {
 		return a.checkDecommission(c, be)
 	}
-	return a.changeMember(c, be, c.user, ask)
+	return withReasons(a.changeMember(c, be, c.user, ask), be, c.user)
+}
+
+// withReasons adds the reasons of a dry run to the conflict that rejects a decommission (DM-2). The
+// leader's own list is kept; a leader of an older release sends none.
+func withReasons(err error, be *Backends, id string) error {
+	r, ok := errors.AsType[*refusal](err)
+	if !ok || r.code != "conflict" {
+		return err
+	}
+	var details struct {
+		Reasons []membership.Blocker `json:"reasons"`
+	}
+	if r.from != nil && json.Unmarshal(r.from.body, &details) == nil && details.Reasons != nil {
+		return err
+	}
+	details.Reasons = append([]membership.Blocker{}, be.Duties.Departure(id).Blocked...)
+	return detailed(&model.DetailedError{Status: r.status, Code: r.code, Text: r.text, Details: details})
 }
 
 // abortDecommission serves DELETE /v1/cluster/members/{id}/decommission (DM-6).

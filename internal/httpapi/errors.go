@@ -48,6 +48,22 @@ func translate(op string, err error) *refusal {
 	return &refusal{status: r.Status, code: r.Code, text: r.Text, retryAfter: r.RetryAfter, plain: r.Plain, cause: err}
 }
 
+// aboutNode reports whether the error is a state of this node, so that another node may serve the
+// request. The response then closes the connection: behind a balancer that picks a node for each
+// connection, a client has no other way to leave (SRV-5). Overload is not such a state, because
+// reconnecting adds to it.
+func (r *refusal) aboutNode() bool {
+	if _, remote := errors.AsType[*peer.StatusError](r); remote || r.from != nil {
+		return false
+	}
+	switch r.code {
+	case codeNotReady, codeInternal, "shutting_down", "node_draining", "disk_reserve", "authentication_unavailable",
+		"control_plane_unavailable": // also what a node says that is cut off from the leader
+		return true
+	}
+	return false
+}
+
 // detailed is the answer that has an error's details beside its text and code.
 func detailed(d *model.DetailedError) *refusal {
 	r := &refusal{status: d.Status, code: d.Code, text: d.Text}

@@ -5,7 +5,7 @@ info:
   title: Narad
   version: 1.0.0
   summary: Durable work queue
-  description: "Every GET route but consume answers HEAD as well. A POST, PUT or PATCH must carry Content-Type application/json or application/octet-stream, or a non-empty X-Narad-Client header. Unknown query parameters are ignored, unknown body fields are refused. With security off no credentials are needed."
+  description: "Every GET route but consume answers HEAD as well. A POST, PUT or PATCH must carry Content-Type application/json or application/octet-stream, or a non-empty X-Narad-Client header. A query parameter that asks for something the route does not do (such as delay, ttl or dry_run), an unknown body field, and a body on a route that takes none are rejected with 400. Other unknown query parameters are ignored, and named in the response header X-Narad-Ignored-Parameters. With security off no credentials are needed."
 servers:
   - url: http://localhost:7942
 security:
@@ -202,6 +202,8 @@ paths:
             application/json:
               schema:
                 $ref: "#/components/schemas/SchemaHistory"
+        "400":
+          $ref: "#/components/responses/Refused"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
@@ -295,7 +297,7 @@ paths:
         - name: at
           in: query
           required: true
-          description: RFC 3339, Unix milliseconds, oldest or newest
+          description: a time (RFC 3339, 2026-01-31, 2026-01-31 23:59:00, in UTC without a zone), Unix seconds or milliseconds, oldest or newest
           schema:
             type: string
         - name: partition
@@ -699,9 +701,22 @@ paths:
             minLength: 1
             maxLength: 256
         - $ref: "#/components/parameters/committed"
+        - name: idempotency_key
+          in: query
+          description: the same as the header Idempotency-Key
+          schema:
+            type: string
+            minLength: 1
+            maxLength: 256
+        - name: Content-Encoding
+          in: header
+          description: the body is decompressed before it is stored
+          schema:
+            type: string
+            enum: [identity, gzip, zstd]
       requestBody:
         required: true
-        description: 1 byte to 1 MiB, whatever its content type.
+        description: 1 byte to 1 MiB once decompressed, whatever its content type.
         content:
           application/octet-stream:
             schema: {}
@@ -742,6 +757,7 @@ paths:
     post:
       operationId: produceBatch
       summary: Store 1 to 1000 messages in order, all or none
+      description: key, partition and idempotency_key belong to each message. In the query they are rejected with 400, and so is an Idempotency-Key header.
       parameters:
         - name: Content-Encoding
           in: header
@@ -819,7 +835,7 @@ paths:
             minimum: 0
         - name: since
           in: query
-          description: as offset, the first message committed then or later; RFC 3339, Unix milliseconds, oldest or newest
+          description: as offset, the first message committed then or later; a time (RFC 3339, 2026-01-31, 2026-01-31 23:59:00, in UTC without a zone), Unix seconds or milliseconds, oldest or newest
           schema:
             type: string
         - name: max
@@ -1052,6 +1068,8 @@ paths:
                 type: array
                 items:
                   $ref: "#/components/schemas/User"
+        "400":
+          $ref: "#/components/responses/Refused"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
@@ -1107,6 +1125,8 @@ paths:
             application/json:
               schema:
                 $ref: "#/components/schemas/User"
+        "400":
+          $ref: "#/components/responses/Refused"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
@@ -1125,6 +1145,8 @@ paths:
       responses:
         "204":
           description: Deleted.
+        "400":
+          $ref: "#/components/responses/Refused"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
@@ -1417,6 +1439,8 @@ paths:
             application/json:
               schema:
                 $ref: "#/components/schemas/Reencrypted"
+        "400":
+          $ref: "#/components/responses/Refused"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
@@ -1565,6 +1589,8 @@ paths:
       responses:
         "204":
           description: It stays.
+        "400":
+          $ref: "#/components/responses/Refused"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "403":
@@ -1814,6 +1840,8 @@ paths:
             application/yaml:
               schema:
                 type: string
+        "400":
+          $ref: "#/components/responses/Refused"
         "401":
           $ref: "#/components/responses/Unauthorized"
         "429":
@@ -1991,7 +2019,7 @@ components:
           schema:
             $ref: "#/components/schemas/Error"
     MediaType:
-      description: Neither an accepted Content-Type nor X-Narad-Client, or an unknown Content-Encoding.
+      description: Neither an accepted Content-Type nor X-Narad-Client, or a Content-Encoding that the route does not take.
       content:
         application/json:
           schema:
@@ -2263,6 +2291,11 @@ components:
           description: of remote_check_failed, what each member found
           items:
             $ref: "#/components/schemas/RemoteCheck"
+        reasons:
+          type: array
+          description: of a conflict that rejects a decommission, what its dry run lists
+          items:
+            $ref: "#/components/schemas/Blocker"
         blocked_at:
           $ref: "#/components/schemas/BlockedRecord"
         lag_messages:
@@ -2793,7 +2826,7 @@ components:
       properties:
         to:
           type: string
-          description: RFC 3339, Unix milliseconds, oldest or newest; at most a minute in the future
+          description: a time (RFC 3339, 2026-01-31, 2026-01-31 23:59:00, in UTC without a zone), Unix seconds or milliseconds, oldest or newest; at most a minute in the future
     TopicDetails:
       allOf:
         - $ref: "#/components/schemas/Topic"
@@ -3073,7 +3106,7 @@ components:
           type: string
           enum: [base64]
         payload:
-          description: the JSON that was stored as it stands, or text or base64 in a string
+          description: the JSON that was stored as it stands, or text or base64 in a string; JSON that common parsers cannot read (over 100 levels deep, a number over 1000 characters, half a surrogate pair) comes as text
         payload_encoding:
           type: string
           enum: [base64, json]

@@ -106,6 +106,22 @@ func TestDM2DryRun(t *testing.T) {
 	}
 }
 
+func TestDM2ARejectionHasTheReasonsOfTheDryRun(t *testing.T) {
+	here, there, d := leads(t)
+	d.err = fmt.Errorf("%w: no", model.ErrConflict)
+	const path = "/v1/cluster/members/n2/decommission"
+	const old, reasons = `{"error":"conflict: no","code":"conflict"`, `,"reasons":[{"code":"no_receivers","message":"h2"}]}` + "\n"
+	here.do(t, "POST", path, "").expect(t, 409, old+reasons)
+	there.do(t, "POST", path, "").expect(t, 409, old+reasons)
+	const leaders = old + `,"reasons":[{"code":"held_back","message":"x"}]}`
+	for sent, want := range map[string]string{old + "}": old + reasons, leaders: leaders} {
+		be := *there.api.serving.Load()
+		be.Forward = &hop{answer: &peer.Answer{Status: 409, ContentType: typeJSON, Body: []byte(sent)}}
+		there.api.Begin(be)
+		there.do(t, "POST", path, "").expect(t, 409, want)
+	}
+}
+
 // MV-2: every partition with its copies, a page of topics at a time.
 func TestMV2ListPartitions(t *testing.T) {
 	s := serveRoster(t, nil)

@@ -1,9 +1,7 @@
 package httpapi
 
 import (
-	"fmt"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 )
@@ -17,7 +15,7 @@ type param struct {
 
 // queryParams collects the parameters of names from a raw query into out, which
 // is parallel to names; the first value of each is kept. Unknown parameters are
-// ignored, whatever they hold; a documented one that does not decode is refused.
+// left to checkParams; a documented one that does not decode is refused.
 // Nothing is allocated unless a value needs decoding.
 func queryParams(query string, names []string, out []param) error {
 	for query != "" {
@@ -52,18 +50,6 @@ func unescapeQuery(s string) (string, error) {
 		return s, nil
 	}
 	return url.QueryUnescape(s)
-}
-
-// onlyParams refuses any parameter but those of names. It is for the routes that destroy or skip
-// messages: if they ignored one, they would take more than was meant (BODY-9).
-func onlyParams(query string, names []string) error {
-	for pair := range strings.SplitSeq(query, "&") {
-		raw, _, _ := strings.Cut(pair, "=")
-		if name, _ := unescapeQuery(raw); pair != "" && !slices.Contains(names, name) {
-			return invalid(fmt.Sprintf("unknown query parameter %.40q, want %s", raw, strings.Join(names, ", ")))
-		}
-	}
-	return nil
 }
 
 // onceEach is queryParams for the routes where a documented parameter given

@@ -46,6 +46,9 @@ func TestPartitionParam(t *testing.T) {
 			t.Errorf("%q: %d, %v", v, n, err)
 		}
 	}
+	if n, err := partitionParam(param{value: "010", set: true}); n != 10 || err != nil {
+		t.Errorf("010: %d, %v", n, err)
+	}
 	if n, err := partitionParam(param{}); n != anyPartition || err != nil {
 		t.Errorf("absent: %d, %v", n, err)
 	}

@@ -14,7 +14,6 @@ import (
 // reads or is refused. The name of the remote is c.user.
 func remoteRoute(event string, status int, do func(*API, context.Context, *call, *remote.Registry) (any, error)) func(*API, *call, *Backends) error {
 	return func(a *API, c *call, be *Backends) error {
-		c.resp.Header().Set("Cache-Control", "no-store")
 		ctx, cancel := a.changeContext(c.req)
 		defer cancel()
 		var answer any

@@ -72,8 +72,11 @@ func (c *call) send(status int, contentType string, body []byte) error {
 	return http.NewResponseController(c.resp).Flush()
 }
 
-// jsonHeader is shared by all answers; net/http does not write to it.
-var jsonHeader = []string{typeJSON}
+// Header values that all responses share; net/http does not write to them.
+var (
+	jsonHeader    = []string{typeJSON}
+	noStoreHeader = []string{"no-store"} // a cached consume would hand one lease to many clients (SRV-6)
+)
 
 // empty answers without a body. Its write error has no consequence.
 func (c *call) empty(status int) { _ = c.send(status, "", nil) }

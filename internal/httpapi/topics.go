@@ -2,12 +2,10 @@ package httpapi
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net/http"
 	"strconv"
@@ -17,6 +15,7 @@ import (
 	"github.com/narad-mq/narad/internal/metastore"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
+	"github.com/narad-mq/narad/internal/rawjson"
 	"github.com/narad-mq/narad/internal/topics"
 )
 
@@ -245,7 +244,7 @@ func (a *API) getTopic(c *call, be *Backends) error {
 func (a *API) deleteTopic(c *call, be *Backends) error {
 	names := [...]string{"force"}
 	force, err := queryFlag(c.query, names, false)
-	if err := cmp.Or(err, onlyParams(c.query, names[:])); err != nil {
+	if err != nil {
 		return err
 	}
 	var extra []slog.Attr
@@ -285,14 +284,9 @@ func (a *API) readJSON(c *call, over *refusal, into any) error {
 	if err != nil {
 		return err
 	}
-	c.body = body
-	dec := json.NewDecoder(bytes.NewReader(body))
-	dec.DisallowUnknownFields()
-	if err := dec.Decode(into); err != nil {
+	c.body = bytes.TrimPrefix(body, []byte("\ufeff")) // of a file that was saved on Windows
+	if err := rawjson.DecodeStrict(c.body, "the body", into); err != nil {
 		return invalidJSON(err.Error())
-	}
-	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return invalidJSON("a second value follows the first")
 	}
 	return nil
 }

@@ -81,9 +81,11 @@ func TestTopicsCreate(t *testing.T) {
 		{"TC-8", `{"name":"Orders"}`, 409, `"topic already exists","code":"topic_exists"`},
 		{"TC-9", `{"name":"orders"}`, 409, "Orders"},
 		{"BODY-1 unknown field", `{"name":"x","foo":1}`, 400, `invalid json: json: unknown field \"foo\"`},
-		{"BODY-1 type", `{"name":1}`, 400, "invalid json: json: "},
+		{"BODY-1 type", `{"name":1}`, 400, "invalid json: name must be a string"},
 		{"BODY-1 second value", `{"name":"x"}{}`, 400, "invalid json: "},
-		{"BODY-1 empty", ``, 400, "invalid json: EOF"},
+		{"BODY-1 empty", ``, 400, "invalid json: the body is empty"},
+		{"BODY-1 number as text", `{"name":"a","partitions":"6"}`, 400, `"invalid json: partitions must be a whole number"`},
+		{"BODY-1 byte order mark", "\ufeff" + `{"name":1}`, 400, "invalid json: name must be a string"},
 		{"BODY-1 no JSON", `name=x`, 400, "invalid json: "},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -331,8 +331,8 @@ var accessChecks = map[string]check{
 		p.oursOnly() // of four voters one would leave
 		s, id := p.tooFewToShrink()
 		path := "POST /v1/cluster/members/" + id + "/decommission"
-		p.ask(s, path, "").is(409, "…voters would be left, and 3 are the least…")
-		p.ask(s, path+"?accept_loss=true", "").is(409, "…voters would be left, and 3 are the least…")
+		p.ask(s, path, "").says(409, "voters would be left, and 3 are the least", `"code":"conflict","reasons":[{"code":"`)
+		p.ask(s, path+"?accept_loss=true", "").says(409, "voters would be left, and 3 are the least", `"code":"conflict","reasons":[{"code":"`)
 		p.ask(s, path+"?dry_run=true", "").is(200, `…"would_decommission":false,"reasons":[{"code":"…`)
 		p.ask(s, path+"?dry_run=1", "").is(400, "invalid argument: dry_run must be true or false")
 	},

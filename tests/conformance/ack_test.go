@@ -72,7 +72,8 @@ var ackChecks = map[string]check{
 			p.Errorf("%+v, want the message given back", m)
 		}
 		p.empty(s, topic, "")
-		p.ask(s, "POST /v1/topics/"+topic+"/ack?receipt_handle="+ms[2].Handle, "not json").is(204, "") // the body is ignored
+		p.ask(s, "POST /v1/topics/"+topic+"/ack?receipt_handle="+ms[2].Handle, `{"nack":true}`).is(400, "…takes no body…")
+		p.ask(s, "POST /v1/topics/"+topic+"/ack?receipt_handle="+ms[2].Handle, "{}").is(204, "")
 	},
 	"A-2": leaseGone,
 	"A-3": rows(
@@ -129,6 +130,7 @@ var ackChecks = map[string]check{
 		if m := p.take(s, topic, ""); m.Count != 2 {
 			p.Errorf("delivery_count %d, want 2", m.Count)
 		}
+		nackAndExtendRoutes(p)
 	},
 
 	"AB-1": func(p *probe) {
@@ -195,6 +197,25 @@ var ackChecks = map[string]check{
 			p.Errorf("%v, want %v", got, want)
 		}
 	},
+}
+
+// nackAndExtendRoutes: both take what ack takes, and neither acks (SET-5).
+func nackAndExtendRoutes(p *probe) {
+	s := p.server()
+	topic, ms := p.leased(s, 2)
+	for _, verb := range []string{"extend", "nack"} {
+		route := "POST /v1/topics/" + topic + "/" + verb
+		p.ask(s, route+"?receipt_handle="+ms[0].Handle, "").is(204, "")
+		p.ask(s, route, handles(quoted(ms[1].Handle), 1)).is(200, `{"results":[{"status":204}]}`)
+		p.ask(s, route+"?receipt_handle=0:0:1", "").is(410, textGone)
+		p.ask(s, route, "").is(400, "receipt_handle required")
+		p.ask(s, route, long(64<<10+1)).is(413, "request body too large")
+	}
+	for range ms {
+		if m := p.take(s, topic, ""); m.Count != 2 {
+			p.Errorf("delivery_count %d, want 2", m.Count)
+		}
+	}
 }
 
 // leaseGone: every way in which a handle is no longer, or never was, that of a lease.

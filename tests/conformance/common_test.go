@@ -67,6 +67,21 @@ var commonChecks = map[string]check{
 		row{"DELETE /v1/topics/{t}?force=false&force=maybe", "", 204, "", nil},
 		row{"GET /v1/topics?foo=1&foo=2&%zz", "", 200, "", nil},
 	),
+	"BODY-11": rows(
+		row{"POST /v1/topics/{t}/ack?receipt_handle=0:0:1&nack=true", "", 400, `invalid argument: query parameter "nack" is not supported: …`, nil},
+		row{"POST /v1/topics/{t}/produce?delay=60s", "x", 400, "…fanout_delay_ms", nil},
+		row{"POST /v1/topics/{t}/produce?delay=0&idempotency_key=a", "x", 202, "", nil},
+		row{"GET /v1/topics/{t}/consume?Wait=1s", "", 400, "…use wait in the query", nil},
+		row{"DELETE /v1/cluster/members/n1/decommission?dry_run=true", "", 400, "…no dry run…", nil},
+	),
+	"BODY-12": func(p *probe) {
+		p.ask(p.server(), "GET /v1/topics?limit=1&foo=1&a%0Ab", "").is(200, "").has("X-Narad-Ignored-Parameters", "foo, a%0Ab")
+	},
+	"BODY-13": rows(
+		row{"DELETE /v1/topics/{t}", `{"force":true}`, 400, "…takes no body…", nil},
+		row{"PATCH /v1/topics/{t}", gzipped(`{"retention_ms":0}`), 415, "unsupported Content-Encoding gzip…", []string{"Content-Encoding: gzip"}},
+		row{"DELETE /v1/topics/{t}", `{}`, 204, "", nil},
+	),
 
 	"RT-3": func(p *probe) {
 		s := p.server()

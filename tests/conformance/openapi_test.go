@@ -373,6 +373,7 @@ var notHere = []unshown{
 	{`^POST \S+/decommission 204$|^Member\.decommission_blocked`, "takes a node out of the cluster"},
 	{`/backup 409$`, "needs a dead member, or a backup that lasts"},
 	{`/(children|resume) (412|502)$|^Error\.not_answering$`, "needs a member that does not answer, or a proxy before a target"},
+	{`/(nack|extend) 502$`, "needs an owner that does not answer; ack shows it for the handler that all three share"},
 	{`/pause 409$`, "needs a change under the request"},
 	{`^Status\.degraded`, "needs expired Raft TLS"},
 	{`^(PATCH|DELETE) /v1/remotes/\S+ (409|412)$|/reencrypt-remotes 409$|^Reencrypted\.failed\[`, "needs a change under the request, or of the nodes' secrets"},
@@ -466,6 +467,9 @@ func openAPI(p *probe) {
 		if responses["415"] != nil {
 			p.ask(s, here, "", bare).is(415, textCrossSite)
 		}
+		if responses["400"] != nil && d.at(op, "requestBody") == nil {
+			p.ask(s, here, long(8<<10)).is(400, "…takes no body…")
+		}
 		if responses["403"] != nil {
 			p.ask(nobody, here, bodies[route]).is(403, "")
 		}
@@ -496,7 +500,7 @@ func sources(t *testing.T) string {
 	return all.String()
 }
 
-// The document has the routes, the query parameters, the request fields and the error
+// The document has the routes, the request fields and the error
 // codes that the code has, and no others.
 func TestOpenAPIAgainstTheCode(t *testing.T) {
 	d, err := readDocument()
@@ -504,10 +508,9 @@ func TestOpenAPIAgainstTheCode(t *testing.T) {
 		t.Fatal(err)
 	}
 	code := sources(t)
-	routes, params, codes, requested := []string{}, []string{}, []string{}, []string{}
+	routes, codes, requested := []string{}, []string{}, []string{}
 	for route, op := range d.operations() {
 		routes = append(routes, route)
-		params = append(params, d.queryParameters("", op.(map[string]any))...)
 		if body := d.mapAt(op, "requestBody", "content", "application/json", "schema"); body != nil {
 			for name := range d.mapAt(body, "properties") {
 				requested = append(requested, name)
@@ -518,14 +521,9 @@ func TestOpenAPIAgainstTheCode(t *testing.T) {
 	for _, c := range list {
 		codes = append(codes, c.(string))
 	}
-	var inRoutes, inParams, inBodies []string
+	var inRoutes, inBodies []string
 	for _, m := range regexp.MustCompile(`method: "([A-Z]+)", path: "(/[^"]*)"`).FindAllStringSubmatch(code, -1) {
 		inRoutes = append(inRoutes, m[1]+" "+m[2])
-	}
-	for _, m := range regexp.MustCompile(`(?:\w+Params|names) :?= \[\.\.\.\]string\{([^}]+)\}`).FindAllStringSubmatch(code, -1) {
-		for _, name := range strings.Split(m[1], ", ") {
-			inParams = append(inParams, strings.Trim(name, `"`))
-		}
 	}
 	for _, m := range regexp.MustCompile(`(?s)(?:type \w+Body|var b) struct \{(.*?)\n\t*\}`).FindAllStringSubmatch(code, -1) {
 		for _, tag := range regexp.MustCompile(`json:"(\w+)`).FindAllStringSubmatch(m[1], -1) {
@@ -541,11 +539,41 @@ func TestOpenAPIAgainstTheCode(t *testing.T) {
 	inBodies = append(inBodies, "origin", "topic_id")          // the same
 	inBodies = append(inBodies, "url", "ca_pem", "limits")     // of remote.Fields
 	for what, sets := range map[string][2][]string{
-		"routes": {routes, inRoutes}, "query parameters": {params, inParams}, "request fields": {requested, inBodies}, "error codes": {codes, errorCodes()},
+		"routes": {routes, inRoutes}, "request fields": {requested, inBodies}, "error codes": {codes, errorCodes()},
 	} {
 		documented, coded := set(sets[0]), set(sets[1])
 		if !slices.Equal(documented, coded) {
 			t.Errorf("%s: documented and in the code differ:\n%v\n%v", what, documented, coded)
+		}
+	}
+}
+
+// Each row of the table of routes has the query parameters and the body that the document gives
+// the route, and no handler reads a parameter that the table lacks.
+func TestOpenAPIAgainstTheRouteTable(t *testing.T) {
+	d, code := theDocument(), sources(t)
+	names := func(list string) []string { return regexp.MustCompile(`\w+`).FindAllString(list, -1) }
+	var all []string
+	for _, row := range regexp.MustCompile(`method: "([A-Z]+)", path: "(/[^"]*)"(?:.*params: \[\]string\{([^}]*)\})?.*`).FindAllStringSubmatch(code, -1) {
+		route, coded := row[1]+" "+row[2], names(row[3])
+		op := d.mapAt(d.operations()[route])
+		documented := d.queryParameters("", op)
+		if strings.HasSuffix(route, "/produce/batch") {
+			documented = append(documented, "key", "partition", "idempotency_key") // read to be rejected (PB-8)
+		}
+		if !slices.Equal(set(documented), set(coded)) {
+			t.Errorf("%s: the document has the parameters %v, the table %v", route, documented, coded)
+		}
+		if (op["requestBody"] != nil) != strings.Contains(row[0], " body: ") {
+			t.Errorf("%s: only one of the document and the table has a body", route)
+		}
+		all = append(all, coded...)
+	}
+	for _, m := range regexp.MustCompile(`(?:\w+Params|names) :?= \[\.\.\.\]string\{([^}]+)\}`).FindAllStringSubmatch(code, -1) {
+		for _, name := range names(m[1]) {
+			if !slices.Contains(all, name) {
+				t.Errorf("a handler reads the parameter %s, which no route has", name)
+			}
 		}
 	}
 }

@@ -21,6 +21,12 @@ var pipelineChecks = map[string]check{
 		row{"DELETE /v1/nowhere", "", 404, "404 page not found", []string{bare}},
 	),
 	"PIPE-5": routeMatch,
+	"PIPE-5a": func(p *probe) {
+		s := p.secured()
+		const line = "POST /v1/topics/missing/produce?ttl=1"
+		p.ask(s.anonymous(), line, "x").is(401, textAuthRequired)
+		p.ask(p.newUser(s), line, "x").is(400, "…is not supported…")
+	},
 	"PIPE-7": func(p *probe) {
 		s := p.tight()
 		topic := p.newTopic(s)

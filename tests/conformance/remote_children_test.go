@@ -165,6 +165,9 @@ var remoteChildChecks = map[string]check{
 			p.ask(m.source, fmt.Sprintf(line, "/v1/topics/"+m.child), body).is(409, fmt.Sprintf("remote child %q lives on remote west; consume it there", m.child))
 		}
 		p.ask(m.source, "GET /v1/topics/"+m.child, "").says(200, `"partition_stats":[]`, `"remote":{"name":"west"`)
+		for _, verb := range []string{"/nack", "/extend"} {
+			p.ask(m.source, "POST /v1/topics/"+m.child+verb+"?receipt_handle=0:0:1", "").is(409, "remote child…")
+		}
 	},
 	"RC-8": func(p *probe) {
 		m := p.mirror().behind()

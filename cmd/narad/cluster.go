@@ -69,10 +69,14 @@ func printMembers(w io.Writer, members []client.Member, detail bool) {
 }
 
 func statusOf(m *client.Member) string {
-	if m.Draining {
-		return m.Status + ", leaving"
+	status := m.Status
+	if m.Unreachable && status != "dead" {
+		status = "unreachable"
 	}
-	return m.Status
+	if m.Draining {
+		status += ", leaving"
+	}
+	return status
 }
 
 // roleOf is what a member is to the metadata.

@@ -29,6 +29,8 @@ type Members interface {
 type Nodes interface {
 	// NodeStatus asks the node whose API is at addr about itself.
 	NodeStatus(ctx context.Context, addr string) (peer.NodeStatus, error)
+	// Unreachable asks the leader which members do not respond to its heartbeats.
+	Unreachable(ctx context.Context) ([]string, error)
 	// Forget has the leader, here or elsewhere, remove a Raft server that never became a
 	// member, on behalf of caller. Its errors are as those of Forward.Change, and a
 	// refusal is one too.
@@ -47,6 +49,7 @@ type memberView struct {
 	Zone            string           `json:"zone,omitempty"`
 	Release         string           `json:"release,omitempty"`
 	Status          string           `json:"status"`
+	Unreachable     bool             `json:"unreachable,omitempty"`
 	Draining        bool             `json:"draining"`
 	OwnedPartitions int              `json:"owned_partitions"`
 	Copies          int              `json:"copies"` // of partitions that others lead
@@ -85,6 +88,7 @@ func (a *API) listMembers(c *call, be *Backends) error {
 		voters[s.ID] = s.Voter
 	}
 	leader, _ := be.Members.Leader()
+	unreachable := unreachableMembers(c.req.Context(), be.Nodes, leader)
 	now := a.clock.Now().UnixMilli()
 	list := []memberView{}
 	for _, m := range be.Members.Members() {
@@ -95,6 +99,7 @@ func (a *API) listMembers(c *call, be *Backends) error {
 		age := time.Duration(max(0, now-m.HeartbeatAt)) * time.Millisecond
 		list = append(list, memberView{
 			ID: m.ID, Addr: m.Addr, Zone: m.Zone, Release: m.Build, Status: status, Draining: m.Draining,
+			Unreachable:     slices.Contains(unreachable, m.ID),
 			OwnedPartitions: be.Members.OwnedPartitions(m.ID), Copies: copies[m.ID], OutboundMoves: outbound[m.ID],
 			Voter: voters[m.ID], Leader: m.ID == leader, HeartbeatAge: float64(age.Milliseconds()) / 1000,
 		})
@@ -112,6 +117,19 @@ func (a *API) listMembers(c *call, be *Backends) error {
 	return a.sendJSON(c, 200, struct {
 		Members []memberView `json:"members"`
 	}{list})
+}
+
+// unreachableMembers returns the members that the leader does not reach, or the leader itself if this node cannot
+// connect to it. It returns none if the leader is unknown or cannot tell.
+func unreachableMembers(ctx context.Context, nodes Nodes, leader string) []string {
+	if nodes == nil || leader == "" {
+		return nil
+	}
+	ids, err := nodes.Unreachable(ctx)
+	if errors.Is(err, peer.ErrUnreached) {
+		return []string{leader}
+	}
+	return ids
 }
 
 // clusterRead is what the reads of the cluster routes share: who may (AZ-11), and detail.

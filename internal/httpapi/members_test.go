@@ -68,6 +68,13 @@ type nodes struct {
 
 	status map[string]func(ctx context.Context) (peer.NodeStatus, error)
 	forget func(id string, caller access.Identity) (bool, error)
+
+	unreachable    []string
+	unreachableErr error
+}
+
+func (n *nodes) Unreachable(context.Context) ([]string, error) {
+	return n.unreachable, n.unreachableErr
 }
 
 func (n *nodes) NodeStatus(ctx context.Context, addr string) (peer.NodeStatus, error) {
@@ -159,6 +166,33 @@ func TestListMembers(t *testing.T) {
 	}
 	s.do(t, "GET", "/v1/cluster/members?detail=yes", "").expect(t, 400, "invalid argument: detail")
 	s.do(t, "GET", "/v1/cluster/members?detail=true", "").expect(t, 200, `"status_error":"this node has no way to ask others"`)
+}
+
+func TestFG10UnreachableMembersAreMarked(t *testing.T) {
+	for name, c := range map[string]struct {
+		nodes nodes
+		want  string
+	}{
+		"all respond":                   {nodes{}, ""},
+		"the leader does not reach one": {nodes{unreachable: []string{"n1", "stray"}}, "n1 alive"},
+		"the leader is not reached":     {nodes{unreachableErr: peer.ErrUnreached}, "n2 alive"},
+		"the leader is an old release":  {nodes{unreachableErr: peer.ErrUnsupported}, ""},
+	} {
+		got := serveRoster(t, &c.nodes).do(t, "GET", "/v1/cluster/members", "")
+		var list struct{ Members []memberView }
+		if err := json.Unmarshal([]byte(got.body), &list); err != nil || len(list.Members) != 3 {
+			t.Fatalf("%s: %v: %s", name, err, got.body)
+		}
+		marked := ""
+		for _, m := range list.Members {
+			if m.Unreachable {
+				marked += m.ID + " " + m.Status
+			}
+		}
+		if marked != c.want || strings.Contains(got.body, `"unreachable":false`) {
+			t.Errorf("%s: want %q marked: %s", name, c.want, got.body)
+		}
+	}
 }
 
 // With detail all members are asked at once, and one that hangs costs 2 s in all.

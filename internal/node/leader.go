@@ -31,6 +31,18 @@ func (n *Node) NodeStatus(ctx context.Context, addr string) (peer.NodeStatus, er
 	return n.peers.NodeStatus(ctx, addr)
 }
 
+// Unreachable asks the Raft leader, this node or another, which members do not respond to its heartbeats.
+func (n *Node) Unreachable(ctx context.Context) ([]string, error) {
+	if n.store.IsLeader() {
+		return n.store.Unreachable()
+	}
+	addr, err := n.members.LeaderAddr()
+	if err != nil {
+		return nil, err
+	}
+	return n.peers.Unreachable(ctx, addr)
+}
+
 // Forget has the leader, this node or another, remove a Raft server that never became a member.
 func (n *Node) Forget(ctx context.Context, id string, caller access.Identity) (voter bool, err error) {
 	if n.store.IsLeader() {

@@ -123,6 +123,7 @@ func (n *Node) openMembership(context.Context) error {
 	s.ServeMembers(n.members)
 	s.ServeForget(n.members)
 	s.ServeMetadata(n.store)
+	s.ServeUnreachable(n.store.Unreachable)
 	return nil
 }
 

@@ -57,10 +57,11 @@ const (
 	OpResumeChild         Op = 57
 	OpSkipRecord          Op = 58
 	OpCountBacklog        Op = 59
+	OpUnreachable         Op = 60
 )
 
 // opCount is one past the highest operation.
-const opCount = 60
+const opCount = 61
 
 // opNames are the metric labels, by operation.
 var opNames = [opCount]string{
@@ -79,8 +80,8 @@ var opNames = [opCount]string{
 	OpPeek: "peek", OpOffsetAt: "offset_at", OpPurgeQueue: "purge_queue", OpSeek: "seek",
 	OpRelease: "release", OpCopy: "copy", OpChangeReplicas: "change_replicas",
 	OpRebalance: "rebalance", OpDecommission: "decommission", OpFind: "find", OpTakeOn: "take_on",
-	OpChangePartition: "change_partition",
-	OpReadBacklog:     "read_backlog", OpReadExtent: "read_extent", OpReadFrames: "read_frames", OpReadCopy: "read_copy",
+	OpChangePartition: "change_partition", OpUnreachable: "unreachable",
+	OpReadBacklog: "read_backlog", OpReadExtent: "read_extent", OpReadFrames: "read_frames", OpReadCopy: "read_copy",
 }
 
 // known reports whether o is an operation of this release.
@@ -99,7 +100,7 @@ func (o Op) String() string {
 // tells nothing that a replica shows.
 func (o Op) alone() bool {
 	switch o {
-	case OpRegisterMember, OpJoinCluster, OpNodeStatus:
+	case OpRegisterMember, OpJoinCluster, OpNodeStatus, OpUnreachable:
 		return true
 	}
 	return false

@@ -47,6 +47,9 @@ const (
 	targetBudget   = 15 * time.Second // the node gives its check of a remote up after 12 s
 )
 
+// unreachableBudget is short because a listing of the members waits for it.
+const unreachableBudget = time.Second
+
 // olderFor is how long a peer that refused a field is sent the older shape.
 const olderFor = 2 * time.Minute
 

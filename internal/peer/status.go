@@ -59,3 +59,15 @@ func (s Server) ServeStatus(status func() NodeStatus) {
 		return st, nil
 	})
 }
+
+// Unreachable asks the Raft leader which members do not respond to its heartbeats. A leader of an older release
+// returns ErrUnsupported.
+func (c *Client) Unreachable(ctx context.Context, addr string) (ids []string, err error) {
+	err = c.ask(ctx, addr, noderpc.OpUnreachable, unreachableBudget, nil, &ids)
+	return ids, err
+}
+
+// ServeUnreachable serves op 60.
+func (s Server) ServeUnreachable(unreachable func() ([]string, error)) {
+	handle(s, noderpc.OpUnreachable, nil, decodeNothing, func(context.Context, struct{}) (any, error) { return unreachable() })
+}

@@ -17,6 +17,7 @@ func (l *Leader) Flush(ctx context.Context) error {
 	l.tell()
 	news := l.news
 	l.flushed = news
+	l.decide() // a follower on a node that is down is not waited for
 	lacks := func(f *follower) bool { return f.told < news && f.counts() }
 	err := l.waitWhile(ctx, func() bool { return l.lead.Undecided || slices.ContainsFunc(l.copies, lacks) })
 	if err == nil && slices.ContainsFunc(l.copies, func(f *follower) bool { return f.unread > 0 && f.counts() }) {

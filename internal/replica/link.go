@@ -26,6 +26,8 @@ type link struct {
 	node  string
 	turns turns
 
+	liveness liveness
+
 	mu      sync.Mutex // guards what follows; taken after a leader's
 	live    queue      // of copies that commits wait for
 	late    queue      // of the others
@@ -246,7 +248,10 @@ func (k *link) ask(steps []peer.CopyStep) ([]peer.CopyAnswer, error) {
 	for i := range steps {
 		steps[i].Seq = seq
 	}
+	sent := k.n.opts.Clock.Now()
+	k.inquire(sent)
 	answers, err := k.n.opts.Sender.Copy(k.n.ctx, m.Addr, steps)
+	k.noteOutcome(sent, steps, answers, err)
 	k.noteAbsence(steps, err == nil)
 	return answers, err
 }

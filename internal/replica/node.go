@@ -58,6 +58,10 @@ type Options struct {
 	Logger   *slog.Logger
 	Registry prometheus.Registerer // nil = unregistered
 
+	// Unreachable asks the Raft leader which members do not respond to its heartbeats (RS-5a). If it is nil or
+	// fails, each link finds that out by its own timeouts.
+	Unreachable func(ctx context.Context) ([]string, error)
+
 	CatchUpRate int64 // bytes a second to all copies that are not in sync; 0 = unlimited (RS-12)
 }
 

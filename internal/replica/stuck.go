@@ -40,7 +40,7 @@ func (k *link) noteAbsence(steps []peer.CopyStep, answered bool) {
 	switch {
 	case answered && k.away:
 		k.away, k.back = false, k.n.opts.Clock.Now()
-	case !answered && !slices.ContainsFunc(steps, func(s peer.CopyStep) bool { return len(s.Chunk.Frames)+len(s.Files) > 0 }):
+	case !answered && !carriesData(steps):
 		k.away = true
 	}
 }

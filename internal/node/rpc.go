@@ -43,6 +43,19 @@ func (r *rpcReplica) Cluster() model.ID {
 	return model.ID{}
 }
 
+// rpcMembers says which node each address belongs to: by the member records, or by the configured peers until
+// there are records.
+func (n *Node) rpcMembers() []model.Member {
+	if s := n.replica.store.Load(); s != nil && len(s.Members()) > 0 {
+		return s.Members()
+	}
+	var configured []model.Member
+	for _, p := range n.cfg.Cluster.Peers {
+		configured = append(configured, model.Member{ID: p.ID, Addr: p.APIAddr})
+	}
+	return configured
+}
+
 // secretBytes is the length of a secret that a lone node makes up.
 const secretBytes = 32
 
@@ -73,7 +86,7 @@ func (n *Node) listenRPC(addr string) (err error) {
 		n.log.Warn("other nodes may notice the next restart seconds later", "err", err)
 	}
 	n.rpcServer, err = noderpc.Listen(noderpc.ServerOptions{
-		Addr: addr, Secret: []byte(n.secrets.Cluster), Secured: n.cfg.Security.Enabled, AllowLegacy: n.cfg.Security.AllowLegacyClusterAuth,
+		Addr: addr, Node: n.cfg.Cluster.NodeID, Secret: []byte(n.secrets.Cluster), Secured: n.cfg.Security.Enabled, AllowLegacy: n.cfg.Security.AllowLegacyClusterAuth,
 		Cluster: n.replica.Cluster, ResetKey: resets, Clock: n.clk, Logger: n.log, Registry: n.reg, Replica: &n.replica,
 	})
 	return err
@@ -88,7 +101,7 @@ func (n *Node) openClient(context.Context) (err error) {
 func (n *Node) newClient(name string, metrics *noderpc.Metrics) (*noderpc.Client, *peer.Client, error) {
 	rpc, err := noderpc.NewClient(noderpc.ClientOptions{
 		Name: name, Secret: []byte(n.secrets.Cluster), Secured: n.cfg.Security.Enabled, AllowLegacy: n.cfg.Security.AllowLegacyClusterAuth,
-		Cluster: n.replica.Cluster, Clock: n.clk, Logger: n.log, Metrics: metrics, Replica: &n.replica,
+		Cluster: n.replica.Cluster, Members: n.rpcMembers, Clock: n.clk, Logger: n.log, Metrics: metrics, Replica: &n.replica,
 	})
 	if err != nil {
 		return nil, nil, err

@@ -13,6 +13,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/telemetry"
 )
 
 // Bounds of the calling side.
@@ -55,6 +56,9 @@ type ClientOptions struct {
 	// Cluster is the one this node is of, zero while it knows none; nil = it never does.
 	// Peers of another one are refused.
 	Cluster func() model.ID
+	// Members returns the member records, which say which node an address belongs to. It is called for
+	// every request; nil = any node may respond.
+	Members func() []model.Member
 	Clock   clock.Clock
 	Logger  *slog.Logger
 	// Metrics counts the calls; nil counts nowhere.
@@ -71,6 +75,8 @@ type Client struct {
 	metrics  *Metrics
 	buffers  buffers
 	replica  Replica
+	members  func() []model.Member
+	warn     *telemetry.Limiter // by address
 
 	ctx     context.Context // of dials and connections; ends with Close
 	cancel  context.CancelFunc
@@ -96,6 +102,7 @@ func NewClient(o ClientOptions) (*Client, error) {
 	c := &Client{
 		security: sec, log: o.Logger.With("rpc_client", o.Name), clk: o.Clock, metrics: metrics,
 		replica: replicaOr(o.Replica), peers: map[string]*peer{},
+		members: o.Members, warn: telemetry.NewLimiter(o.Clock, time.Minute),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	return c, nil
@@ -132,7 +139,7 @@ func (c *Client) call(ctx context.Context, addr string, op Op, body []byte) (Res
 		return Response{}, fmt.Errorf("%w: %w", ErrUnreached, err)
 	}
 	for attempt := 1; ; attempt++ {
-		st, err := p.stream(ctx, laneOf(op))
+		st, err := p.stream(ctx, op)
 		if err == nil {
 			var res Response
 			if res, err = st.call(ctx, op, body); !errors.Is(err, errUnwritten) {

@@ -33,6 +33,10 @@ const (
 	connWindowMax      = 64 << 20
 	incomingStreams    = 256 // per connection
 	connectionIDLength = 8
+
+	// initialPacketSize is QUIC's minimum, which fits an MTU of 1280 with IPv6 too. The library's default of 1280
+	// bytes does not. Path MTU discovery raises the size after the handshake (NET-10).
+	initialPacketSize = 1200
 )
 
 // Codes a connection is closed with.
@@ -58,6 +62,7 @@ var ErrNoSecret = errors.New("node RPC of a secured node needs NARAD_CLUSTER_SEC
 type security struct {
 	secret      []byte // empty: streams are open
 	allowLegacy bool
+	node        string          // the id that a server names in its certificate; "" = none
 	cluster     func() model.ID // this node's, as far as it knows; nil = it never does
 }
 
@@ -79,7 +84,7 @@ func (s security) protocols() []string {
 
 // serverTLS is the configuration of a listener with a certificate of its own.
 func (s security) serverTLS(now time.Time) (*tls.Config, error) {
-	cert, err := selfSigned(now)
+	cert, err := selfSigned(now, s.node)
 	if err != nil {
 		return nil, fmt.Errorf("make the certificate of node RPC: %w", err)
 	}
@@ -103,6 +108,7 @@ func (s security) clientTLS() *tls.Config {
 // quicConfig is that of either end; streams is how many the peer may open.
 func quicConfig(streams int64) *quic.Config {
 	return &quic.Config{
+		InitialPacketSize:              initialPacketSize,
 		HandshakeIdleTimeout:           handshakeTimeout,
 		MaxIdleTimeout:                 idleTimeout,
 		KeepAlivePeriod:                keepAlive,
@@ -116,7 +122,7 @@ func quicConfig(streams int64) *quic.Config {
 }
 
 // selfSigned makes the certificate of this process.
-func selfSigned(now time.Time) (tls.Certificate, error) {
+func selfSigned(now time.Time, node string) (tls.Certificate, error) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return tls.Certificate{}, err
@@ -133,6 +139,9 @@ func selfSigned(now time.Time) (tls.Certificate, error) {
 		KeyUsage:     x509.KeyUsageDigitalSignature,
 		ExtKeyUsage:  []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 		DNSNames:     []string{serverName},
+	}
+	if node != "" {
+		template.Subject.OrganizationalUnit = []string{node}
 	}
 	der, err := x509.CreateCertificate(rand.Reader, &template, &template, &key.PublicKey, key)
 	if err != nil {

@@ -23,6 +23,10 @@ type link struct {
 	peer  *peer
 	conn  *quic.Conn
 	lanes [laneCount]laneSlots
+
+	responder string // the node id in the server's certificate
+	opened    time.Time
+
 	// received counts what any stream of the connection received: while it moves, the
 	// connection is not silent.
 	received atomic.Uint64
@@ -56,7 +60,7 @@ type open struct {
 }
 
 func newLink(p *peer, conn *quic.Conn) *link {
-	l := &link{peer: p, conn: conn}
+	l := &link{peer: p, conn: conn, responder: responderOf(conn), opened: p.client.clk.Now()}
 	for i := range l.lanes {
 		l.lanes[i].slots = make([]slot, laneStreams[i])
 	}

@@ -69,9 +69,12 @@ func (p *peer) close() {
 	}
 }
 
-// stream returns the next stream of a lane, dialling and opening as it must. ctx bounds
+// stream returns the next stream for an operation, dialling and opening as it must. ctx bounds
 // only the caller's wait: what it waits for goes on for others.
-func (p *peer) stream(ctx context.Context, ln lane) (*clientStream, error) {
+func (p *peer) stream(ctx context.Context, op Op) (*clientStream, error) {
+	if l := p.link.Load(); l != nil {
+		l.dropIfWrong()
+	}
 	l := p.link.Load()
 	if l != nil && l.conn.Context().Err() != nil {
 		p.link.CompareAndSwap(l, nil)
@@ -83,7 +86,11 @@ func (p *peer) stream(ctx context.Context, ln lane) (*clientStream, error) {
 			return nil, err
 		}
 	}
-	return l.stream(ctx, ln)
+	// Joins, heartbeats and status requests go to whoever responds: they are how outdated records get corrected.
+	if err := l.checkResponder(); err != nil && !op.alone() {
+		return nil, err
+	}
+	return l.stream(ctx, laneOf(op))
 }
 
 // connect waits for the connection, starting the dial if none runs.

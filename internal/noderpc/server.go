@@ -42,6 +42,8 @@ type Handler func(ctx context.Context, body []byte) Response
 type ServerOptions struct {
 	// Addr is the UDP address to bind, host:port.
 	Addr string
+	// Node is this node's id, by which clients check whom they reached.
+	Node string
 	// Secret is the cluster secret; empty leaves the streams open, which Secured refuses.
 	Secret  []byte
 	Secured bool
@@ -101,6 +103,7 @@ func Listen(o ServerOptions) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
+	sec.node = o.Node
 	tlsConfig, err := sec.serverTLS(o.Clock.Now())
 	if err != nil {
 		return nil, err

@@ -6,7 +6,10 @@ import (
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // Bounds of the connections to Raft's port. Each costs a buffer of 256 KiB, and a peer opens
@@ -34,6 +37,9 @@ type tracked struct {
 	number uint64 // in the order of opening
 	member bool   // has shown a certificate of the cluster; who reads requests sets it, under in.mu
 
+	target  raft.ServerAddress // that it was dialled for; "" = it was accepted
+	dropped atomic.Bool        // see connections.drop
+
 	// Owned by who reads requests from an accepted connection:
 	begun  func() // ends the wait for the first bytes; nil = none, or it is over
 	serves bool   // the connection was accepted
@@ -41,9 +47,9 @@ type tracked struct {
 }
 
 // add has a connection closed with the others; net.ErrClosed once they are.
-func (c *connections) add(conn net.Conn) (*tracked, error) {
+func (c *connections) add(conn net.Conn, target raft.ServerAddress) (*tracked, error) {
 	host, _, _ := net.SplitHostPort(conn.RemoteAddr().String()) // "" is as good a name as any
-	t := &tracked{Conn: conn, in: c, host: host}
+	t := &tracked{Conn: conn, in: c, host: host, target: target}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.opened++
@@ -100,6 +106,9 @@ func (t *tracked) Read(b []byte) (int, error) {
 		defer t.abortAfter(requestSilenceMax)()
 	}
 	n, err := t.Conn.Read(b)
+	if err != nil && t.dropped.Load() {
+		err = errDropped
+	}
 	t.inside = t.inside || n > 0
 	if t.begun != nil && n > 0 {
 		t.begun()
@@ -173,7 +182,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := l.accepted.add(conn)
+	c, err := l.accepted.add(conn, "")
 	if err != nil {
 		return nil, err
 	}

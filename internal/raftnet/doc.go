@@ -2,7 +2,8 @@
 // bounded connections. It also knows whom this node has heard from.
 //
 // Every request names the cluster it comes from and the server it is meant for; one of another
-// cluster, or for the server that had this address before, does not reach Raft. A node that may not
+// cluster, or for the server that had this address before, does not reach Raft, and its sender
+// closes the connection and resolves the address again (misdirected.go). A node that may not
 // vote refuses its vote here (the metastore says when it may). A request commits nothing past its own
 // end, which the library does not see to (limitCommit).
 //

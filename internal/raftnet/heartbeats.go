@@ -79,7 +79,7 @@ func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req
 	if heartbeat {
 		*commitField(&to) = binary.BigEndian.AppendUint64(nil, t.committedIndex())
 	}
-	err := t.NetworkTransport.AppendEntries(id, addr, &to, resp)
+	err := t.call(addr, func() error { return t.NetworkTransport.AppendEntries(id, addr, &to, resp) })
 	if heartbeat && err != nil || err == nil && resp.Term <= req.Term {
 		t.recordHeartbeat(id, addr, sent, err)
 	}

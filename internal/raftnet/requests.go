@@ -104,7 +104,7 @@ func (t *Transport) RequestVote(id raft.ServerID, addr raft.ServerAddress, req *
 	}
 	to := *req
 	to.Addr = addressed(req.RPCHeader, id)
-	return t.NetworkTransport.RequestVote(id, addr, &to, resp)
+	return t.call(addr, func() error { return t.NetworkTransport.RequestVote(id, addr, &to, resp) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
@@ -115,7 +115,7 @@ func (t *Transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, re
 	}
 	to := *req
 	to.Addr = addressed(req.RPCHeader, id)
-	return t.NetworkTransport.RequestPreVote(id, addr, &to, resp)
+	return t.call(addr, func() error { return t.NetworkTransport.RequestPreVote(id, addr, &to, resp) })
 }
 
 // InstallSnapshot implements raft.Transport.
@@ -129,7 +129,7 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, r
 func (t *Transport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, req *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	to := *req
 	to.Addr = addressed(req.RPCHeader, id)
-	return t.NetworkTransport.TimeoutNow(id, addr, &to, resp)
+	return t.call(addr, func() error { return t.NetworkTransport.TimeoutNow(id, addr, &to, resp) })
 }
 
 // StandForElection tells this node what a leader that hands over tells its successor: time out
@@ -150,7 +150,10 @@ func (t *Transport) header() raft.RPCHeader {
 func (t *Transport) Confirm(id, addr string) error {
 	question := &raft.AppendEntriesRequest{RPCHeader: t.header()}
 	question.Addr = addressed(question.RPCHeader, raft.ServerID(id))
-	return t.NetworkTransport.AppendEntries(raft.ServerID(id), raft.ServerAddress(verbatim+addr), question, &raft.AppendEntriesResponse{})
+	target := raft.ServerAddress(verbatim + addr)
+	return t.call(target, func() error {
+		return t.NetworkTransport.AppendEntries(raft.ServerID(id), target, question, &raft.AppendEntriesResponse{})
+	})
 }
 
 // headerEnd ends a sender's address in the header that every Raft request has: the id of its
@@ -193,10 +196,10 @@ func (t *Transport) checkHeader(command any) error {
 	own := t.Cluster()
 	switch {
 	case own.Differs(cluster):
-		err = fmt.Errorf("%w: raft server %q at %s is of cluster %s, this node of cluster %s",
+		err = fmt.Errorf("%w: raft server %q at %s"+wrongCluster+"%s, this node of cluster %s",
 			model.ErrOtherCluster, header.ID, t.DecodePeer(header.Addr), cluster, own)
 	case to != t.nodeID:
-		err = fmt.Errorf("raft server %q at %s takes this node for %q; it is %q", header.ID, t.DecodePeer(header.Addr), to, t.nodeID)
+		err = fmt.Errorf("raft server %q at %s"+wrongServer+"%q; it is %q", header.ID, t.DecodePeer(header.Addr), to, t.nodeID)
 	default:
 		if own.IsZero() && !cluster.IsZero() {
 			t.called.Store(&Caller{string(header.ID), string(t.DecodePeer(header.Addr)), cluster, t.contact.now()})

@@ -73,7 +73,7 @@ func (s *stream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn,
 	if err != nil {
 		return nil, err
 	}
-	conn, err := s.dialled.add(dialled)
+	conn, err := s.dialled.add(dialled, addr)
 	switch {
 	case err != nil:
 		return nil, err

@@ -15,7 +15,7 @@ func (p *planner) spreadZones() {
 		}
 		for at, from := range c.on {
 			to := p.best(c, c.on, nil)
-			if to < 0 || p.hosts[to].refuses || p.clashes(c.on, to) >= p.clashes(c.on, from) {
+			if to < 0 || p.hosts[to].refuses || p.clashes(c.on, to) >= p.clashes(c.on, from) || at == 0 && c.nearRelatives(to) > 0 {
 				continue
 			}
 			if !p.setOut(c, at, to) {
@@ -65,8 +65,8 @@ func (p *planner) uneven(shares []int) bool {
 }
 
 // unbalanced is the copy to move next, and where to; nil when all is even. Of those between the
-// same two members it is the one whose topic has fewest there, which is not the parent's leader,
-// and evens out who leads.
+// same two members it is one that leaves a relative, whose topic has fewest there, and that
+// evens out who leads.
 func (p *planner) unbalanced() (c *part, at, to int) {
 	if len(p.hosts) == 0 || !p.uneven(p.held) {
 		return nil, 0, 0
@@ -95,7 +95,7 @@ func (p *planner) unbalanced() (c *part, at, to int) {
 
 // mayReplace reports whether a copy may go from one host to another.
 func (p *planner) mayReplace(c *part, from, to int) bool {
-	if !p.receives(to) || p.hosts[to].refuses || slices.Contains(c.on, to) {
+	if !p.receives(to) || p.hosts[to].refuses || slices.Contains(c.on, to) || from == c.on[0] && c.nearRelatives(to) > 0 {
 		return false
 	}
 	same := p.hosts[to].zone != "" && p.hosts[to].zone == p.hosts[from].zone
@@ -104,11 +104,11 @@ func (p *planner) mayReplace(c *part, from, to int) bool {
 
 // cost orders the copies that could move: the less, the better.
 func (p *planner) cost(c *part, at, from, to int) [4]int {
-	leads := 0
+	leads, leaves := 0, 0
 	if at == 0 {
-		leads = p.led[to] - p.led[from] + 1
+		leads, leaves = p.led[to]-p.led[from]+1, one(c.nearRelatives(from) > 0)
 	}
-	return [4]int{p.held[to] - p.held[from], *p.of(c, to) - *p.of(c, from), one(at == 0 && p.withParent(c, to)), leads}
+	return [4]int{p.held[to] - p.held[from], -leaves, *p.of(c, to) - *p.of(c, from), leads}
 }
 
 // balanceLeaders changes who is preferred as the leader, which moves no messages: from who
@@ -146,7 +146,7 @@ func (p *planner) leadPath() []handOver {
 	for i := range p.parts {
 		c := &p.parts[i]
 		for _, h := range c.on[1:] {
-			if s := &steps[c.on[0]*n+h]; *s == nil && p.receives(h) && !p.hosts[h].refuses && p.free(c) {
+			if s := &steps[c.on[0]*n+h]; *s == nil && p.receives(h) && !p.hosts[h].refuses && c.nearRelatives(h) == 0 && p.free(c) {
 				*s = c
 			}
 		}

@@ -38,7 +38,8 @@
 // change of topics or members, once a second at most. It writes wishes; the leaders of the
 // partitions fulfil them, and nobody keeps a list of moves. spread.go has how the copies of a
 // new topic are spread, plan.go has what a partition
-// needs, balance.go what the members need, stuck.go what becomes of copies that do not come about.
+// needs, balance.go what the members need, apart.go how children stay off their parents' members,
+// stuck.go what becomes of copies that do not come about.
 // Messages whose only copy is on a dead member's disk wait for it.
 package controller
 

@@ -25,15 +25,16 @@ type part struct {
 	leader  int
 	on      []int // the wish, who is to lead first
 	planned bool  // that is not the one on record
+
+	relatives []*part // the same partition of its parent and of its children
 }
 
 // planner finds out which wishes to change. It is pure: the same hosts and topics make the same
 // plan, and a plan that is under way is not changed by the next. Members are numbers here, by
 // their place among the hosts.
 type planner struct {
-	hosts  []host // and after them who has copies and is no member
-	parts  []part // by topic and partition
-	topics map[string]*model.TopicView
+	hosts []host // and after them who has copies and is no member
+	parts []part // by topic and partition
 
 	sick  map[model.PartitionKey]bool
 	held  []int // copies that each host is meant to have
@@ -80,7 +81,7 @@ func (p *planner) balance() {
 }
 
 func newPlanner(hosts []host, topics []*model.TopicView) *planner {
-	p := &planner{hosts: slices.Clone(hosts), topics: make(map[string]*model.TopicView, len(topics))}
+	p := &planner{hosts: slices.Clone(hosts)}
 	places := make(map[string]int, len(hosts))
 	for h := range hosts {
 		places[hosts[h].id] = h
@@ -101,7 +102,6 @@ func newPlanner(hosts []host, topics []*model.TopicView) *planner {
 	p.parts = make([]part, 0, partitions)
 	on := make([]int, 0, copies) // of all parts, while there is room
 	for t, v := range topics {
-		p.topics[v.Name] = v
 		for i, owner := range v.Owners {
 			if owner == "" {
 				continue
@@ -124,6 +124,7 @@ func newPlanner(hosts []host, topics []*model.TopicView) *planner {
 	for i := range p.parts {
 		p.count(&p.parts[i], 1)
 	}
+	p.linkRelatives()
 	return p
 }
 
@@ -275,7 +276,7 @@ func (p *planner) mended(c *part) (on []int, reason model.MoveReason) {
 		}
 	}
 	if on[0] != c.on[0] {
-		preferred(on, slices.MinFunc(on, p.leadsLess))
+		preferred(on, p.bestLeader(c, on))
 	}
 	return on, reason
 }
@@ -313,16 +314,17 @@ func (p *planner) stays(h int, urgent bool) bool {
 }
 
 // best is the member that should get a copy next, -1 when there is none: one that has it already,
-// that refuses none, in a zone of its own, with the fewest copies, the fewest of the topic, and not
-// the parent's leader.
+// that refuses none, away from its relatives if it is the only copy, in a zone of its own, with the fewest
+// copies, the fewest of the topic, and away from its relatives.
 func (p *planner) best(c *part, on, holders []int) (best int) {
-	var least [6]int
+	var least [7]int
 	best = -1
 	for h := range p.hosts {
 		if !p.receives(h) || slices.Contains(on, h) {
 			continue
 		}
-		cost := [...]int{one(!slices.Contains(holders, h)), one(p.hosts[h].refuses), p.clashes(on, h), p.held[h], *p.of(c, h), one(p.withParent(c, h))}
+		near := c.nearRelatives(h)
+		cost := [...]int{one(!slices.Contains(holders, h)), one(p.hosts[h].refuses), near * one(c.view.Copies() == 1), p.clashes(on, h), p.held[h], *p.of(c, h), near}
 		if best < 0 || slices.Compare(cost[:], least[:]) < 0 {
 			best, least = h, cost
 		}
@@ -339,18 +341,12 @@ func (p *planner) clashes(on []int, with int) (n int) {
 	return n
 }
 
-// withParent reports whether a member leads the parent's partition of the same index.
-func (p *planner) withParent(c *part, h int) bool {
-	parent := p.topics[c.view.Parent]
-	return parent != nil && parent.OwnerOf(c.index) == p.hosts[h].id
-}
-
 // without is a wish without the one that is missed least: who may not keep it, who has no
-// messages yet, who holds most; the last of those.
+// messages yet, who leads a relative, who holds most; the last of those.
 func (p *planner) without(c *part, on, holders []int) []int {
-	out, most := 0, [3]int{}
+	out, most := 0, [4]int{}
 	for i, h := range on {
-		gain := [...]int{one(!p.stays(h, true)), one(!slices.Contains(holders, h) && h != c.leader), p.held[h]}
+		gain := [...]int{one(!p.stays(h, true)), one(!slices.Contains(holders, h) && h != c.leader), c.nearRelatives(h), p.held[h]}
 		if i == 0 || slices.Compare(gain[:], most[:]) >= 0 {
 			out, most = i, gain
 		}
@@ -358,9 +354,13 @@ func (p *planner) without(c *part, on, holders []int) []int {
 	return slices.Delete(on, out, out+1)
 }
 
-// leadsLess orders members by how many partitions they are to lead; who refuses comes late, who gets none last.
-func (p *planner) leadsLess(a, b int) int {
-	return cmp.Or(one(!p.receives(a))-one(!p.receives(b)), one(p.hosts[a].refuses)-one(p.hosts[b].refuses), p.led[a]-p.led[b])
+// bestLeader is which of some members should lead a partition: one that receives, that refuses nothing, that leads
+// none of its relatives, and that is to lead the fewest partitions.
+func (p *planner) bestLeader(c *part, on []int) int {
+	return slices.MinFunc(on, func(a, b int) int {
+		return cmp.Or(one(!p.receives(a))-one(!p.receives(b)), one(p.hosts[a].refuses)-one(p.hosts[b].refuses),
+			c.nearRelatives(a)-c.nearRelatives(b), p.led[a]-p.led[b])
+	})
 }
 
 // preferred puts a member first, and leaves the others in their order.

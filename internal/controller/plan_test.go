@@ -243,6 +243,64 @@ func TestPlanKeepsChildrenOffTheirParents(t *testing.T) {
 	}
 }
 
+// together counts the partitions of children that are led where the same partition of their parent is.
+func (w *world) together() (n int) {
+	for _, child := range w.topics {
+		for _, parent := range w.topics {
+			for p := range child.Owners {
+				n += one(child.Parent == parent.Name && child.Owners[p] == parent.Owners[p])
+			}
+		}
+	}
+	return n
+}
+
+// Whatever is planned, a child's partition and its parent's do not end up on one member while there are two.
+func TestRS14bChildrenStayApartFromTheirParents(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		ids := []string{"a", "b", "c", "d", "e", "f"}[:rapid.IntRange(3, 6).Draw(t, "members")]
+		w := &world{hosts: hostsOf(ids...)}
+		founders := ids[:rapid.IntRange(2, len(ids)).Draw(t, "founders")]
+		for range rapid.IntRange(1, 3).Draw(t, "families") {
+			owners := rapid.SliceOfN(rapid.SampledFrom(founders), 1, 6).Draw(t, "owners")
+			parent := w.topic(rapid.IntRange(1, 3).Draw(t, "copies"), owners...)
+			placed := chooseOwners(len(owners), founders, func(string) int { return 0 }, owners)
+			w.topic(rapid.IntRange(1, 3).Draw(t, "copies"), placed...).Parent = parent.Name
+		}
+		w.topic(1, rapid.SliceOfN(rapid.SampledFrom(ids), 1, 9).Draw(t, "others")...)
+		for i := range w.hosts {
+			w.hosts[i].zone = rapid.SampledFrom([]string{"", "x", "y"}).Draw(t, "zone")
+		}
+		converge := func(after string) {
+			if w.run() == nil || w.together() > 0 {
+				t.Fatalf("after %s, %d partitions are with their parent's", after, w.together())
+			}
+		}
+		converge("a rebalance")
+		for _, v := range w.topics {
+			v.Replicas = rapid.IntRange(1, 2).Draw(t, "copies")
+		}
+		converge("a change of replicas")
+		leaves := w.host(rapid.SampledFrom(ids).Draw(t, "leaves"))
+		if rapid.Bool().Draw(t, "dies") {
+			leaves.condition = lost
+			converge("a repair")
+		} else {
+			leaves.draining = true
+			converge("a decommission")
+		}
+	})
+}
+
+func TestRS14bRebalanceSeparatesWhatSharedTheOnlyMember(t *testing.T) {
+	w := &world{hosts: hostsOf("a", "b")}
+	parent := w.topic(1, "a", "a", "a", "a")
+	w.topic(1, "a", "a", "a", "a").Parent = parent.Name
+	if moved := w.run(); len(moved) != 4 || w.together() > 0 {
+		t.Errorf("%v moved, and %d partitions are with their parent's", moved, w.together())
+	}
+}
+
 // Whatever happens to members and topics: what the planner wants is reached, in steps that each
 // leave every partition as many copies as before, and then it wants nothing more.
 func TestPlanReachesWhatItWants(t *testing.T) {

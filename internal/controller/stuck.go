@@ -108,7 +108,7 @@ func (p *planner) unstick(c *part, on, holders []int) (changed bool) {
 			continue
 		}
 		if !c.lacks(p.hosts[h].id) {
-			if to := slices.MinFunc(on, p.leadsLess); p.receives(to) && !p.hosts[to].refuses {
+			if to := p.bestLeader(c, on); p.receives(to) && !p.hosts[to].refuses {
 				preferred(on, to)
 				return true
 			}

@@ -13,15 +13,14 @@ import (
 
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/config"
-	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/telemetry"
+	"github.com/narad-mq/narad/internal/userfile"
 )
 
 const (
 	reloadEvery = time.Second     // at most; and only when a client connects
 	warnEvery   = time.Minute     // of files that cannot be used, and of a certificate that has expired
 	keyGrace    = 3 * time.Second // for the certificate to follow a new key, before the log warns
-	pemBytesMax = 1 << 20
 )
 
 var errExpired = errors.New("its certificate has expired")
@@ -94,13 +93,13 @@ func (c *Certificate) reload() {
 // read takes the files into use. keyAlone says of an error that the certificate's file is unchanged.
 func (c *Certificate) read() (keyAlone bool, err error) {
 	c.readAt = c.clock.Now()
-	chain, err := disk.ReadFile(disk.OS{}, c.certFile, pemBytesMax)
+	chain, err := userfile.ReadPEM(c.certFile)
 	if err != nil {
 		return false, fmt.Errorf("http.tls_cert_file: %w", err)
 	}
 	old := c.inUse.Load()
 	sameChain := old != nil && bytes.Equal(chain, c.chain)
-	key, err := disk.ReadFile(disk.OS{}, c.keyFile, pemBytesMax)
+	key, err := userfile.ReadPEM(c.keyFile)
 	if err != nil {
 		return sameChain, fmt.Errorf("http.tls_key_file: %w", err)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/narad-mq/narad/internal/config"
 	"github.com/narad-mq/narad/internal/telemetry"
 	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/userfile"
 )
 
 func certificateUntil(t *testing.T, notAfter time.Time) (cfg config.HTTP) {
@@ -128,7 +129,7 @@ func rename(t *testing.T, from, to string) {
 }
 
 func TestTLS3FilesThatCannotBeUsedAreRefused(t *testing.T) {
-	for size, refused := range map[int64]bool{0: true, pemBytesMax: false, pemBytesMax + 1: true} {
+	for size, refused := range map[int64]bool{0: true, userfile.PEMBytesMax: false, userfile.PEMBytesMax + 1: true} {
 		files := certificateUntil(t, time.Now())
 		if err := os.Truncate(files.TLSCertFile, size); err != nil {
 			t.Fatal(err)

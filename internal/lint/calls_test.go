@@ -87,8 +87,8 @@ var osFileNames = []string{
 }
 
 // filePackages may call package os for files: the seam, the metastore (raft and
-// bbolt open their own), and what runs beside a node.
-var filePackages = []string{"internal/disk", "internal/metastore", "internal/testutil", "internal/devcluster", "cmd", "bench", "tests", "client"}
+// bbolt open their own), the reader of users' files, and what runs beside a node.
+var filePackages = []string{"internal/disk", "internal/metastore", "internal/userfile", "internal/testutil", "internal/devcluster", "cmd", "bench", "tests", "client"}
 
 // checkFiles: files come from internal/disk, and trees go only through reclaim.
 func checkFiles(files []*source) []finding {

@@ -29,9 +29,7 @@ var wallClocks = map[string]string{}
 
 // fileUsers are the files outside the packages of filePackages that call package os
 // for files.
-var fileUsers = map[string]string{
-	"internal/raftnet/tls.go": "certificates of the operator, read once; crypto/tls opens real files itself",
-}
+var fileUsers = map[string]string{}
 
 // removers are the files outside internal/reclaim and tests that call os.RemoveAll.
 var removers = map[string]string{

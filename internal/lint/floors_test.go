@@ -69,7 +69,8 @@ var floors = map[string]floor{
 	"internal/rawjson":   {level: 1},
 	"internal/clock":     {level: 1},
 	"internal/workers":   {level: 1},
-	"internal/config":    {level: 1, also: []string{"internal/model"}},
+	"internal/userfile":  {level: 1},
+	"internal/config":    {level: 1, also: []string{"internal/model", "internal/userfile"}},
 	"internal/telemetry": {level: 1, also: []string{"internal/clock"}},
 }
 

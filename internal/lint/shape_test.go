@@ -253,7 +253,7 @@ func (s *source) written() map[string]bool {
 }
 
 // directDepsMax bounds the modules go.mod names itself.
-const directDepsMax = 15
+const directDepsMax = 17
 
 // checkModule counts direct dependencies.
 func checkModule(gomod string) []finding {

@@ -8,9 +8,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"time"
+
+	"github.com/narad-mq/narad/internal/userfile"
 )
 
 // clusterName is the DNS name every Raft certificate carries: a certificate of the
@@ -40,11 +41,11 @@ func loadTLS(files *TLS) (*raftTLS, error) {
 	if slices.Contains([]string{files.CertFile, files.KeyFile, files.CAFile}, "") {
 		return nil, errors.New("raft TLS: certificate, key and CA file go together: all or none")
 	}
-	pair, err := tls.LoadX509KeyPair(files.CertFile, files.KeyFile)
+	pair, err := userfile.ReadKeyPair(files.CertFile, files.KeyFile)
 	if err != nil {
 		return nil, fmt.Errorf("raft TLS: %w", err)
 	}
-	bundle, err := os.ReadFile(files.CAFile)
+	bundle, err := userfile.ReadPEM(files.CAFile)
 	if err != nil {
 		return nil, fmt.Errorf("raft TLS: %w", err)
 	}

@@ -134,28 +134,28 @@ func TestPrecedenceOfEveryKey(t *testing.T) {
 }
 
 func TestFileRefusals(t *testing.T) {
-	const prefix = "config: load file: "
+	const prefix = "config: file:1: "
 	for _, tc := range []struct{ name, file, want string }{
-		{"unknown key", `{"http":{"addrr":":1"}}`, prefix + `json: unknown field "addrr"`},
-		{"unknown block", `{"htp":{"addr":":1"}}`, prefix + `json: unknown field "htp"`},
+		{"unknown key", `{"http":{"addrr":":1"}}`, prefix + `unknown setting http.addrr; did you mean http.addr?`},
+		{"unknown block", `{"htp":{"addr":":1"}}`, prefix + `unknown setting htp.addr; did you mean http.addr?`},
 		{"internal key", `{"storage":{"segment_bytes":1}}`, prefix + `storage.segment_bytes is an internal setting and cannot be configured`},
-		{"duplicate key", `{"http":{"addr":":1","addr":":2"}}`, prefix + `duplicate key "addr"`},
-		{"duplicate block", `{"http":{},"http":{}}`, prefix + `duplicate key "http"`},
-		{"bare duration", `{"http":{"read_timeout":10}}`, prefix + `http.read_timeout: 10 is not a duration with a unit`},
-		{"wrong type", `{"http":{"max_connections":"x"}}`, prefix + `http.max_connections: `},
-		{"null", `{"http":{"addr":null}}`, prefix + `http.addr: null is not a value`},
-		{"trailing data", `{} {}`, prefix + `data after the configuration object`},
-		{"not an object", `[]`, prefix + `got [, want an object`},
+		{"duplicate key", `{"http":{"addr":":1","addr":":2"}}`, prefix + `http.addr is given twice`},
+		{"duplicate block", `{"http":{},"http":{}}`, prefix + `http is given twice`},
+		{"bare duration", `{"http":{"read_timeout":10}}`, prefix + `http.read_timeout: "10" is not a duration with a unit`},
+		{"wrong type", `{"http":{"max_connections":"x"}}`, prefix + `http.max_connections: "x" is not a whole number`},
+		{"null", `{"http":{"addr":null}}`, prefix + `http.addr: the value is missing or null`},
+		{"trailing data", `{} {}`, prefix + `text after the end of the JSON value`},
+		{"not an object", `[]`, prefix + `the config file must be YAML or JSON with blocks of settings`},
 		{"cut short", `{"http":{"addr":`, prefix},
-		{"peer with an unknown field", `{"cluster":{"peers":[{"id":"a","adr":"h:1"}]}}`, prefix + `cluster.peers: json: unknown field "adr"`},
-		{"peer with a field twice", `{"cluster":{"peers":[{"id":"a","id":"b"}]}}`, prefix + `cluster.peers: duplicate key "id"`},
-		{"peer as text", `{"cluster":{"peers":["a@h:1"]}}`, prefix + `cluster.peers: got a@h:1, want an object`},
-		{"peers as text", `{"cluster":{"peers":"a@h:1"}}`, prefix + `cluster.peers: json: `},
-		{"peer's API port", `{"cluster":{"peers":[{"id":"a","addr":"h:1","api_port":65536}]}}`, prefix + `cluster.peers: peer "a": API port 65536 must be 1 to 65535`},
-		{"peer without a port", `{"cluster":{"peers":[{"id":"a","addr":"h","api_port":1}]}}`, prefix + `cluster.peers: peer "a": "h" is not host:port`},
+		{"peer with an unknown field", `{"cluster":{"peers":[{"id":"a","adr":"h:1"}]}}`, prefix + `cluster.peers: item 1: unknown field adr`},
+		{"peer with a field twice", `{"cluster":{"peers":[{"id":"a","id":"b"}]}}`, prefix + `cluster.peers: item 1: id is given twice`},
+		{"peer as text", `{"cluster":{"peers":["a@h:1"]}}`, prefix + `cluster.peers: item 1: want a block with id, addr`},
+		{"peers as text", `{"cluster":{"peers":"a@h:1"}}`, prefix + `cluster.peers: want a list`},
+		{"peer's API port", `{"cluster":{"peers":[{"id":"a","addr":"h:1","api_port":65536}]}}`, prefix + `cluster.peers: item 1: peer "a": API port 65536 must be 1 to 65535`},
+		{"peer without a port", `{"cluster":{"peers":[{"id":"a","addr":"h","api_port":1}]}}`, prefix + `cluster.peers: item 1: peer "a": "h" is not host:port`},
 		{"initial members", `{"cluster":{"initial_members":"a"}}`, prefix + `cluster.initial_members: `},
-		{"secret in the file", `{"cluster":{"secret":"x"}}`, prefix + `json: unknown field "secret"`},
-		{"too large", `{"http":{"addr":"` + strings.Repeat("x", fileBytesMax) + `"}}`, prefix},
+		{"secret in the file", `{"cluster":{"secret":"x"}}`, prefix + `unknown setting cluster.secret; secrets come from the variables`},
+		{"too large", `{"http":{"addr":"` + strings.Repeat("x", fileBytesMax) + `"}}`, "config: file: too large"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			_, err := Load([]byte(tc.file), noEnv)
@@ -251,6 +251,7 @@ func FuzzLoadFile(f *testing.F) {
 	f.Add([]byte(`{"http":{"read_timeout":"10s"}}`))
 	f.Add([]byte(`{"cluster":{"peers":[{"id":"a","addr":"h:1","api_port":2}],"initial_members":["a"]}}`))
 	f.Add([]byte(`[{`))
+	f.Add([]byte("log: &a\n  level: *a\ncluster.peers:\n- {id: a, api_port: 010}\n---\n\tx"))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		if c, err := Load(b, noEnv); err == nil {
 			_ = c.Validate()

@@ -2,7 +2,6 @@ package config
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -11,30 +10,42 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/narad-mq/narad/internal/userfile"
 )
 
-// fileBytesMax bounds a configuration file.
-const fileBytesMax = 1 << 20
-
-// internalStorage are storage keys that exist inside the node and cannot be set:
-// the loader knows them so that the message differs from a typo's.
-func internalStorage(name string) bool {
-	switch name {
-	case "fsync", "segment_bytes", "flush_interval_ms", "sync_interval_ms",
-		"ingress_wal_sync_interval_ms", "high_watermark_sync_interval_ms":
-		return true
+// LoadFile merges the layers: defaults, then the YAML or JSON file at path ("" = no file), then
+// the environment. Flags are applied by the caller with Set, then Validate is called once. An
+// unset or empty variable leaves the key alone.
+func LoadFile(path string, getenv func(string) string) (Config, error) {
+	if path == "" {
+		return Load(nil, getenv)
 	}
-	return false
+	f, err := userfile.Open(path)
+	if err != nil {
+		return Config{}, fmt.Errorf("config: %w", err)
+	}
+	defer f.Close()
+	return load(f, path, getenv)
 }
 
-// Load merges the layers: defaults, then the file's content (nil = no file), then
-// the environment. Flags are applied by the caller with Set, then Validate is
-// called once. An unset or empty variable leaves the key alone.
+// Load is LoadFile for the content of a file (nil = no file).
 func Load(file []byte, getenv func(string) string) (Config, error) {
+	if file == nil {
+		return load(nil, "", getenv)
+	}
+	return load(bytes.NewReader(file), "file", getenv)
+}
+
+func load(file io.Reader, name string, getenv func(string) string) (Config, error) {
 	c := Default()
 	if file != nil {
-		if err := c.applyFile(file); err != nil {
-			return Config{}, fmt.Errorf("config: load file: %w", err)
+		text, err := userfile.Text(file, name, fileBytesMax)
+		if err != nil {
+			return Config{}, fmt.Errorf("config: %w", err)
+		}
+		if err := c.applyFile(name, text); err != nil {
+			return Config{}, err
 		}
 	}
 	var errs []error
@@ -51,19 +62,27 @@ func Load(file []byte, getenv func(string) string) (Config, error) {
 	return c, errors.Join(errs...)
 }
 
+const variablePrefix = "NARAD_"
+
+// knownVariables are the variables of all settings, and others.
+func knownVariables(others []string) []string {
+	known := slices.Clone(others)
+	for _, k := range (&Config{}).keys() {
+		known = append(known, k.env)
+	}
+	return known
+}
+
 // serviceLink matches what Kubernetes tells each container of a service named narad.
 var serviceLink = regexp.MustCompile(`_SERVICE_(HOST|PORT)|_PORT_[0-9]+_|_PORT=[a-z]+://`)
 
 // UnknownVariables are the names of the NARAD_* variables in environ that are neither settings
 // nor among others: most likely misspelt.
 func UnknownVariables(environ []string, others ...string) (unknown []string) {
-	known := slices.Clone(others)
-	for _, k := range (&Config{}).keys() {
-		known = append(known, k.env)
-	}
+	known := knownVariables(others)
 	for _, v := range environ {
 		name, _, _ := strings.Cut(v, "=")
-		if strings.HasPrefix(name, "NARAD_") && !slices.Contains(known, name) && !serviceLink.MatchString(v) {
+		if strings.HasPrefix(name, variablePrefix) && !slices.Contains(known, name) && !serviceLink.MatchString(v) {
 			unknown = append(unknown, name)
 		}
 	}
@@ -83,101 +102,6 @@ func (c *Config) Set(name, value string) error {
 	return fmt.Errorf("config: no such key %q", name)
 }
 
-func (c *Config) applyFile(file []byte) error {
-	if len(file) > fileBytesMax {
-		return fmt.Errorf("%d bytes, at most %d", len(file), fileBytesMax)
-	}
-	byName := map[string]any{}
-	for _, k := range c.keys() {
-		byName[k.name] = k.field
-	}
-	dec := json.NewDecoder(bytes.NewReader(file))
-	err := eachField(dec, func(block string) error {
-		return eachField(dec, func(name string) error {
-			field, ok := byName[block+"."+name]
-			switch {
-			case !ok && block == "storage" && internalStorage(name):
-				return fmt.Errorf("storage.%s is an internal setting and cannot be configured", name)
-			case !ok:
-				return fmt.Errorf("json: unknown field %q", unknownName(byName, block, name))
-			}
-			var raw json.RawMessage
-			if err := dec.Decode(&raw); err != nil {
-				return err
-			}
-			if err := setJSON(field, raw); err != nil {
-				return fmt.Errorf("%s.%s: %w", block, name, err)
-			}
-			return nil
-		})
-	})
-	if err != nil {
-		return err
-	}
-	if _, err := dec.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("data after the configuration object")
-	}
-	return nil
-}
-
-// unknownName is the part of block.name that is not known.
-func unknownName(known map[string]any, block, name string) string {
-	for k := range known {
-		if strings.HasPrefix(k, block+".") {
-			return name
-		}
-	}
-	return block
-}
-
-// eachField reads one JSON object and calls f at each value; a name given twice is
-// an error.
-func eachField(dec *json.Decoder, f func(name string) error) error {
-	t, err := dec.Token()
-	if err != nil {
-		return err
-	}
-	if t != json.Delim('{') {
-		return fmt.Errorf("got %v, want an object", t)
-	}
-	seen := map[string]bool{}
-	for dec.More() {
-		t, err := dec.Token()
-		if err != nil {
-			return err
-		}
-		name, _ := t.(string)
-		if seen[name] {
-			return fmt.Errorf("duplicate key %q", name)
-		}
-		seen[name] = true
-		if err := f(name); err != nil {
-			return err
-		}
-	}
-	_, err = dec.Token()
-	return err
-}
-
-func setJSON(field any, raw json.RawMessage) error {
-	if string(raw) == "null" {
-		return errors.New("null is not a value")
-	}
-	switch f := field.(type) {
-	case *time.Duration:
-		var s string
-		if err := json.Unmarshal(raw, &s); err != nil {
-			return fmt.Errorf("%s is not a duration with a unit, such as \"10s\"", raw)
-		}
-		return setText(f, s)
-	case *[]Peer:
-		peers, err := peersFromJSON(raw)
-		*f = peers
-		return err
-	}
-	return json.Unmarshal(raw, field)
-}
-
 func setText(field any, v string) error {
 	switch f := field.(type) {
 	case *string:
@@ -185,19 +109,19 @@ func setText(field any, v string) error {
 	case *bool:
 		b, err := strconv.ParseBool(v)
 		if err != nil {
-			return fmt.Errorf("%q is not a boolean", v)
+			return fmt.Errorf("%q is not true or false", v)
 		}
 		*f = b
 	case *int:
 		n, err := strconv.Atoi(v)
 		if err != nil {
-			return fmt.Errorf("%q is not an integer", v)
+			return fmt.Errorf("%q is not a whole number", v)
 		}
 		*f = n
 	case *int64:
 		n, err := strconv.ParseInt(v, 10, 64)
 		if err != nil {
-			return fmt.Errorf("%q is not an integer", v)
+			return fmt.Errorf("%q is not a whole number", v)
 		}
 		*f = n
 	case *time.Duration:

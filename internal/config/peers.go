@@ -1,7 +1,6 @@
 package config
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net"
@@ -65,44 +64,6 @@ func (p *Peer) setAPIPort(port int) error {
 	}
 	p.APIAddr = net.JoinHostPort(host, strconv.Itoa(port))
 	return nil
-}
-
-// peersFromJSON reads the file's form of cluster.peers.
-func peersFromJSON(raw json.RawMessage) ([]Peer, error) {
-	var entries []json.RawMessage
-	if err := json.Unmarshal(raw, &entries); err != nil {
-		return nil, err
-	}
-	out := make([]Peer, 0, len(entries))
-	for _, e := range entries {
-		p, err := peerFromJSON(e)
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, p)
-	}
-	return out, nil
-}
-
-func peerFromJSON(raw json.RawMessage) (Peer, error) {
-	var p Peer
-	var apiPort *int
-	dec := json.NewDecoder(strings.NewReader(string(raw)))
-	err := eachField(dec, func(name string) error {
-		switch name {
-		case "id":
-			return dec.Decode(&p.ID)
-		case "addr":
-			return dec.Decode(&p.RaftAddr)
-		case "api_port":
-			return dec.Decode(&apiPort)
-		}
-		return fmt.Errorf("json: unknown field %q", name)
-	})
-	if err != nil || apiPort == nil {
-		return p, err
-	}
-	return p, p.setAPIPort(*apiPort)
 }
 
 // splitList cuts a comma-separated list; blanks around an item are not part of it.

@@ -27,7 +27,7 @@ func TestTopicAlterSaysWhatAFlagWants(t *testing.T) {
 	for flags, text := range map[string]string{
 		"--visibility 0s":     `--visibility 0: want a duration above zero, such as 30s`,
 		"--schema order.json": `--schema: "order.json" is not JSON; for a file say @order.json`,
-		"--schema {":          `--schema: the document is not JSON`,
+		"--schema {":          `--schema: argument:1: the JSON ends too early: .*`,
 	} {
 		_, _, said := cli(t, "", strings.Fields("topic alter orders "+flags)...)
 		want(t, flags, said, `narad: `+text+`\nRun .*\n`)

@@ -19,6 +19,7 @@ import (
 	"github.com/narad-mq/narad/internal/backup"
 	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/node"
+	"github.com/narad-mq/narad/internal/userfile"
 )
 
 // archiveLineEvery is the least time between two lines that say how far an archive is read.
@@ -118,7 +119,7 @@ func restoreCommand(r *remote) *cobra.Command {
 		}
 		archive := r.in
 		if args[0] != "-" {
-			f, err := os.Open(args[0])
+			f, err := userfile.Open(args[0])
 			if err != nil {
 				return err
 			}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"text/tabwriter"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 
 	"github.com/narad-mq/narad/client"
 	"github.com/narad-mq/narad/internal/loadgen"
+	"github.com/narad-mq/narad/internal/userfile"
 )
 
 // benchFlags are the flags of narad bench, shared by its verbs.
@@ -108,11 +108,11 @@ func (f *benchFlags) load() error {
 		f.Message = loadgen.NewMessage(f.size)
 		return nil
 	}
-	b, err := os.ReadFile(f.file)
+	b, err := userfile.ReadBytes(f.file, benchSizeMax)
 	if err != nil {
 		return fmt.Errorf("--file: %w", err)
 	}
-	if len(b) == 0 || len(b) > benchSizeMax {
+	if len(b) == 0 {
 		return fmt.Errorf("--file %s: %d bytes, want 1 to %d", f.file, len(b), benchSizeMax)
 	}
 	f.Message = b

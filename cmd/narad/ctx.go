@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/narad-mq/narad/internal/disk"
+	"github.com/narad-mq/narad/internal/userfile"
 )
 
 // contexts is the file of saved logins (CLI-2).
@@ -32,7 +33,7 @@ const contextsBytesMax = 1 << 20
 const configDirEnv = "NARAD_CONFIG_DIR"
 
 func contextsPath() (string, error) {
-	if dir := os.Getenv(configDirEnv); dir != "" {
+	if dir := getenv(configDirEnv); dir != "" {
 		return filepath.Join(dir, "contexts.json"), nil
 	}
 	dir, err := os.UserConfigDir()
@@ -50,15 +51,18 @@ func loadContexts() (contexts, error) {
 	if err != nil {
 		return c, nil
 	}
-	b, err := disk.ReadFile(disk.OS{}, name, contextsBytesMax)
+	b, err := userfile.ReadText(name, contextsBytesMax)
 	if errors.Is(err, fs.ErrNotExist) {
 		return c, nil
 	}
 	if err == nil {
-		err = json.Unmarshal(b, &c)
+		err = userfile.DecodeJSON(name, b, &c)
 	}
 	if err != nil {
-		return c, fmt.Errorf("contexts: %s: %w", name, err)
+		return c, fmt.Errorf("contexts: %w", err)
+	}
+	if c.Contexts == nil { // the file says null
+		c.Contexts = map[string]login{}
 	}
 	return c, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/narad-mq/narad/client"
+	"github.com/narad-mq/narad/internal/model"
 )
 
 const day = 24 * time.Hour
@@ -68,15 +69,19 @@ func (d durationFlag) Set(s string) (err error) {
 }
 
 // parseSince is a time that was named, or how long ago it was. Who types -2h or 0 means the past or
-// the first offset; taken for the future or now, they would have a seek skip everything.
+// the first offset; taken for the future or now, they would have a seek skip everything. A time
+// without a zone is local.
 func parseSince(flag, s string, now time.Time) (time.Time, error) {
 	if d, err := parseDuration(s); err == nil && d > 0 {
 		return now.Add(-d), nil
 	}
-	for _, layout := range []string{time.RFC3339, time.DateTime, "2006-01-02 15:04", time.DateOnly} {
+	if t, err := model.ParseTimeIn(s, now.Location()); err == nil && strings.Trim(s, "0 ") != "" {
+		return t, nil
+	}
+	for _, layout := range []string{time.DateTime, "2006-01-02 15:04"} { // these take an hour of one digit
 		if t, err := time.ParseInLocation(layout, s, now.Location()); err == nil {
 			return t, nil
 		}
 	}
-	return time.Time{}, usageError{fmt.Errorf("--%s %q: want how long ago, such as 24h or 7d, or a time such as 2026-01-31 or 2026-01-31T23:59:59Z", flag, s)}
+	return time.Time{}, usageError{fmt.Errorf("--%s %q: want how long ago, such as 24h or 7d, or a time such as 2026-01-31, 2026-01-31T23:59:59Z or a message's timestamp", flag, s)}
 }

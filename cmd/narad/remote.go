@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -9,11 +11,11 @@ import (
 	"net"
 	"net/url"
 	"os"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/narad-mq/narad/client"
+	"github.com/narad-mq/narad/internal/userfile"
 )
 
 const defaultServer = "127.0.0.1:7942"
@@ -65,7 +67,7 @@ func (r *remote) login() (login, error) {
 	var l login
 	if r.given("ctx") {
 		for _, name := range environment {
-			if os.Getenv(name) != "" {
+			if getenv(name) != "" {
 				return l, usageError{fmt.Errorf("--ctx %s: %s is set as well; unset it", r.ctx, name)}
 			}
 		}
@@ -75,7 +77,11 @@ func (r *remote) login() (login, error) {
 	} else {
 		l = saved.Contexts[saved.Current]
 		for i, field := range []*string{&l.Server, &l.User, &l.Password, &l.CAFile} {
-			if v := os.Getenv(environment[i]); v != "" {
+			switch v := getenv(environment[i]); {
+			case v == "":
+			case field == &l.Password:
+				*field = os.Getenv(environment[i]) // acceptedPassword decides about its line ending
+			default:
 				*field = v
 			}
 		}
@@ -95,7 +101,11 @@ func (r *remote) login() (login, error) {
 	if l.Server == "" {
 		l.Server = defaultServer
 	}
-	return l, r.readPassword(&l)
+	if err := r.readPassword(&l); err != nil {
+		return l, err
+	}
+	l.Password = r.acceptedPassword(l)
+	return l, nil
 }
 
 // readPassword gives a login the password of the command line, if there is one.
@@ -111,30 +121,6 @@ func (r *remote) readPassword(l *login) (err error) {
 		}
 	}
 	return nil
-}
-
-// secretBytesMax bounds a password read from standard input.
-const secretBytesMax = 4096
-
-// readSecret reads the first line and not a byte more: what follows may be a message.
-func readSecret(in io.Reader) (string, error) {
-	var line []byte
-	var b [1]byte
-	for len(line) <= secretBytesMax {
-		n, err := in.Read(b[:])
-		if n == 1 && b[0] == '\n' || errors.Is(err, io.EOF) {
-			secret := strings.TrimSuffix(string(line), "\r")
-			if secret == "" {
-				return "", errors.New("standard input has no first line")
-			}
-			return secret, nil
-		}
-		if err != nil {
-			return "", err
-		}
-		line = append(line, b[:n]...)
-	}
-	return "", fmt.Errorf("the first line is longer than %d bytes", secretBytesMax)
 }
 
 // open makes the client for the chosen server.
@@ -158,14 +144,7 @@ func (r *remote) openAt(server string, opts ...client.Option) (*client.Client, e
 
 // connect makes the client for a login.
 func (r *remote) connect(l login, opts ...client.Option) (*client.Client, error) {
-	opts = append([]client.Option{client.WithName("narad-cli/" + version()), client.WithLogger(warnings(r.err))}, opts...)
-	if l.CAFile != "" {
-		opts = append(opts, client.WithCAFile(l.CAFile))
-	}
-	if l.User != "" {
-		opts = append(opts, client.WithBasicAuth(l.User, l.Password))
-	}
-	c, err := client.New(l.Server, opts...)
+	c, err := l.client(append([]client.Option{client.WithLogger(warnings(r.err))}, opts...)...)
 	if err != nil {
 		return nil, usageError{err}
 	}
@@ -173,6 +152,25 @@ func (r *remote) connect(l login, opts ...client.Option) (*client.Client, error)
 		r.warnPlain(l.User, c.Nodes())
 	}
 	return c, nil
+}
+
+func (l login) client(opts ...client.Option) (*client.Client, error) {
+	opts = append([]client.Option{client.WithName("narad-cli/" + version())}, opts...)
+	if l.CAFile != "" {
+		bundle, err := userfile.ReadPEM(l.CAFile)
+		if err != nil {
+			return nil, fmt.Errorf("CA file %w", err)
+		}
+		roots := x509.NewCertPool()
+		if !roots.AppendCertsFromPEM(bundle) {
+			return nil, fmt.Errorf("CA file %s holds no certificate in PEM form", l.CAFile)
+		}
+		opts = append(opts, client.WithTLS(&tls.Config{RootCAs: roots}))
+	}
+	if l.User != "" {
+		opts = append(opts, client.WithBasicAuth(l.User, l.Password))
+	}
+	return client.New(l.Server, opts...)
 }
 
 // warnings tells on w what the client waits for, and what goes wrong behind a command.

@@ -6,13 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/narad-mq/narad/client"
+	"github.com/narad-mq/narad/internal/userfile"
 )
 
 func remoteCommand(r *remote) *cobra.Command {
@@ -49,9 +49,9 @@ func (f *remoteFlags) read(r *remote, servers []string) (err error) {
 	case f.noCA:
 		f.CAPEM = new("")
 	case f.caFile != "":
-		pem, err := os.ReadFile(f.caFile)
-		if err != nil || len(pem) == 0 {
-			return fmt.Errorf("--remote-ca-file: %w", cmp.Or(err, errors.New("the file is empty")))
+		pem, err := userfile.ReadPEM(f.caFile)
+		if err != nil {
+			return fmt.Errorf("--remote-ca-file: %w", err)
 		}
 		f.CAPEM = new(string(pem))
 	}

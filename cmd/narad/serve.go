@@ -12,16 +12,9 @@ import (
 	"github.com/narad-mq/narad/internal/telemetry"
 )
 
-// Variables of secrets. They are no settings: nothing keeps them, and nothing shows them.
-const (
-	clusterSecretEnv  = "NARAD_CLUSTER_SECRET"
-	previousSecretEnv = "NARAD_CLUSTER_SECRET_PREVIOUS"
-	adminPasswordEnv  = "NARAD_ADMIN_PASSWORD"
-)
-
 // serve runs a node until ctx ends (a graceful stop: nil), or until it cannot go on.
 func serve(ctx context.Context, cfg config.Config, io stdio) error {
-	secrets := node.Secrets{Cluster: os.Getenv(clusterSecretEnv), PreviousCluster: os.Getenv(previousSecretEnv), AdminPassword: os.Getenv(adminPasswordEnv)}
+	secrets := nodeSecrets()
 	if err := errors.Join(cfg.Validate(), cfg.CheckPosture(secrets.Cluster != "")); err != nil {
 		return err
 	}
@@ -34,6 +27,9 @@ func serve(ctx context.Context, cfg config.Config, io stdio) error {
 	telemetry.SetDefault(log)
 	if unknown := unknownVariables(); len(unknown) > 0 {
 		log.Warn("there are no such settings: these variables have no effect", "variables", unknown)
+	}
+	for _, what := range environmentWarnings() {
+		log.Warn("a variable has stray characters", "detail", what)
 	}
 	for _, why := range cfg.MisplacedSelf() {
 		log.Warn("other nodes may not find this one", "because", why)
@@ -55,12 +51,6 @@ func serve(ctx context.Context, cfg config.Config, io stdio) error {
 		exitOnSecondSignal()
 	}
 	return errors.Join(err, n.Close())
-}
-
-// unknownVariables are the NARAD_* ones that nothing reads.
-func unknownVariables() []string {
-	others := append(environment[:], clusterSecretEnv, previousSecretEnv, adminPasswordEnv, configDirEnv)
-	return config.UnknownVariables(os.Environ(), others...)
 }
 
 // exitOnSecondSignal ends the process at once when the graceful stop is not wanted

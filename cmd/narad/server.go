@@ -14,9 +14,6 @@ import (
 	"github.com/narad-mq/narad/internal/config"
 )
 
-// configBytesMax bounds the file --config names.
-const configBytesMax = 1 << 20
-
 // serveFlag is a flag of narad serve and the key it sets.
 type serveFlag struct {
 	name, key, help string
@@ -37,7 +34,7 @@ func serveCommand(io stdio) *cobra.Command {
 	c := &cobra.Command{
 		Use: "serve", Short: "Run a node", Args: cobra.NoArgs,
 		Long: "Run a node in the foreground until SIGTERM or SIGINT.\n\n" +
-			"Settings: built-in default, then the JSON file of --config, then NARAD_* variables, then flags.",
+			"Settings: built-in default, then the YAML or JSON file of --config, then NARAD_* variables, then flags.",
 		Example: "  narad serve --data-dir /var/lib/narad",
 	}
 	settings := nodeFlags(c)
@@ -56,7 +53,7 @@ func nodeFlags(c *cobra.Command) func() (config.Config, error) {
 	var file string
 	var port, clusterPort int
 	fl := c.Flags()
-	fl.StringVar(&file, "config", "", "JSON file to read")
+	fl.StringVar(&file, "config", "", "YAML or JSON file to read")
 	fl.IntVar(&port, "port", 0, "API port on every address; excludes --addr")
 	fl.IntVar(&clusterPort, "cluster-port", 0, "Raft port on every address")
 	for _, f := range serveFlags() {
@@ -80,11 +77,7 @@ func nodeFlags(c *cobra.Command) func() (config.Config, error) {
 // settings are those of the file, the environment, and the flags of serveFlags that a command
 // has.
 func settings(cmd *cobra.Command, file string) (config.Config, error) {
-	content, err := readConfig(file)
-	if err != nil {
-		return config.Config{}, err
-	}
-	cfg, err := config.Load(content, os.Getenv)
+	cfg, err := config.LoadFile(file, getenv)
 	if err != nil {
 		return config.Config{}, err
 	}
@@ -103,22 +96,6 @@ func settings(cmd *cobra.Command, file string) (config.Config, error) {
 	return cfg, nil
 }
 
-func readConfig(file string) ([]byte, error) {
-	if file == "" {
-		return nil, nil
-	}
-	f, err := os.Open(file)
-	if err != nil {
-		return nil, fmt.Errorf("config: %w", err)
-	}
-	defer f.Close()
-	b, err := io.ReadAll(io.LimitReader(f, configBytesMax+1))
-	if err != nil {
-		return nil, fmt.Errorf("config: %w", err)
-	}
-	return b, nil
-}
-
 func serverCommand(r *remote) *cobra.Command {
 	io := r.stdio
 	var dev bool
@@ -130,12 +107,12 @@ func serverCommand(r *remote) *cobra.Command {
 			"With --dev: the API on 127.0.0.1 only, no authentication, data in ~/.narad/data, text logs.",
 		Example: "  narad server start --dev",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := config.Load(nil, os.Getenv)
+			cfg, err := config.Load(nil, getenv)
 			if err != nil {
 				return err
 			}
 			if dev {
-				if err := devConfig(&cfg, port, dataDir, os.Getenv); err != nil {
+				if err := devConfig(&cfg, port, dataDir, getenv); err != nil {
 					return err
 				}
 				devBanner(io.out, cfg.HTTP.Addr)

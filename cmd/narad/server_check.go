@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -27,9 +26,10 @@ func serverCheck(r *remote) *cobra.Command {
 		if err != nil {
 			return err
 		}
+		secrets := nodeSecrets()
 		findings := preflight.Check(cmd.Context(), preflight.Options{
-			Config: cfg, Secret: os.Getenv(clusterSecretEnv), AdminPassword: os.Getenv(adminPasswordEnv),
-			Unknown: unknownVariables(), FS: disk.OS{}, Clock: clock.Real(),
+			Config: cfg, Secret: secrets.Cluster, AdminPassword: secrets.AdminPassword, Warnings: environmentWarnings(),
+			Unknown: unknownVariables(), OtherVariables: otherVariables(), FS: disk.OS{}, Clock: clock.Real(),
 		})
 		err = r.show(findings, func(w io.Writer) {
 			for _, f := range findings {

@@ -7,6 +7,8 @@ import (
 	"io"
 	"os"
 	"time"
+
+	"github.com/narad-mq/narad/internal/userfile"
 )
 
 // interruptible reads a terminal or a pipe until ctx ends. The command catches Ctrl-C, so
@@ -61,6 +63,14 @@ func (s stdio) prompt(text string) {
 	if interactive(s.in) {
 		fmt.Fprint(s.err, text)
 	}
+}
+
+// secretBytesMax bounds a password read from standard input.
+const secretBytesMax = 4096
+
+// readSecret reads the first line and not a byte more: what follows may be a message.
+func readSecret(in io.Reader) (string, error) {
+	return userfile.FirstLine(in, userfile.Stdin, secretBytesMax)
 }
 
 // askSecret reads a password from standard input; a terminal does not show it.

@@ -7,13 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/narad-mq/narad/client"
+	"github.com/narad-mq/narad/internal/userfile"
 )
 
 func topicCommand(r *remote) *cobra.Command {
@@ -198,32 +198,28 @@ const schemaBytesMax = 256 << 10
 // schemaText reads a --schema value: the document itself, @file, or - for standard
 // input; "" is no schema.
 func schemaText(v string, in io.Reader) (json.RawMessage, error) {
-	if v == "" {
+	var b []byte
+	var err error
+	name := "argument"
+	switch {
+	case v == "":
 		return nil, nil
+	case v == "-":
+		name = userfile.Stdin
+		b, err = userfile.Text(in, name, schemaBytesMax)
+	case v[0] == '@':
+		name = v[1:]
+		b, err = userfile.ReadText(name, schemaBytesMax)
+	case !json.Valid([]byte(v)) && !strings.ContainsAny(v, `{["`):
+		return nil, usageError{fmt.Errorf("--schema: %q is not JSON; for a file say @%s", v, v)}
+	default:
+		b, err = userfile.Text(strings.NewReader(v), name, schemaBytesMax)
 	}
-	b := []byte(v)
-	if v == "-" || v[0] == '@' {
-		if v[0] == '@' {
-			f, err := os.Open(v[1:])
-			if err != nil {
-				return nil, fmt.Errorf("--schema: %w", err)
-			}
-			defer f.Close()
-			in = f
-		}
-		var err error
-		if b, err = io.ReadAll(io.LimitReader(in, schemaBytesMax+1)); err != nil {
-			return nil, fmt.Errorf("--schema: %w", err)
-		}
+	if err != nil {
+		return nil, fmt.Errorf("--schema: %w", err)
 	}
-	if len(b) > schemaBytesMax {
-		return nil, fmt.Errorf("--schema: the document is larger than %d bytes", schemaBytesMax)
-	}
-	if !json.Valid(b) {
-		if v != "-" && v[0] != '@' && !strings.ContainsAny(v, `{["`) {
-			return nil, usageError{fmt.Errorf("--schema: %q is not JSON; for a file say @%s", v, v)}
-		}
-		return nil, usageError{errors.New("--schema: the document is not JSON")}
+	if err := userfile.CheckJSON(name, b); err != nil {
+		return nil, usageError{fmt.Errorf("--schema: %w", err)}
 	}
 	return b, nil
 }

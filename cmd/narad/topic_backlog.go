@@ -165,7 +165,7 @@ func topicSeek(r *remote) *cobra.Command {
 		}),
 	}
 	partitionVar(c, &partition, partitionUsage)
-	c.Flags().StringVar((*string)(&to), "to", "", "how long ago, such as 2h; a past time, such as 2026-01-31 (local) or 2026-01-31T09:00:00Z; oldest; or newest")
+	c.Flags().StringVar((*string)(&to), "to", "", "how long ago, such as 2h; a past time, such as 2026-01-31 (local) or 2026-01-31T09:00:00Z; a message's timestamp; oldest; or newest")
 	c.Flags().BoolVarP(&force, "force", "f", false, "do not ask")
 	return c
 }

@@ -4,7 +4,6 @@ package preflight
 
 import (
 	"context"
-	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -20,6 +19,7 @@ import (
 	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/raftnet"
+	"github.com/narad-mq/narad/internal/userfile"
 )
 
 // expiresSoon is from when on the end of a certificate is worth a warning.
@@ -51,6 +51,9 @@ type Options struct {
 	Clock   clock.Clock
 
 	AdminPassword string // root's first; "" = one is made up
+
+	OtherVariables []string // that are read besides those of settings; an Unknown one may be a misspelling
+	Warnings       []string // about the environment
 }
 
 type checker struct {
@@ -101,7 +104,14 @@ func (c *checker) settings() (understood bool) {
 		c.note(Warn, "%v: shorten it, or nobody can sign in to a new cluster", err)
 	}
 	for _, name := range c.Unknown {
-		c.note(Warn, "%s is no setting, and has no effect", name)
+		if meant := config.SimilarVariable(name, c.OtherVariables...); meant != "" {
+			c.note(Warn, "%s is no setting, and has no effect; did you mean %s?", name, meant)
+		} else {
+			c.note(Warn, "%s is no setting, and has no effect", name)
+		}
+	}
+	for _, text := range c.Warnings {
+		c.note(Warn, "%s", text)
 	}
 	for _, why := range c.Config.MisplacedSelf() {
 		c.note(Warn, "other nodes may not find this one: %s", why)
@@ -137,7 +147,7 @@ func listen(network, addr string) (io.Closer, error) {
 
 func (c *checker) certificates() {
 	cfg := &c.Config
-	switch pair, err := tls.LoadX509KeyPair(cfg.HTTP.TLSCertFile, cfg.HTTP.TLSKeyFile); {
+	switch pair, err := userfile.ReadKeyPair(cfg.HTTP.TLSCertFile, cfg.HTTP.TLSKeyFile); {
 	case !cfg.HTTP.TLS():
 		c.note(OK, "none for clients: the API speaks plain HTTP")
 	case err != nil:

@@ -33,9 +33,6 @@ type Topics interface {
 	Topic(name string) (*model.TopicView, bool)
 }
 
-// frameCacheBytes is the process-wide budget of decoded frames.
-const frameCacheBytes = 256 << 20
-
 // Options configure a Broker.
 type Options struct {
 	FS       disk.FS
@@ -82,6 +79,7 @@ type Broker struct {
 	metrics   *metrics
 
 	buffers *partition.Buffers
+	dedup   *partition.Dedup
 	waiters *sync.Pool // of *waiter
 
 	names    sync.Map     // topic name -> *topic
@@ -116,8 +114,9 @@ func Open(o Options) (*Broker, error) {
 		opts:    o,
 		logger:  o.Logger,
 		epoch:   o.Clock.Now(),
-		cache:   commitlog.NewCache(frameCacheBytes, o.OpenFiles),
+		cache:   commitlog.NewPooledCache(o.Memory.Cache, o.OpenFiles),
 		buffers: partition.NewBuffers(),
+		dedup:   partition.NewDedup(o.Memory.Dedup),
 		waiters: &sync.Pool{New: func() any { return &waiter{wake: make(chan struct{}, 1)} }},
 	}
 	b.metrics = newMetrics(b)

@@ -156,7 +156,7 @@ func (k *maintenance) round(now time.Time) {
 				k.restCopy(t, s, p)
 				continue
 			}
-			pt.Log().Rest()
+			pt.FreeExpired()
 			idle, due := k.idle(t, s, pt), pt.Log().Due(now)
 			if !idle && !due {
 				continue

@@ -201,6 +201,7 @@ func (b *Broker) partitionOptions(t *topic, v *model.TopicView, p int, dir strin
 		Committer: b.committer,
 		Counters:  b.metrics.traffic.For(t.name, p),
 		Buffers:   b.buffers,
+		Dedup:     b.dedup,
 		Limiter:   b.pump.warn,
 		Cursors:   b.opts.Cursors,
 		Gate:      func() (model.Incarnation, error) { return b.gate(t, p) },

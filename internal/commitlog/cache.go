@@ -1,14 +1,17 @@
 package commitlog
 
 import (
+	"cmp"
 	"container/list"
 	"sync"
 	"sync/atomic"
+
+	"github.com/narad-mq/narad/internal/memory"
 )
 
 // Cache bounds.
 const (
-	CacheBytesDefault = 256 << 20 // decoded records kept per process
+	CacheBytesDefault = 256 << 20 // decoded records kept per process, if its pool is no smaller
 	FilesMax          = 1024      // segment files a process keeps open between their uses
 	logBlocksMax      = 16        // cached blocks per log
 	logCacheBytesMax  = 16 << 20  // cached bytes per log
@@ -23,7 +26,9 @@ const (
 // Cache is what all logs of a process share: the budgets for decoded records and for
 // open files, and the scratch buffers. It is safe for concurrent use.
 type Cache struct {
-	limit    int64
+	limit    int64        // of blocks and sources together
+	pool     *memory.Pool // is told what they use
+	sources  *memory.LRU  // the source indexes of all logs; half of limit at most
 	filesMax int64
 	files    atomic.Int64 // kept open
 	buffers  buffers
@@ -33,16 +38,22 @@ type Cache struct {
 	blocks list.List // of *block; the first is the next to be evicted
 }
 
-// NewCache returns a cache that keeps at most limit bytes of decoded records, and files
+// NewCache returns a cache that keeps at most limit bytes of decoded records and source indexes, and files
 // segments open; 0 means CacheBytesDefault and FilesMax.
 func NewCache(limit int64, files int) *Cache {
-	if limit == 0 {
-		limit = CacheBytesDefault
-	}
+	return newCache(cmp.Or(limit, CacheBytesDefault), nil, files)
+}
+
+// NewPooledCache is NewCache for a cache that stays within a pool, and within CacheBytesDefault.
+func NewPooledCache(pool *memory.Pool, files int) *Cache {
+	return newCache(min(pool.Size(), CacheBytesDefault), pool, files)
+}
+
+func newCache(limit int64, pool *memory.Pool, files int) *Cache {
 	if files == 0 {
 		files = FilesMax
 	}
-	return &Cache{limit: limit, filesMax: int64(files)}
+	return &Cache{limit: limit, pool: pool, sources: memory.NewLRU(pool, limit/2), filesMax: int64(files)}
 }
 
 // keepFile asks to keep one more file open between its uses. Where it may not, each use
@@ -105,7 +116,7 @@ func (c *Cache) admit(b *block) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	b.at = c.blocks.PushBack(b)
-	c.used += b.bytes()
+	c.count(b.bytes())
 	c.evict(b)
 }
 
@@ -122,17 +133,31 @@ func (c *Cache) extend(b *block, recs []Record, first, size int64) bool {
 	}
 	b.mu.Unlock()
 	if fits {
-		c.used += size
+		c.count(size)
 		c.evict(b)
 	}
 	return fits
+}
+
+// count changes the bytes of cached blocks. Caller holds mu.
+func (c *Cache) count(delta int64) {
+	c.used += delta
+	c.pool.Adjust(delta)
+}
+
+// trim evicts blocks after a source index has grown.
+func (c *Cache) trim() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.evict(nil)
 }
 
 // evict drops blocks until the limit holds: the oldest that was not read since it
 // was last passed over, and never keeps grown, just changed, at another's cost
 // when it alone is over the limit. Caller holds mu.
 func (c *Cache) evict(grown *block) {
-	for c.used > c.limit && c.blocks.Len() > 0 {
+	limit := c.limit - c.sources.Used()
+	for c.used > limit && c.blocks.Len() > 0 {
 		victim := c.blocks.Front().Value.(*block)
 		if victim.hot.Swap(false) && victim != grown {
 			c.blocks.MoveToBack(victim.at)
@@ -156,7 +181,7 @@ func (c *Cache) forget(b *block) {
 	c.blocks.Remove(b.at)
 	b.at = nil
 	b.mu.Lock()
-	c.used -= b.size
+	c.count(-b.size)
 	b.recs, b.size = nil, 0
 	b.mu.Unlock()
 }

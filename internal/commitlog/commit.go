@@ -25,8 +25,7 @@ func (l *Log) Commit(recs []Record) (first int64, err error) {
 // writes their frames and fsyncs. Nobody can read them before Advance. On failure the tail is
 // cut, so that a retry lands one copy at the same offsets, or the log is poisoned.
 //
-// The log keeps the records' slices; recs itself stays the caller's, with
-// CommittedAt raised to what was stored.
+// recs stay the caller's, with CommittedAt raised to what was stored.
 func (l *Log) Append(recs []Record) (first int64, err error) {
 	l.write.Lock()
 	defer l.write.Unlock()

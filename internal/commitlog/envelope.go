@@ -15,8 +15,7 @@ const (
 	offsetMax       = 1 << 62   // no log gets here; a larger offset on disk is damage
 )
 
-// Record is one record to commit. The log keeps Key and Payload: the caller must
-// not write to them once Commit was called.
+// Record is one record to commit.
 type Record struct {
 	Key, Payload []byte // an empty key is no key
 	CommittedAt  int64  // Unix milliseconds; raised to the newest commit time of the log

@@ -87,6 +87,7 @@ func (l *Log) firstRun(ctx context.Context, s span) (run *sourceRun, err error) 
 	if run, s = l.sources.at(s); run == nil {
 		run, err = l.readRun(ctx, s)
 		l.sources.add(run)
+		l.opt.Cache.trim()
 	}
 	return run, err
 }

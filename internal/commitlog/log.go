@@ -216,6 +216,7 @@ func (l *Log) Close() error {
 	forgotten := l.forget(l.view.segs)
 	l.mu.Unlock()
 	l.tail.closeErr = errors.Join(l.tail.closeErr, forgotten())
+	l.sources.memory.Close()
 	l.series.close()
 	l.opt.Changed()
 	return l.tail.closeErr

@@ -20,6 +20,7 @@ func Open(opt Options) (*Log, error) {
 	}
 	l := &Log{opt: opt, fs: disk.Watched{FS: opt.FS}}
 	l.opt.FS = &l.fs
+	l.sources.memory = opt.Cache.sources.NewEntry(l.sources.evict)
 	l.unread.Store(unreadCommitsMax)
 	if err := l.recover(); err != nil {
 		return nil, fmt.Errorf("open partition log %s: %w", l.opt.Dir, err)

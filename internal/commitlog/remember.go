@@ -72,7 +72,7 @@ func (l *Log) cacheWritten(recs []Record, first int64) {
 	for i := range recs {
 		total += cachedSize(recs[i].Key, recs[i].Payload)
 	}
-	if total > writeThroughMax {
+	if total > min(writeThroughMax, l.opt.Cache.limit) {
 		return
 	}
 	for len(recs) > 0 {
@@ -104,13 +104,23 @@ func cachedSize(key, payload []byte) int64 {
 	return int64(len(key)+len(payload)) + storedOverhead
 }
 
-// appendStored appends committed records as readers see them.
+// appendStored appends committed records as readers see them. It copies keys and payloads: they are slices of
+// a request body or of another log's block, all of which one small cached record would keep in memory.
 func appendStored(dst []Stored, recs []Record, first int64) []Stored {
+	size := 0
+	for i := range recs {
+		size += len(recs[i].Key) + len(recs[i].Payload)
+	}
+	arena := make([]byte, 0, size)
+	clone := func(b []byte) []byte {
+		arena = append(arena, b...)
+		return arena[len(arena)-len(b) : len(arena) : len(arena)]
+	}
 	dst = slices.Grow(dst, len(recs))
 	for i := range recs {
-		s := Stored{Offset: first + int64(i), Payload: recs[i].Payload, CommittedAt: recs[i].CommittedAt, Source: recs[i].Source}
+		s := Stored{Offset: first + int64(i), Payload: clone(recs[i].Payload), CommittedAt: recs[i].CommittedAt, Source: recs[i].Source}
 		if len(recs[i].Key) > 0 {
-			s.Key = recs[i].Key
+			s.Key = clone(recs[i].Key)
 		}
 		dst = append(dst, s)
 	}

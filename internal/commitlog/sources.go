@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/narad-mq/narad/internal/memory"
 	"github.com/narad-mq/narad/internal/model"
 )
 
@@ -72,6 +73,7 @@ func (l *Log) readRun(ctx context.Context, in span) (*sourceRun, error) {
 		payload += len(r.Key) + len(r.Payload)
 		return run.to-run.from < runRecordsMax && payload < runPayloadMax
 	})
+	run.coded = slices.Clone(run.coded) // without spare capacity
 	return run, err
 }
 
@@ -80,6 +82,7 @@ func (l *Log) readRun(ctx context.Context, in span) (*sourceRun, error) {
 // and a search that takes longer than its askers wait comes to an end. It may forget anything at any time.
 type sourceIndex struct {
 	refused refusals
+	memory  *memory.Entry // its size among the indexes of all logs
 
 	mu       sync.Mutex   // guards the rest; not held across I/O
 	runs     []*sourceRun // ascending, none overlaps another
@@ -94,6 +97,7 @@ func (x *sourceIndex) use() (done func()) {
 		x.mu.Lock()
 		defer x.mu.Unlock()
 		x.searches, x.used = x.searches+n, true
+		x.memory.Set(int64(x.bytes))
 	}
 	count(1)
 	return func() { count(-1) }
@@ -123,7 +127,20 @@ func (x *sourceIndex) add(r *sourceRun) {
 	defer x.mu.Unlock()
 	if i := x.after(r.from); r.from < r.to && (i == len(x.runs) || !x.runs[i].overlaps(r.span)) {
 		x.runs, x.bytes = slices.Insert(x.runs, i, r), x.bytes+r.size()
+		x.memory.Set(int64(x.bytes))
 	}
+}
+
+// evict drops all runs for the sake of another log's, unless a search is under way.
+func (x *sourceIndex) evict() bool {
+	if !x.mu.TryLock() {
+		return false
+	}
+	defer x.mu.Unlock()
+	if x.searches == 0 {
+		x.runs, x.bytes = nil, 0
+	}
+	return x.searches == 0
 }
 
 // makeRoom drops the runs outside some spans, if there are too many.
@@ -140,6 +157,7 @@ func (x *sourceIndex) makeRoom(needed []span) {
 		x.bytes -= r.size()
 		return true
 	})
+	x.memory.Set(int64(x.bytes))
 }
 
 // Rest lets go of what the log keeps for Find, if there was none since the last call. It waits for no disk.
@@ -149,6 +167,7 @@ func (l *Log) Rest() {
 	defer x.mu.Unlock()
 	if !x.used && x.searches == 0 {
 		x.runs, x.bytes = nil, 0
+		x.memory.Set(0)
 		x.refused.forget()
 	}
 	x.used = false

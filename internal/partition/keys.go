@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/maphash"
 	"time"
 
 	"github.com/narad-mq/narad/internal/commitlog"
@@ -13,72 +14,46 @@ import (
 // Bounds of what a partition knows of idempotency keys.
 const (
 	keyWindow = 10 * time.Minute // from the commit on
-	keysMax   = 1 << 19          // some 40 MB
+	keysMax   = 1 << 19          // about 16 MB; Dedup bounds the sum over all partitions
 )
 
 var errKeysUnread = errors.New("some idempotency keys of the last minutes have to be read from the log")
 
 // keys are the messages of the last minutes that came with an idempotency key. The log says what they
 // are. It is read when the next such message comes, after the partition was opened or a commit failed.
-// Guarded by the produce lock; while they are not complete, by who reads.
+// The fields below the table are guarded by the produce lock; while the keys are not complete, by who reads.
 type keys struct {
-	complete bool                   // they are all there are
-	next     int64                  // else those from here on are missing
-	known    map[model.Source]known // by name
-	order    []named                // by the time of their commit
+	keyTable
+	complete bool  // they are all there are
+	next     int64 // else those from here on are missing
 }
 
-type known struct {
-	offset int64
-	source model.Source
+func newKeys(budget *Dedup) *keys {
+	return &keys{keyTable: keyTable{budget: budget, seed: maphash.MakeSeed()}}
 }
 
-type named struct {
-	name   model.Source
-	offset int64
-	at     int64 // Unix ms
-}
-
-func newKeys() *keys { return &keys{known: map[model.Source]known{}} }
-
-func (k *keys) add(s model.Source, offset, at int64) {
-	name := s.Name()
-	k.known[name] = known{offset, s}
-	k.order = append(k.order, named{name, offset, at})
-}
-
-// forget drops what was committed before a time.
-func (k *keys) forget(before int64) {
-	n := 0
-	for ; n < len(k.order) && k.order[n].at < before; n++ {
-		if o := k.order[n]; k.known[o.name].offset == o.offset { // else the key was used again
-			delete(k.known, o.name)
-		}
-	}
-	k.order = k.order[n:]
-}
-
-// newKeysOf reports whether records of a batch have keys. It refuses a batch with a key that is known,
-// or that an earlier batch of the same run has. Caller holds the produce lock.
+// newKeysOf reports whether records of a batch have keys. It rejects a batch with a key that is known or that
+// an earlier batch of the same run has, and then one whose keys there is no room for. Caller holds the produce lock.
 func (p *Partition) newKeysOf(recs []model.Record, earlier map[model.Source]bool, now int64) (keyed bool, err error) {
 	n := 0
 	for i := range recs {
-		if !recs[i].Source.HasKey() {
+		s := recs[i].Source
+		if !s.HasKey() {
 			continue
 		}
 		if !p.keys.complete {
 			return false, errKeysUnread
 		}
 		if n == 0 {
-			p.keys.forget(now - keyWindow.Milliseconds())
+			p.keys.expire(now - keyWindow.Milliseconds())
 		}
-		name := recs[i].Source.Name()
-		if _, ok := p.keys.known[name]; ok || earlier[name] {
+		if p.keys.find(s) != model.NotStored || earlier[s.Name()] {
 			return false, model.ErrRepeated
 		}
-		if n++; len(p.keys.known)+len(earlier)+n > keysMax {
-			return false, model.ErrKeyBusy
-		}
+		n++
+	}
+	if n > 0 && !p.keys.fits(len(earlier)+n) {
+		return false, model.ErrKeyBusy
 	}
 	return n > 0, nil
 }
@@ -126,9 +101,14 @@ func (p *Partition) readKeys(ctx context.Context) error {
 	if err := p.settled(ctx, func() error { complete = k.complete; return nil }); err != nil || complete {
 		return err
 	}
+	since := p.clk.Now().Add(-keyWindow).UnixMilli()
 	read := func(end int64) error {
+		full := false
 		err := p.log.Walk(ctx, k.next, end, func(r *commitlog.Stored) bool {
-			if r.Source.HasKey() {
+			if r.Source.HasKey() && r.CommittedAt >= since {
+				if full = !k.budget.mayLoadKeys(); full {
+					return false
+				}
 				k.add(r.Source, r.Offset, r.CommittedAt)
 			}
 			k.next = r.Offset + 1
@@ -137,11 +117,13 @@ func (p *Partition) readKeys(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("read the idempotency keys of %s: %w", p.key, err)
 		}
+		if full { // the keys stay incomplete, so no duplicate gets through
+			return model.ErrKeyBusy
+		}
 		return nil
 	}
-	since := p.clk.Now().Add(-keyWindow)
-	k.forget(since.UnixMilli())
-	k.next = max(k.next, p.log.Since(since.UnixMilli()))
+	k.expire(since)
+	k.next = max(k.next, p.log.Since(since))
 	if err := read(p.log.HighWatermark()); err != nil {
 		return err
 	}
@@ -160,14 +142,7 @@ func (p *Partition) findKeys(ctx context.Context, sources []model.Source) (offse
 			return errKeysUnread
 		}
 		for i, s := range sources {
-			switch k, ok := p.keys.known[s.Name()]; {
-			case !ok:
-				offsets[i] = model.NotStored
-			case k.source != s:
-				offsets[i] = model.OtherStored
-			default:
-				offsets[i] = k.offset
-			}
+			offsets[i] = p.keys.find(s)
 		}
 		return nil
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/lease"
+	"github.com/narad-mq/narad/internal/memory"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/position"
 	"github.com/narad-mq/narad/internal/replica"
@@ -25,6 +26,7 @@ type Options struct {
 	Committer *position.Committer
 	Counters  *Counters
 	Buffers   *Buffers           // shared by all partitions of the process
+	Dedup     *Dedup             // shared likewise; nil = unlimited
 	Limiter   *telemetry.Limiter // of log lines; shared likewise
 
 	// Cursors answers how far the readers have come whose files lie beside the log in dir,
@@ -68,6 +70,8 @@ type Partition struct {
 	sought   *sought     // guarded by produce
 	reading  produceLock // held by who reads keys or streams from the log; taken before produce
 
+	soughtMemory, streamsMemory *memory.Entry // their sizes in Options.Dedup
+
 	purging produceLock // one purge or seek at a time: what a seek made ready again is not removed
 	loading sync.Mutex  // held by the one Take that reads the position which Open could not
 	queue   atomic.Pointer[queue]
@@ -103,10 +107,13 @@ func Open(o Options) (*Partition, error) {
 		counters: o.Counters,
 		log:      log,
 		produce:  newProduceLock(),
-		keys:     newKeys(),
 		purging:  newProduceLock(),
 		reading:  newProduceLock(),
 	}
+	if o.Dedup == nil {
+		o.Dedup = NewDedup(nil)
+	}
+	p.joinDedup(o.Dedup)
 	p.combiner = combiner{produce: p.produce, buffers: o.Buffers, cycle: p.cycle}
 	if unread == nil || o.Resume != nil {
 		_ = p.begin(pos, o.Resume) // nobody has closed it yet
@@ -218,6 +225,7 @@ func (p *Partition) CloseNow() error {
 	p.shut = true
 	s := p.queue.Load()
 	p.state.Unlock()
+	p.leaveDedup()
 	if s != nil {
 		s.drop()
 	}

@@ -8,11 +8,15 @@ import (
 	"github.com/narad-mq/narad/internal/model"
 )
 
-// Bounds of what a partition remembers of searches. Past them a commit that comes late is stored again.
+// Bounds of what a partition remembers of searches. Past them, or past the node's share for all
+// partitions (Dedup), a commit that comes late is stored again.
 const (
 	soughtMax  = 1 << 13     // records: the last so many at least, and twice as many at most
 	soughtKeep = time.Minute // after the last search: longer than a connection holds a request back
 )
+
+// soughtRecordBytes is what a record takes in the map, with the map's spare capacity.
+const soughtRecordBytes = 80
 
 // inRun is the offset of a record that the running cycle commits.
 const inRun = model.NotStored - 1
@@ -23,6 +27,7 @@ const inRun = model.NotStored - 1
 type sought struct {
 	records map[model.Source]soughtRecord
 	asked   int // records so far
+	peak    int // most records at once: a map does not shrink
 	expires time.Time
 }
 
@@ -43,6 +48,7 @@ func (p *Partition) findSources(ctx context.Context, sources []model.Source, sin
 			}
 		}
 		p.sought = p.sought.with(sources, now)
+		p.soughtMemory.Set(int64(p.sought.peak) * soughtRecordBytes)
 		return nil
 	})
 	if err != nil {
@@ -92,6 +98,7 @@ func (s *sought) with(sources []model.Source, now time.Time) *sought {
 			s.records[source] = soughtRecord{s.offset(source), s.asked}
 		}
 	}
+	s.peak = max(s.peak, len(s.records))
 	if len(s.records) > 2*soughtMax { // seldom, for it goes through all
 		maps.DeleteFunc(s.records, func(_ model.Source, r soughtRecord) bool { return r.asked <= s.asked-soughtMax })
 	}

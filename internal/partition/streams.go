@@ -17,6 +17,7 @@ const (
 	streamSearchFirst  = 16      // records of the first step back; the next ones double
 	streamSearchStep   = 1024    // records of the longest
 	streamSearchCharge = 128     // bytes that a record counts for besides key and payload
+	streamBytes        = 48      // of memory for one stream, with the map's spare capacity
 )
 
 // streamGapKeep is how long after its last step a search holds that has passed over something. The disk may give
@@ -27,8 +28,8 @@ var errStreamUnread = errors.New("the last record of a stream has to be read fro
 
 // streams has the last record of each stream (model.StreamSource) that has one from an offset on. The log
 // says what they are: it is read backwards as far as a stream that comes needs it, after the partition
-// was opened or a commit failed. So copies and restarts need nothing but the log. Guarded by the
-// produce lock.
+// was opened, a commit failed or Dedup evicted them. So copies and restarts need nothing but the log.
+// Guarded by the produce lock.
 type streams struct {
 	last     map[uint64]model.Source // by origin
 	from     int64
@@ -67,6 +68,14 @@ func (s *streams) knows(origin uint64) bool {
 	}
 	_, ok := s.last[origin]
 	return ok || s.complete
+}
+
+// bytes is the memory that s takes.
+func (s *streams) bytes() int64 {
+	if s == nil {
+		return 0
+	}
+	return int64(len(s.last)) * streamBytes
 }
 
 // unlessExpired is s, or nil if the log has to be asked anew.
@@ -114,6 +123,7 @@ func (p *Partition) readStream(ctx context.Context, origin uint64) error {
 			}
 			s, known = p.streams, p.streams.knows(origin)
 			s.expires = p.clk.Now().Add(streamGapKeep) // not under a search that goes on
+			p.streamsMemory.Set(s.bytes())
 			return nil
 		})
 		if err != nil || known {

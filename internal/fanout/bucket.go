@@ -40,6 +40,16 @@ func (b *buckets) sort(recs []model.Record, offsets []int64, count int, place fu
 // of is the records of one partition that are not committed.
 func (b *buckets) of(p int) []model.Record { return b.sorted[b.starts[p]:b.ends[p]:b.ends[p]] }
 
+// filled returns the partitions that have records.
+func (b *buckets) filled() (partitions []int) {
+	for p := range b.ends {
+		if len(b.of(p)) > 0 {
+			partitions = append(partitions, p)
+		}
+	}
+	return partitions
+}
+
 // committed takes all but the last left records off a partition's. Each partition may have a
 // goroutine of its own that calls it.
 func (b *buckets) committed(p, left int) { b.starts[p] = b.ends[p] - left }

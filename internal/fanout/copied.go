@@ -33,6 +33,16 @@ func (s copied) end() int64 {
 	return int64(len(s)-1)*8 + int64(bits.Len8(s[len(s)-1]))
 }
 
+// countBelow is how many of the first n offsets it has.
+func (s copied) countBelow(n int64) (count int64) {
+	for i := range min(n, s.end()) {
+		if s.has(i) {
+			count++
+		}
+	}
+	return count
+}
+
 // from is what it says of the offsets from n on, for the position n further on.
 func (s copied) from(n int64) copied {
 	return copiedOf(s.end()-n, func(i int64) bool { return s.has(n + i) })

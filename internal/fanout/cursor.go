@@ -37,6 +37,7 @@ type cursor struct {
 	unsaved bool   // next and copied are not in the file yet
 	asked   bool   // what is at next was found unreadable, and is read once more
 	unsure  unsure
+	retry   retry
 
 	stream *sender.Stream // to the target of a remote child; nil = a local one
 
@@ -82,9 +83,11 @@ func (c *cursor) ended() bool {
 
 // main is the goroutine.
 func (c *cursor) main(ctx context.Context) {
-	err := c.run(ctx)
-	for c.retries(ctx, err) {
+	var err error
+	for again := true; again; {
 		err = c.run(ctx)
+		c.unsaved = c.unsaved || c.retry.partial
+		again = c.retries(ctx, err)
 	}
 	if c.unsaved {
 		c.saveLast()
@@ -244,22 +247,24 @@ func (c *cursor) copySlab(ctx context.Context, next int64) (pauseKind, error) {
 	if c.stream != nil {
 		return c.sendSlab(ctx, next)
 	}
-	buf := c.e.buffer()
-	defer c.e.putBuffer(buf)
-	slab, err := c.read(ctx, buf, next, c.e.opts.MaxBatchRecords, c.e.opts.MaxBatchBytes)
+	if !c.e.local.await(ctx, c.link.epoch) {
+		return pauseKind{}, nil
+	}
+	b, err := c.read(ctx, c.e.local, next, c.localDemand(next))
 	if err != nil {
 		return c.readFailed(err, next)
 	}
+	if b == nil {
+		return pauseKind{}, nil
+	}
 	c.asked = false
-	if len(slab.Records) > 0 {
-		if c.link.delayMS > 0 {
-			c.head.Store(slab.Records[0].CommittedAt) // overdue until it is shipped
-		}
-		if err := c.ship(ctx, buf, slab.Records); err != nil {
-			c.note(buf.offsets, slab.Next)
-			return pauseKind{}, err
-		}
-		c.unsure.copied(slab.Next)
+	committed, err := c.ship(b)
+	slab := b.release() // before the disk or the next try is waited for
+	if err != nil {
+		return pauseKind{}, err
+	}
+	if !committed {
+		return pauseKind{sleep: c.retry.backoff()}, nil
 	}
 	return c.pass(slab, next)
 }
@@ -291,7 +296,7 @@ func (c *cursor) readFailed(err error, next int64) (pauseKind, error) {
 		if c.stream != nil {
 			c.e.log.Error("fanout: remote child lost records the remote never received", c.attrs("remote", c.link.stub.Remote.Name, "from", next, "to", aged.Oldest)...)
 		}
-		c.dropped(aged.Oldest-next, "records aged out of the parent before they were copied")
+		c.dropped(aged.Oldest-next-c.copied.countBelow(aged.Oldest-next), "records aged out of the parent before they were copied")
 		return c.advance(aged.Oldest)
 	}
 	if !over(err) {
@@ -314,48 +319,11 @@ func (c *cursor) unreadable(err *commitlog.ReadError, next int64) (pauseKind, er
 	return c.advance(err.Next)
 }
 
-// read is one slab: filled at once from a backlog, with one linger at the end of the
-// log, so that a trickle still ships soon and a stream in large commits.
-func (c *cursor) read(ctx context.Context, buf *slabBuffer, next int64, records, bytes int) (commitlog.Slab, error) {
-	o := &c.e.opts
-	lim := commitlog.SlabLimit{MaxRecords: records, MaxBytes: bytes, MaxCommittedAt: gateAt(c.e.nowMS(), c.link.delayMS)}
-	first, err := o.Parents.Slab(c.at.parent, c.link.parentID, c.at.partition, buf.stored[:0], next, lim)
-	if err != nil {
-		return first, err
-	}
-	buf.stored = first.Records
-	lim.MaxRecords -= len(first.Records)
-	for i := range first.Records {
-		lim.MaxBytes -= len(first.Records[i].Key) + len(first.Records[i].Payload)
-	}
-	if len(first.Records) == 0 || lim.MaxRecords <= 0 || lim.MaxBytes <= 0 || o.Linger <= 0 || !c.lingers(first) || !clock.Sleep(ctx, c.e.opts.Clock, o.Linger) {
-		return first, nil
-	}
-	lim.MaxCommittedAt = gateAt(c.e.nowMS(), c.link.delayMS)
-	more, err := o.Parents.Slab(c.at.parent, c.link.parentID, c.at.partition, first.Records, first.Next, lim)
-	if err != nil {
-		return first, nil // the next step meets it again
-	}
-	buf.stored = more.Records
-	more.Skipped += first.Skipped
-	return more, nil
-}
-
-// lingers reports whether waiting may fill a slab: it ends at the end of the log, or at
-// a record that is about to be due.
-func (c *cursor) lingers(s commitlog.Slab) bool {
-	if s.Gated != 0 {
-		return dueIn(c.e.nowMS(), s.Gated, c.link.delayMS) <= c.e.opts.Linger
-	}
-	high, _, err := c.e.opts.Parents.Tail(c.at.parent, c.link.parentID, c.at.partition)
-	return err == nil && s.Next >= high
-}
-
 // advance makes next the position, after everything before it was committed. While the file
 // cannot be written only the write is tried again, and nothing more is copied: so a crash
 // repeats one slab, not all since the last position that was written.
 func (c *cursor) advance(next int64) (pauseKind, error) {
-	c.copied = c.copied.from(next - c.next.Load())
+	c.copied, c.retry.failures = c.copied.from(next-c.next.Load()), 0
 	err := c.save(next)
 	if c.stream != nil {
 		c.stream.Passed(next)
@@ -376,7 +344,7 @@ func (c *cursor) advance(next int64) (pauseKind, error) {
 // save writes the position. A file that is not this cursor's any more stays as it is.
 func (c *cursor) save(next int64) error {
 	err := c.file.advance(record{c.link.epoch, next, c.copied})
-	c.unsaved = err != nil && !errors.Is(err, errForeign)
+	c.unsaved, c.retry.partial = err != nil && !errors.Is(err, errForeign), false
 	if err != nil {
 		c.warn("fanout: persist cursor", err)
 	}

@@ -73,6 +73,8 @@ type Engine struct {
 	limiter *telemetry.Limiter
 	metrics *metrics
 
+	local, remote *admission // for the batches of local and of remote children
+
 	slabs  sync.Pool     // of *slabBuffer
 	starts chan struct{} // one slot for each cursor that reads its file
 
@@ -137,6 +139,7 @@ func build(o Options) (*Engine, error) {
 		starts: make(chan struct{}, startsAtOnce),
 		set:    runningSet{by: map[cursorKey]*cursor{}, halted: map[partitionKey]int{}},
 	}
+	e.local, e.remote = newAdmissions(o.Memory, o.Clock)
 	e.slabs.New = func() any { return new(slabBuffer) }
 	e.metrics = newMetrics(o.Registry, e)
 	e.soft, e.stopSoft = context.WithCancel(context.Background())
@@ -165,21 +168,3 @@ func (e *Engine) Close() error {
 }
 
 func (e *Engine) nowMS() int64 { return e.opts.Clock.Now().UnixMilli() }
-
-// slabBuffer is what one busy cursor works with; idle cursors hold none.
-type slabBuffer struct {
-	stored  []commitlog.Stored
-	recs    []model.Record // not committed yet
-	offsets []int64        // of recs, in the parent
-	buckets buckets
-}
-
-func (e *Engine) buffer() *slabBuffer { return e.slabs.Get().(*slabBuffer) }
-
-// putBuffer gives a buffer back without what it refers to.
-func (e *Engine) putBuffer(b *slabBuffer) {
-	clear(b.stored[:cap(b.stored)])
-	clear(b.recs[:cap(b.recs)])
-	b.buckets.clear()
-	e.slabs.Put(b)
-}

@@ -9,7 +9,7 @@ const (
 	sweepTicks       = 30               // caught-up ticks between two looks for orphaned cursor files
 	sweepTopicsMax   = 256              // topic directories one such look goes through; the next continues
 	commitsInFlight  = 16               // child partitions of one slab committed to at once
-	quickTries       = 3                // of a failing commit, before the slab backs off
+	quickTries       = 3                // of a failing commit, before the cursor backs off
 	quickRetryFirst  = 100 * time.Millisecond
 	retryBackoff     = time.Second      // between rounds over what failed
 	persistRetry     = time.Second      // between tries to write a position
@@ -29,6 +29,17 @@ const (
 	slabRecordsMax   = 65_536   // and the offsets behind a position that its file can tell of
 	cursorFileMax    = 12 << 10 // bytes of a cursor file that are looked at
 	nativeBucketsMax = 100
+)
+
+// Bounds of what the cursors of a node do at once; see admission.
+const (
+	batchRecordBytes = 448         // memory for one record of a batch besides key and payload, until it is committed
+	commitsMin       = 64          // commits to children in flight on a node,
+	commitsPerCore   = 16          // or so many for each core if that is more
+	overdueAfter     = time.Second // a batch stops counting against other cursors
+	overdueCommits   = 4           // times the commits in flight may be overdue before the node is congested
+	congestedCommits = 4           // that one batch counts for then
+	pooledRecordsMin = 256         // a smaller batch does not take a pooled buffer, which may be large
 )
 
 // Defaults of Options.

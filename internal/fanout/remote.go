@@ -47,33 +47,34 @@ func (c *cursor) sendSlab(ctx context.Context, next int64) (pauseKind, error) {
 		return c.pass(first, next)
 	}
 	c.head.Store(first.Records[0].CommittedAt) // the recovery point
-	var buf *slabBuffer
-	var slab commitlog.Slab
+	c.setBusy(false)
+	if !c.e.remote.await(ctx, c.link.epoch) {
+		return pauseKind{}, nil
+	}
+	var b *batch
 	done, accepted := c.stream.Send(ctx, func() []commitlog.Stored {
 		lanes := c.link.stub.Remote.Lanes
-		buf = c.e.buffer()
-		if slab, err = c.read(ctx, buf, next, lanes*sender.SlabRecordsPerLane, lanes*sender.SlabBytesPerLane); err != nil {
+		if b, err = c.read(ctx, c.e.remote, next, demand{records: lanes * sender.SlabRecordsPerLane, bytes: lanes * sender.SlabBytesPerLane}); b == nil {
 			return nil
 		}
-		slab = untilGap(slab, next)
-		return slab.Records
+		b.slab = untilGap(b.slab, next)
+		return b.slab.Records
 	})
-	if buf == nil { // no turn yet
+	if err != nil {
+		return c.readFailed(err, next)
+	}
+	if b == nil { // no turn yet
 		c.file.release()
 		return pauseKind{}, nil
 	}
 	c.link.counts.committed.Add(float64(accepted))
 	stuck := false
-	if done < len(slab.Records) {
-		end := slab.Records[done].Offset
-		slab = commitlog.Slab{Next: end, Skipped: end - next - int64(done)}
+	if done < len(b.slab.Records) {
+		end := b.slab.Records[done].Offset
+		b.slab = commitlog.Slab{Next: end, Skipped: end - next - int64(done)}
 		stuck = end == next
 	}
-	slab.Records = nil
-	c.e.putBuffer(buf) // before the disk is waited for
-	if err != nil {
-		return c.readFailed(err, next)
-	}
+	slab := b.release() // before the disk is waited for
 	if stuck {
 		return pauseKind{}, nil
 	}

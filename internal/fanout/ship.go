@@ -5,22 +5,57 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
-	"github.com/narad-mq/narad/internal/clock"
-	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/ingress"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
 )
 
-// ship returns once every record is committed to the child. What fails is kept in memory,
-// copied off the parent's log so that a long outage does not pin its read buffers, and
-// tried again alone, for as long as the link and the ownership stand. No record goes to a
-// sibling of the partition it belongs to. After an error buf holds what is not committed.
-func (c *cursor) ship(ctx context.Context, buf *slabBuffer, stored []commitlog.Stored) error {
-	buf.recs, buf.offsets = buf.recs[:0], buf.offsets[:0]
-	size, next := 0, c.next.Load()
-	since, again := stored[0].CommittedAt+c.link.delayMS, c.unsure.of(next, stored, c.e.opts.Clock.Now())
+// retry is what a cursor remembers of a batch that the child did not take in full. It keeps none of the records:
+// the next try reads them again, so a stalled child holds no memory.
+type retry struct {
+	end      int64 // offset behind the batch; the child may have any record before it
+	failures int   // tries in a row at this position
+	partial  bool  // cursor.copied has offsets that the file lacks; they are saved when the cursor ends
+}
+
+// backoff is the wait before the next try.
+func (r *retry) backoff() time.Duration {
+	if r.failures < quickTries {
+		return quickRetryFirst << (r.failures - 1)
+	}
+	return retryBackoff
+}
+
+// localDemand is the batch that a cursor of a local child wants to read at next.
+func (c *cursor) localDemand(next int64) demand {
+	d := demand{records: c.e.opts.MaxBatchRecords, bytes: c.e.opts.MaxBatchBytes, commits: 1, retry: c.retry.failures > 0}
+	if next < c.retry.end {
+		d.records = min(d.records, int(c.retry.end-next))
+	}
+	if child, ok := c.e.opts.Replica.Topic(c.at.child); ok {
+		d.commits = min(child.Partitions, commitsInFlight)
+	}
+	return d
+}
+
+// ship makes one try to commit the records of a batch that the child lacks, and reports whether it has all of
+// them now. No record goes to a sibling of the partition it belongs to. An error ends the cursor.
+func (c *cursor) ship(b *batch) (committed bool, err error) {
+	buf, stored, next := b.buf, b.slab.Records, c.next.Load()
+	if len(stored) == 0 {
+		return true, nil
+	}
+	if c.link.delayMS > 0 {
+		c.head.Store(stored[0].CommittedAt) // overdue until it is shipped
+	}
+	rule, err := c.target()
+	if err != nil {
+		return false, err
+	}
+	buf.recs, buf.offsets = slices.Grow(buf.recs[:0], len(stored)), slices.Grow(buf.offsets[:0], len(stored))
+	size := 0
 	for i := range stored {
 		s := &stored[i]
 		if c.copied.has(s.Offset - next) {
@@ -31,30 +66,23 @@ func (c *cursor) ship(ctx context.Context, buf *slabBuffer, stored []commitlog.S
 		buf.recs = append(buf.recs, model.Record{Key: s.Key, Payload: s.Payload, Incarnation: c.link.childID, Source: c.link.source(c.at.partition, s.Offset, s.CommittedAt)})
 		buf.offsets = append(buf.offsets, s.Offset)
 	}
-	if len(buf.recs) == 0 {
-		return nil
-	}
-	c.e.metrics.batchRecords.Observe(float64(len(buf.recs)))
-	c.e.metrics.batchBytes.Observe(float64(size))
-	for round := 0; ; round++ {
-		rule, err := c.target()
-		if err != nil {
-			return err
+	if len(buf.recs) > 0 {
+		again := next < c.retry.end
+		if !again {
+			c.e.metrics.batchRecords.Observe(float64(len(buf.recs)))
+			c.e.metrics.batchBytes.Observe(float64(size))
 		}
 		buf.buckets.sort(buf.recs, buf.offsets, rule.count, rule.of)
-		failed, err := c.commitAll(ctx, &buf.buckets, rule.count, try{since, again || round > 0})
-		if len(failed) == 0 {
-			return nil
-		}
-		buf.keep(failed, round == 0)
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-		c.warn("fanout: child batch commit failed", err, "partitions", failed)
-		if !clock.Sleep(ctx, c.e.opts.Clock, retryBackoff) {
-			return ctx.Err()
+		t := try{stored[0].CommittedAt + c.link.delayMS, again || c.unsure.of(next, stored, c.e.opts.Clock.Now())}
+		filled := buf.buckets.filled()
+		b.grant.limitCommits(len(filled))
+		if failed, err := c.commitAll(&buf.buckets, filled, t); len(failed) > 0 {
+			c.noteFailure(&buf.buckets, failed, b.slab.Next, err)
+			return false, nil
 		}
 	}
+	c.unsure.copied(b.slab.Next)
+	return true, nil
 }
 
 // target checks that the link of this cursor's epoch and the ownership still stand, and
@@ -80,21 +108,15 @@ type try struct {
 	again bool  // an earlier try may have committed some of it
 }
 
-// commitAll commits the buckets, commitsInFlight at once, and returns the partitions
+// commitAll commits the filled buckets, commitsInFlight at once, and returns the partitions
 // that failed, ascending, and one of the reasons.
-func (c *cursor) commitAll(ctx context.Context, b *buckets, count int, t try) (failed []int, why error) {
+func (c *cursor) commitAll(b *buckets, filled []int, t try) (failed []int, why error) {
 	var mu sync.Mutex // guards failed and why
 	one := func(p int) {
-		if err := c.commit(ctx, b, p, t); err != nil {
+		if err := c.commit(b, p, t); err != nil {
 			mu.Lock()
 			defer mu.Unlock()
 			failed, why = append(failed, p), err
-		}
-	}
-	var filled []int
-	for p := range count {
-		if len(b.of(p)) > 0 {
-			filled = append(filled, p)
 		}
 	}
 	var group sync.WaitGroup
@@ -109,32 +131,24 @@ func (c *cursor) commitAll(ctx context.Context, b *buckets, count int, t try) (f
 	return failed, why
 }
 
-// commit stores one bucket, with quick tries, and leaves in it what the last did not. A
-// stop ends the waits but not a commit that was begun: its outcome decides whether the
-// records are copied again.
-func (c *cursor) commit(ctx context.Context, b *buckets, p int, t try) (err error) {
-	for n := range quickTries {
-		if n > 0 && !clock.Sleep(ctx, c.e.opts.Clock, quickRetryFirst<<(n-1)) {
-			return err
-		}
-		var owner ingress.Owner
-		if owner, err = c.owner(p); err == nil && (t.again || n > 0) {
-			err = c.dropStored(owner, b, p, t.since)
-		}
-		if err == nil {
-			recs := b.of(p)
-			var left []model.Record
-			left, err = c.commitRuns(owner, p, recs)
-			b.committed(p, len(left))
-			c.link.counts.committed.Add(float64(len(recs) - len(left)))
-		}
-		if err == nil {
-			return nil
-		}
-		err = fmt.Errorf("commit to %s/%d: %w", c.at.child, p, err)
-		_, _, _ = c.look() // the lag grows while the child is stalled
+// commit stores one bucket, and leaves in it what is not committed. A stop does not end a commit that was
+// begun: its outcome decides whether the records are copied again.
+func (c *cursor) commit(b *buckets, p int, t try) error {
+	owner, err := c.owner(p)
+	if err == nil && t.again {
+		err = c.dropStored(owner, b, p, t.since)
 	}
-	return err
+	if err == nil {
+		recs := b.of(p)
+		var left []model.Record
+		left, err = c.commitRuns(owner, p, recs)
+		b.committed(p, len(left))
+		c.link.counts.committed.Add(float64(len(recs) - len(left)))
+	}
+	if err != nil {
+		return fmt.Errorf("commit to %s/%d: %w", c.at.child, p, err)
+	}
+	return nil
 }
 
 // owner is who takes copies for a partition of the child.
@@ -178,32 +192,19 @@ func (c *cursor) commitOnce(owner ingress.Owner, p int, recs []model.Record) err
 	return err
 }
 
-// keep leaves in the buffer what the failed partitions did not take, in their order, and
-// takes it off the parent's log when it is on that still.
-func (b *slabBuffer) keep(failed []int, onLog bool) {
-	kept := 0
+// noteFailure remembers what the child has of a batch that ends at end: all but what is left in the buckets of
+// the failed partitions.
+func (c *cursor) noteFailure(b *buckets, failed []int, end int64, why error) {
+	next, had := c.next.Load(), c.copied
+	var left []int64
 	for _, p := range failed {
-		for i, r := range b.buckets.of(p) {
-			if onLog {
-				r.Key, r.Payload = slices.Clone(r.Key), slices.Clone(r.Payload)
-			}
-			b.recs[kept], b.offsets[kept] = r, b.buckets.offsets[b.buckets.starts[p]+i]
-			kept++
+		for _, offset := range b.offsets[b.starts[p]:b.ends[p]] {
+			left = append(left, offset-next)
 		}
 	}
-	clear(b.stored)
-	clear(b.recs[kept:])
-	b.recs, b.offsets = b.recs[:kept], b.offsets[:kept]
-	b.buckets.clear()
-}
-
-// note keeps in mind what the child has of a slab that ends at end, all but the offsets in
-// left, for the file.
-func (c *cursor) note(left []int64, end int64) {
-	next, had := c.next.Load(), c.copied
-	for i := range left {
-		left[i] -= next
-	}
 	c.copied = had.except(left, end-next)
-	c.unsaved = c.copied != had
+	c.retry = retry{end: max(c.retry.end, end), failures: c.retry.failures + 1, partial: c.retry.partial || c.copied != had}
+	if c.retry.failures >= quickTries {
+		c.warn("fanout: child batch commit failed", why, "partitions", failed)
+	}
 }

@@ -88,7 +88,7 @@ func (c *cursor) begin(ctx context.Context) error {
 // by now, and a file that could not be read does not tell (RC-27). head and high stay: they are the lag of a
 // cursor that keeps failing, and are read anew before anything goes by them.
 func (c *cursor) forget() {
-	c.copied, c.unsaved, c.asked = "", false, false
+	c.copied, c.unsaved, c.asked, c.retry = "", false, false, retry{}
 	if c.stream != nil {
 		c.stream.Forget()
 	}

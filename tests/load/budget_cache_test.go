@@ -30,8 +30,12 @@ func TestCachesFitTheBudget(t *testing.T) {
 	}
 	workers(t, topics*partitions, func(i int) error {
 		for offset := range int64(each) {
-			if d, ok, err := c.Read(t.Context(), topic(i), i/topics, offset); err != nil || !ok || !bytes.Equal(d.Payload, payload) {
-				return fmt.Errorf("offset %d: found %v, %d bytes: %v", offset, ok, len(d.Payload), err)
+			d, ok, err := c.Read(t.Context(), topic(i), i/topics, offset)
+			if err != nil {
+				return err
+			}
+			if !ok || !bytes.Equal(d.Payload, payload) {
+				return fmt.Errorf("offset %d: found %v, with %d bytes", offset, ok, len(d.Payload))
 			}
 		}
 		return nil

@@ -27,6 +27,7 @@ type HTTP struct {
 	ReadTimeout               time.Duration
 	WriteTimeout              time.Duration
 	IdleTimeout               time.Duration
+	ShutdownDelay             time.Duration // how long a stop keeps serving with /readyz at 503
 	ShutdownGrace             time.Duration
 	MaxConsumeWait            time.Duration // 0 = a ceiling of 30 s
 	MaxHeaderBytes            int
@@ -64,6 +65,9 @@ type Cluster struct {
 	Zone              string // what fails as one with the node: copies go to different ones; "" = not said
 	CatchUpRate       int64  // bytes a second that it sends to copies which are not in sync; 0 = unlimited
 	AutoRebalance     bool   // while it leads, partitions move for balance without being asked to
+
+	// ReadySyncTimeout is how long after a start readiness waits for the node's replicas to be in sync; 0 = not at all.
+	ReadySyncTimeout time.Duration
 }
 
 // Storage is what the node keeps on disk. Fields ending in MS are milliseconds.
@@ -141,13 +145,14 @@ func Default() Config {
 	return Config{
 		HTTP: HTTP{
 			Addr: ":7942", ReadTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second,
-			IdleTimeout: time.Minute, ShutdownGrace: 10 * time.Second, MaxConsumeWait: 10 * time.Second,
+			IdleTimeout: 2 * time.Minute, ShutdownGrace: 10 * time.Second, MaxConsumeWait: 10 * time.Second,
 			MaxHeaderBytes: 64 << 10, MaxConnections: 4096, MaxConsumeInFlightPerID: 1024,
 			MaxBatchBodyBytesInFlight: 256 << 20,
 		},
 		Cluster: Cluster{
 			NodeID: host, Addr: ":7943",
 			SnapshotThreshold: 8192, SnapshotInterval: 2 * time.Minute, TrailingLogs: 10240, AutoRebalance: true,
+			ReadySyncTimeout: 2 * time.Minute,
 		},
 		Storage: Storage{
 			DataDir: "data", Codec: "none", CompressionLevel: "fastest",
@@ -181,6 +186,7 @@ func (c *Config) keys() []key {
 		{"http.read_timeout", "NARAD_HTTP_READ_TIMEOUT", &c.HTTP.ReadTimeout},
 		{"http.write_timeout", "NARAD_HTTP_WRITE_TIMEOUT", &c.HTTP.WriteTimeout},
 		{"http.idle_timeout", "NARAD_HTTP_IDLE_TIMEOUT", &c.HTTP.IdleTimeout},
+		{"http.shutdown_delay", "NARAD_HTTP_SHUTDOWN_DELAY", &c.HTTP.ShutdownDelay},
 		{"http.shutdown_grace", "NARAD_HTTP_SHUTDOWN_GRACE", &c.HTTP.ShutdownGrace},
 		{"http.max_consume_wait", "NARAD_HTTP_MAX_CONSUME_WAIT", &c.HTTP.MaxConsumeWait},
 		{"http.max_header_bytes", "NARAD_HTTP_MAX_HEADER_BYTES", &c.HTTP.MaxHeaderBytes},
@@ -202,6 +208,7 @@ func (c *Config) keys() []key {
 		{"cluster.zone", "NARAD_CLUSTER_ZONE", &c.Cluster.Zone},
 		{"cluster.replica_catchup_bytes_per_second", "NARAD_CLUSTER_REPLICA_CATCHUP_BYTES_PER_SECOND", &c.Cluster.CatchUpRate},
 		{"cluster.auto_rebalance", "NARAD_CLUSTER_AUTO_REBALANCE", &c.Cluster.AutoRebalance},
+		{"cluster.ready_sync_timeout", "NARAD_CLUSTER_READY_SYNC_TIMEOUT", &c.Cluster.ReadySyncTimeout},
 		{"storage.data_dir", "NARAD_DATA_DIR", &c.Storage.DataDir},
 		{"storage.codec", "", &c.Storage.Codec},
 		{"storage.compression_level", "", &c.Storage.CompressionLevel},

@@ -206,6 +206,8 @@ func TestValidateReportsEveryProblemWithBothValues(t *testing.T) {
 		{"wait at write timeout", func(c *Config) { c.HTTP.WriteTimeout = 10 * time.Second }, "http.max_consume_wait (10s) must be < http.write_timeout (10s)"},
 		{"same address", func(c *Config) { c.Cluster.Addr = c.HTTP.Addr }, "cluster.addr (:7942) must differ from http.addr (:7942)"},
 		{"address without port", func(c *Config) { c.HTTP.Addr = "localhost" }, `http.addr "localhost" is not host:port`},
+		{"shutdown delay", func(c *Config) { c.HTTP.ShutdownDelay = -time.Second }, "http.shutdown_delay (-1s) must be >= 0"},
+		{"ready timeout", func(c *Config) { c.Cluster.ReadySyncTimeout = -time.Second }, "cluster.ready_sync_timeout (-1s) must be >= 0"},
 		{"header bytes", func(c *Config) { c.HTTP.MaxHeaderBytes = 4095 }, "http.max_header_bytes (4095) must be >= 4096"},
 		{"codec", func(c *Config) { c.Storage.Codec = "lz4" }, `storage.codec "lz4": want none or zstd`},
 		{"eviction", func(c *Config) { c.Storage.IdleLogEvictionMS = 59_999 }, "storage.idle_log_eviction_ms (59999) must be 0 or >= 60000"},

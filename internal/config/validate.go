@@ -69,6 +69,7 @@ func (c *Config) validateHTTP(p *problems) {
 	p.check(h.ReadTimeout > 0, "http.read_timeout (%v) must be > 0", h.ReadTimeout)
 	p.check(h.WriteTimeout > 0, "http.write_timeout (%v) must be > 0", h.WriteTimeout)
 	p.check(h.IdleTimeout > 0, "http.idle_timeout (%v) must be > 0", h.IdleTimeout)
+	p.check(h.ShutdownDelay >= 0, "http.shutdown_delay (%v) must be >= 0", h.ShutdownDelay)
 	p.check(h.MaxConsumeWait >= 0, "http.max_consume_wait (%v) must be >= 0", h.MaxConsumeWait)
 	p.check(h.MaxConsumeWait <= h.ShutdownGrace,
 		"http.max_consume_wait (%v) must be <= http.shutdown_grace (%v)", h.MaxConsumeWait, h.ShutdownGrace)
@@ -96,6 +97,7 @@ func (c *Config) validateCluster(p *problems) {
 	p.check(validNodeID(cl.NodeID), "cluster.node_id %q: want 1 to %d of A-Z a-z 0-9 . _ -", cl.NodeID, nodeIDMax)
 	p.check(cl.Zone == "" || validNodeID(cl.Zone), "cluster.zone %q: want up to %d of A-Z a-z 0-9 . _ -", cl.Zone, nodeIDMax)
 	p.check(cl.CatchUpRate == 0 || cl.CatchUpRate >= catchUpRateMin, "cluster.replica_catchup_bytes_per_second (%d) must be >= %d, or 0 for no limit", cl.CatchUpRate, catchUpRateMin)
+	p.check(cl.ReadySyncTimeout >= 0, "cluster.ready_sync_timeout (%v) must be >= 0", cl.ReadySyncTimeout)
 	p.check(cl.SnapshotThreshold > 0, "cluster.raft_snapshot_threshold (%d) must be > 0", cl.SnapshotThreshold)
 	p.check(cl.SnapshotInterval >= snapshotIntervalMin, "cluster.raft_snapshot_interval (%v) must be >= %v", cl.SnapshotInterval, snapshotIntervalMin)
 	p.check(cl.TrailingLogs >= 0, "cluster.raft_trailing_logs (%d) must be >= 0", cl.TrailingLogs)

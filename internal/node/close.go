@@ -20,7 +20,8 @@ func (n *Node) Close() error {
 	if n.api != nil {
 		n.api.Stop() // balancers look elsewhere from here on
 	}
-	if n.recovered.Load() {
+	if n.recovered.Load() { // else it was never ready, and no balancer sends it requests
+		n.delayShutdown()
 		n.awaitRejoined()
 	}
 	closePart(&c, "stop the leader's duties", n.controller)
@@ -65,7 +66,7 @@ func (n *Node) Close() error {
 	return errors.Join(c.errs...)
 }
 
-// What a stop waits for at most, besides http.shutdown_grace and the drain of package noderpc.
+// What a stop waits for at most, besides http.shutdown_delay, http.shutdown_grace and the drain of package noderpc.
 const (
 	rejoinMax   = 3 * time.Second // copies of a member that has just been restarted, to be in sync again
 	settleMax   = 3 * time.Second // consumers, to settle what this node handed out
@@ -99,6 +100,15 @@ func closePart[P interface {
 	}
 }
 
+// delayShutdown keeps the node serving while load balancers notice that /readyz fails (RUN-8).
+// A node whose metastore has stopped cannot serve, so it does not wait.
+func (n *Node) delayShutdown() {
+	if delay := n.cfg.HTTP.ShutdownDelay; delay > 0 && n.store.Err() == nil {
+		n.log.Info("still serving for http.shutdown_delay; a second signal ends the process at once", "delay", delay.String())
+		clock.Sleep(context.Background(), n.clk, delay)
+	}
+}
+
 // handOver gives up leadership before the node stops, so that metadata writes go on after
 // about 150 ms instead of an election (MEM-7).
 func (n *Node) handOver() {
@@ -127,8 +137,8 @@ func (n *Node) receives(node string) bool {
 }
 
 // awaitRejoined keeps a rolling restart from taking partitions below min_in_sync: the node before
-// this one is ready sooner than its copies are in sync. Commits would stay open, and their
-// messages be stored once more in another partition.
+// this one may still be catching up, if nobody waited for it to be ready. Commits would stay open,
+// and their messages be stored once more in another partition.
 func (n *Node) awaitRejoined() {
 	ctx, cancel := context.WithTimeout(context.Background(), rejoinMax)
 	defer cancel()

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,6 +31,7 @@ type scaleIn struct {
 	replicas     int
 	domain       string
 	decommission bool
+	healthy      string // which pods have to be healthy; "" = none
 }
 
 func clusterScaleIn(r *remote) *cobra.Command {
@@ -37,11 +39,15 @@ func clusterScaleIn(r *remote) *cobra.Command {
 	c := &cobra.Command{
 		Use: "scale-in <statefulset>", Short: "Make sure that no pod which is to be deleted is a member", Args: cobra.ExactArgs(1),
 		Long: "Exit with 0 only if a StatefulSet can be cut to --replicas pods without losing a member.\n" +
+			"With --require-healthy, also only if its pods can be restarted one after the other.\n" +
 			"The Helm chart runs it before every upgrade and rollback. It deletes no pod.",
 		Example: "  narad cluster scale-in narad --replicas 3 --domain narad-headless.queues.svc.cluster.local --decommission",
 		RunE: r.ask("scale in", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			if s.replicas < 1 || !strings.Contains(s.domain, ".svc.") {
 				return nil, usageError{errors.New("give --replicas, 1 or more, and --domain, as <service>.<namespace>.svc.<cluster domain>")}
+			}
+			if !slices.Contains([]string{"", healthyAll, healthyAllButLast}, s.healthy) {
+				return nil, usageError{fmt.Errorf("--require-healthy (or %s) is %q: want %s or %s", requireHealthyEnv, s.healthy, healthyAll, healthyAllButLast)}
 			}
 			s.set = args[0]
 			return nil, s.guard(ctx, cl)
@@ -50,6 +56,8 @@ func clusterScaleIn(r *remote) *cobra.Command {
 	c.Flags().IntVar(&s.replicas, "replicas", 0, "how many pods stay")
 	c.Flags().StringVar(&s.domain, "domain", "", "full DNS name of the pods' headless Service")
 	c.Flags().BoolVar(&s.decommission, "decommission", false, "have the other members leave and wait for that, instead of refusing")
+	c.Flags().StringVar(&s.healthy, "require-healthy", os.Getenv(requireHealthyEnv),
+		"refuse unless these pods are ready and their replicas in sync: all, or all-but-last (environment: "+requireHealthyEnv+")")
 	return c
 }
 
@@ -60,12 +68,15 @@ func (s *scaleIn) guard(ctx context.Context, cl *client.Client) error {
 		surplus, err := s.surplus(ctx, cl)
 		switch {
 		case err != nil:
-			return s.guardByDNS(ctx, err)
+			return s.guardByDNS(ctx, cl, err)
 		case len(surplus) == 0:
+			if err := s.requireHealthy(ctx, cl, s.checkMembers); err != nil {
+				return err
+			}
 			return s.r.say(map[string]string{"judged_by": "members"}, "No pod from %s on is a member.", s.pod(s.replicas))
 		case !s.decommission:
 			return fmt.Errorf("%d pods would leave out %s, which may hold messages: run 'narad cluster decommission <id> --wait' for each, "+
-				"or have it done with --decommission (in the chart: allowScaleInTo=%[1]d)", s.replicas, memberIDs(surplus))
+				"or have it done with --decommission (in the chart: allowScaleInTo=%[1]d).\n%[3]s", s.replicas, memberIDs(surplus), scaleBackAdvice)
 		}
 		if err := decommissionAll(ctx, cl, surplus); err != nil {
 			return err
@@ -113,9 +124,15 @@ func (s *scaleIn) surplus(ctx context.Context, cl *client.Client) ([]client.Memb
 }
 
 func (s *scaleIn) stays(m client.Member) bool {
-	suffix, ours := strings.CutPrefix(m.ID, s.set+"-")
+	ordinal, ours := s.ordinal(m.ID)
+	return !ours || ordinal < s.replicas
+}
+
+// ordinal is the number of a member's pod; false if the member is no pod of the set.
+func (s *scaleIn) ordinal(id string) (int, bool) {
+	suffix, ours := strings.CutPrefix(id, s.set+"-")
 	ordinal, err := strconv.Atoi(suffix)
-	return !ours || err != nil || ordinal < s.replicas
+	return ordinal, ours && err == nil
 }
 
 var errStaleList = errors.New("the node that answers sees no leader")
@@ -157,28 +174,38 @@ func decommissionAll(ctx context.Context, cl *client.Client, members []client.Me
 
 // guardByDNS lets a change pass that deletes no pod: it may be what mends a cluster that does not
 // answer (DEP-7).
-func (s *scaleIn) guardByDNS(ctx context.Context, unread error) error {
-	lookUp := func(name string) error {
-		_, err := net.DefaultResolver.LookupHost(ctx, name+".") // absolute: no search list
-		return err
-	}
+func (s *scaleIn) guardByDNS(ctx context.Context, cl *client.Client, unread error) error {
 	refuse := func(why string) error {
 		return fmt.Errorf("%s, and the members cannot be listed (that takes an admin's current password; in the chart: admin-password in its Secret): %w", why, unread)
 	}
 	const blind = "DNS lookups fail; cannot tell which pods exist"
 	_, clusterDomain, _ := strings.Cut(s.domain, ".svc.")
-	if lookUp("kubernetes.default.svc."+clusterDomain) != nil && lookUp(s.pod(0)+"."+s.domain) != nil {
+	if lookUp(ctx, "kubernetes.default.svc."+clusterDomain) != nil && lookUp(ctx, s.pod(0)+"."+s.domain) != nil {
 		return refuse(blind)
 	}
 	for i := range scaleInLookups {
 		pod := s.pod(s.replicas + i)
-		err := lookUp(pod + "." + s.domain)
+		err := lookUp(ctx, pod+"."+s.domain)
 		if err == nil {
 			return refuse(pod + " would be deleted")
 		}
-		if dns, ok := errors.AsType[*net.DNSError](err); !ok || !dns.IsNotFound {
+		if !notInDNS(err) {
 			return refuse(blind)
 		}
 	}
+	if err := s.requireHealthy(ctx, cl, s.checkPods); err != nil {
+		return err
+	}
 	return s.r.say(map[string]string{"judged_by": "dns"}, "The members cannot be listed (%v), but there is no pod from %s on.", unread, s.pod(s.replicas))
+}
+
+func lookUp(ctx context.Context, name string) error {
+	_, err := net.DefaultResolver.LookupHost(ctx, name+".") // absolute: no search list
+	return err
+}
+
+// notInDNS reports whether a lookup worked and found no such name.
+func notInDNS(err error) bool {
+	dns, ok := errors.AsType[*net.DNSError](err)
+	return ok && dns.IsNotFound
 }

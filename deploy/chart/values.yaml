@@ -10,10 +10,14 @@ initialClusterSize: 3
 clusterPeerCount: 0
 # Approves a lower replicaCount of exactly this size.
 allowScaleInTo: 0
+# Lets an upgrade through while a pod is down or a replica is out of sync. Set it on the command
+# line for one repair: the upgrade may take a second pod down.
+allowUnhealthyUpgrade: false
 # Installs pods that have their volumes and settings and run no node, for `narad restore`.
 awaitRestore: false
 
-# A Job before each upgrade and rollback: no pod is deleted while it is a member.
+# A Job before each upgrade and rollback: no pod is deleted while it is a member, and none is
+# restarted while another is down.
 scaleInGuard:
   enabled: true
   # Have members leave where allowScaleInTo approves it. With false it only refuses.
@@ -51,6 +55,8 @@ narad:
   defaultMaxAckedAheadPerPartition: 1024
   # Above 10s, set NARAD_HTTP_SHUTDOWN_GRACE in extraEnv to as much.
   maxConsumeWait: 10s
+  # How long a pod keeps serving after SIGTERM, while Services and proxies stop sending it requests.
+  shutdownDelay: 5s
   # The configuration file, for settings that have no value here. An edit restarts no pod.
   config: {}
 # Further variables, as NAME: value. They win over those that values here stand for.
@@ -166,9 +172,10 @@ persistence:
 # A memory limit also sets Go's soft limit.
 resources:
   requests: {cpu: 500m, memory: 512Mi}
-# A graceful stop takes up to 20 s and http.shutdown_grace.
+# A graceful stop takes narad.shutdownDelay, then up to 20 s and http.shutdown_grace.
 terminationGracePeriodSeconds: 60
-# Time for a restarted node's copies to get back in sync before the next one stops.
+# A pause between the restarts of two pods. Kubernetes 1.33 ignores it for this StatefulSet; what
+# keeps a rollout safe is that a pod is not ready until its replicas are in sync.
 minReadySeconds: 30
 updateStrategy:
   type: RollingUpdate

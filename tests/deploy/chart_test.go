@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	core "k8s.io/api/core/v1"
 	networking "k8s.io/api/networking/v1"
@@ -42,7 +43,7 @@ func TestDEP3_ValuesThatPeopleUse(t *testing.T) {
 	t.Parallel()
 	const (
 		least = "StatefulSet/narad Service/narad Service/narad-headless "
-		usual = least + "ServiceAccount/narad PodDisruptionBudget/narad Job/narad-scale-in-guard "
+		usual = least + "ServiceAccount/narad PodDisruptionBudget/narad Job/narad-scale-in-guard Job/narad-rollback-guard "
 		safe  = usual + "NetworkPolicy/narad "
 	)
 	succeeds(t, tool("helm", "lint", "--strict", "deploy/chart"))
@@ -66,7 +67,7 @@ func TestDEP3_ValuesThatPeopleUse(t *testing.T) {
 	}
 }
 
-func TestDEP3_DefaultsAreSafe(t *testing.T) {
+func TestDEP3_DEP13_DefaultsAreSafe(t *testing.T) {
 	t.Parallel()
 	r := render(t, "")
 	cfg, set := settings(t, r), r.nodes().Spec
@@ -79,7 +80,9 @@ func TestDEP3_DefaultsAreSafe(t *testing.T) {
 		"one pod on a machine":          pod.Affinity.PodAntiAffinity.RequiredDuringSchedulingIgnoredDuringExecution[0].TopologyKey == core.LabelHostname,
 		"zones":                         pod.TopologySpreadConstraints[0].TopologyKey == core.LabelTopologyZone && cfg.Cluster.Zone == "zone-of-narad-2",
 		"probes on ports of their own":  c.LivenessProbe.HTTPGet.Port.StrVal == "metrics" && c.ReadinessProbe.HTTPGet.Port.StrVal == "api",
-		"a guard of upgrade and return": r.guard().Annotations["helm.sh/hook"] == "pre-upgrade,pre-rollback",
+		"a guard of upgrade and return": r.guard().Annotations["helm.sh/hook"] == "pre-upgrade" && r.rollbackGuard().Annotations["helm.sh/hook"] == "pre-rollback",
+		"time to leave the Services":    cfg.HTTP.ShutdownDelay == 5*time.Second,
+		"time to stop":                  time.Duration(*pod.TerminationGracePeriodSeconds)*time.Second >= cfg.HTTP.ShutdownDelay+20*time.Second+cfg.HTTP.ShutdownGrace,
 	} {
 		if !holds {
 			t.Errorf("the defaults lack %s", what)
@@ -123,6 +126,7 @@ func TestDEP4_Refusals(t *testing.T) {
 		{"networkPolicy.enabled=false", "security.clusterTLS.enabled, networkPolicy.enabled, or security.allowPlaintextRaft"},
 		{"narad.config.topic.default_retention_age_ms=0", "set narad.defaultRetentionAgeMs instead"},
 		{"narad.config.topic.default_replicas=5", "set narad.defaultReplicas instead"},
+		{"narad.config.http.shutdown_delay=1s", "set narad.shutdownDelay instead"},
 		{"narad.config.log.level=debug", "set narad.logLevel instead"},
 		{"narad.config.storage.data_dir=/data", "overridden by the chart's NARAD_DATA_DIR"},
 		{"narad.config.security.cluster_tls_ca_file=/ca,security.clusterTLS.enabled=true", "NARAD_CLUSTER_TLS_CA_FILE"},

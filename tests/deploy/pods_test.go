@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	batch "k8s.io/api/batch/v1"
 	core "k8s.io/api/core/v1"
 
 	"github.com/narad-mq/narad/client"
@@ -138,7 +139,11 @@ func (c *cluster) awaitReady(pods ...*pod) {
 
 // guard is the hook of an upgrade that sets these values.
 func (c *cluster) guard(set string) *exec.Cmd {
-	spec := &render(c.t, values("production")+"--set "+set).guard().Spec.Template.Spec
+	return c.hook(render(c.t, values("production")+"--set "+set).guard())
+}
+
+func (c *cluster) hook(job *batch.Job) *exec.Cmd {
+	spec := &job.Spec.Template.Spec
 	return c.create(spec, "guard").run(spec.Containers[0].Args...)
 }
 

@@ -86,6 +86,8 @@ func (r release) nodes() *apps.StatefulSet { return r["StatefulSet/narad"].(*app
 
 func (r release) guard() *batch.Job { return r["Job/narad-scale-in-guard"].(*batch.Job) }
 
+func (r release) rollbackGuard() *batch.Job { return r["Job/narad-rollback-guard"].(*batch.Job) }
+
 // render decodes as strictly as the API server: no field unknown, twice, or in another case.
 func render(t *testing.T, flags string) release {
 	t.Helper()

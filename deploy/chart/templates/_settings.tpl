@@ -38,6 +38,8 @@ NARAD_TOPIC_DEFAULT_REPLICAS: {{ $v.narad.defaultReplicas }}
 NARAD_LOG_LEVEL: {{ .logLevel }}
 NARAD_LOG_FORMAT: {{ .logFormat }}
 NARAD_HTTP_MAX_CONSUME_WAIT: {{ .maxConsumeWait }}
+{{- /* helm upgrade --reuse-values brings the values of an older chart, which lack this one. */}}
+NARAD_HTTP_SHUTDOWN_DELAY: {{ .shutdownDelay | default "5s" }}
 NARAD_TOPIC_DEFAULT_PARTITIONS: {{ .defaultPartitions }}
 NARAD_TOPIC_MAX_PARTITIONS: {{ .maxPartitions }}
 NARAD_TOPIC_DEFAULT_RETENTION_AGE_MS: {{ toJson .defaultRetentionAgeMs }}

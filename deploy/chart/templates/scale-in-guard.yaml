@@ -8,11 +8,22 @@
 {{- range until (int $v.initialClusterSize) }}
 {{- $servers = append $servers (printf "%s://%s-%d.%s:%v" (include "narad.scheme" $) $name . (include "narad.domain" $) $v.service.ports.api) }}
 {{- end }}
+{{- /*
+Two Jobs, because a rollback runs the hook as it was rendered for the revision it returns to:
+that revision's allowUnhealthyUpgrade must not count then, and no value can be set (DEP-11).
+*/}}
+{{- $upgrade := dict "hook" "pre-upgrade" "suffix" "-scale-in-guard" "healthy" (empty $v.allowUnhealthyUpgrade | ternary "all" "") }}
+{{- $rollback := dict "hook" "pre-rollback" "suffix" "-rollback-guard" "healthy" "all-but-last" }}
+{{- /* A node alone has no quorum to lose, and with OnDelete Kubernetes restarts no pod. */}}
+{{- $rolls := and (gt (int $v.initialClusterSize) 1) (ne (($v.updateStrategy).type | default "") "OnDelete") }}
+{{- range $job := list $upgrade $rollback }}
+{{- with $ }}
 {{- /* A Job that failed stays, for its log. */}}
-{{- $hook := dict "helm.sh/hook" "pre-upgrade,pre-rollback" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" -}}
+{{- $hook := dict "helm.sh/hook" $job.hook "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded" }}
+---
 apiVersion: batch/v1
 kind: Job
-{{ include "narad.metadata" (dict "root" . "suffix" "-scale-in-guard" "annotations" $hook) }}
+{{ include "narad.metadata" (dict "root" . "suffix" $job.suffix "annotations" $hook) }}
 spec:
   backoffLimit: 0
   activeDeadlineSeconds: {{ int $v.scaleInGuard.activeDeadlineSeconds }}
@@ -40,6 +51,10 @@ spec:
             {{- end }}
           env:
             - {name: NARAD_ADDR, value: {{ join "," $servers | quote }}}
+            {{- if and $rolls $job.healthy }}
+            {{- /* Not a flag: an older image would fail on one. */}}
+            - {name: NARAD_REQUIRE_HEALTHY, value: {{ $job.healthy }}}
+            {{- end }}
             {{- if $v.security.enabled }}
             - {name: NARAD_USER, value: admin}
             - name: NARAD_PASS
@@ -60,4 +75,6 @@ spec:
             items:
               - {key: {{ $tls.caKey }}, path: {{ $tls.caKey }}}
       {{- end }}
+{{- end }}
+{{- end }}
 {{- end }}

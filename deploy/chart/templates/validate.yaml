@@ -67,7 +67,7 @@
 {{- /* helm template and rollbacks look nothing up: there the guard stands alone. */}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace (include "narad.fullname" .) }}
 {{- if and (lt $count (int .spec.replicas)) (ne (int $v.allowScaleInTo) $count) }}
-{{- fail (printf "replicaCount (%d) is below the %v pods that run: set allowScaleInTo=%d to take the others out of the cluster." $count .spec.replicas $count) }}
+{{- fail (printf "replicaCount (%d) is below the %v pods that run: set allowScaleInTo=%d to take the others out of the cluster, or replicaCount=%v to keep them. If kubectl scale added them, Helm 4 also needs --force-conflicts to take them out." $count .spec.replicas $count .spec.replicas) }}
 {{- end }}
 {{- $was := dig "metadata" "annotations" "narad/initial-cluster-size" $size . | int }}
 {{- if ne $was $size }}

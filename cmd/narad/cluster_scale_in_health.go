@@ -1,0 +1,158 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/url"
+	"slices"
+	"time"
+
+	"github.com/narad-mq/narad/client"
+)
+
+// requireHealthyEnv stands for --require-healthy. The chart sets the variable, because an older
+// image ignores it and would fail on the flag.
+const requireHealthyEnv = "NARAD_REQUIRE_HEALTHY"
+
+// Values of --require-healthy.
+const (
+	healthyAll = "all"
+	// Kubernetes replaces the highest pod first and goes on only when it is ready, so that pod being down costs no second one.
+	healthyAllButLast = "all-but-last"
+)
+
+// Bounds of the health check.
+const (
+	healthWait  = 10 * time.Second // for a fault to pass, before the change is refused
+	pingTimeout = 3 * time.Second  // for one pod's /readyz
+)
+
+// scaleBackAdvice is for pods that were removed behind Helm's back. kubectl scale takes
+// spec.replicas from Helm, and Helm 4 does not take a field back unless it is forced to.
+const scaleBackAdvice = "If kubectl scale removed pods, bring them back with helm upgrade, the previous replicaCount, " +
+	"--set allowUnhealthyUpgrade=true and, with Helm 4, --force-conflicts"
+
+// requireHealthy refuses a change while restarting one more pod could cost the quorum or stop a
+// partition (DEP-11). check returns what is wrong, or nil.
+func (s *scaleIn) requireHealthy(ctx context.Context, cl *client.Client, check func(context.Context, *client.Client) error) error {
+	if s.healthy == "" {
+		return nil
+	}
+	fault := check(ctx, cl)
+	if fault != nil {
+		fmt.Fprintln(s.r.err, "waiting:", errorText(fault))
+	}
+	for deadline := time.Now().Add(healthWait); fault != nil && time.Now().Before(deadline) && pause(ctx, healthyEvery); {
+		fault = check(ctx, cl)
+	}
+	if fault == nil {
+		return nil
+	}
+	override := "helm upgrade --set allowUnhealthyUpgrade=true"
+	if s.healthy == healthyAllButLast {
+		override = "helm rollback --no-hooks"
+	}
+	return fmt.Errorf("the cluster is not healthy, and restarting another pod could lose the quorum: %s\n"+
+		"Repair that first. If this change is the repair, skip the check (in the chart: %s).\n%s", errorText(fault), override, scaleBackAdvice)
+}
+
+// checkMembers asks every member directly: a killed one is listed as alive for half a minute.
+func (s *scaleIn) checkMembers(ctx context.Context, cl *client.Client) error {
+	ctx, cancel := context.WithTimeout(ctx, scaleInListTimeout)
+	defer cancel()
+	members, err := cl.Members(ctx, true)
+	if err != nil {
+		return err
+	}
+	var pods []int
+	for _, m := range members {
+		if ordinal, ok := s.ordinal(m.ID); ok {
+			pods = append(pods, ordinal)
+		}
+	}
+	slices.Sort(pods)
+	pods, exempt := s.exemptLast(pods)
+	members = slices.DeleteFunc(members, func(m client.Member) bool { return m.ID == exempt })
+	if lack := membersLack(members); lack != "" {
+		return errors.New(lack)
+	}
+	partitions, err := cl.Placements(ctx)
+	if err != nil {
+		return err
+	}
+	if err := underReplicated(partitions, exempt); err != nil {
+		return err
+	}
+	_, err = s.pingPods(ctx, cl, pods)
+	return err
+}
+
+// checkPods goes by DNS and /readyz, which need neither credentials nor a quorum. It passes if no
+// pod responds: then there is nothing to protect, and the change may be what repairs the cluster.
+func (s *scaleIn) checkPods(ctx context.Context, cl *client.Client) error {
+	var pods []int
+	for ordinal := range s.replicas {
+		pods = append(pods, ordinal)
+	}
+	for len(pods) > 0 && notInDNS(lookUp(ctx, s.pod(len(pods)-1)+"."+s.domain)) { // this change adds them
+		pods = pods[:len(pods)-1]
+	}
+	pods, _ = s.exemptLast(pods)
+	responded, err := s.pingPods(ctx, cl, pods)
+	if !responded {
+		fmt.Fprintln(s.r.err, "warning: no pod responds, so the health of the cluster was not checked")
+		return nil
+	}
+	return err
+}
+
+// exemptLast takes the pod that may be down out of the ascending ordinals, and returns its name.
+func (s *scaleIn) exemptLast(pods []int) (rest []int, exempt string) {
+	if s.healthy != healthyAllButLast || len(pods) == 0 {
+		return pods, ""
+	}
+	return pods[:len(pods)-1], s.pod(pods[len(pods)-1])
+}
+
+// pingPods returns whether any pod responded, and why the first that is not ready is not.
+func (s *scaleIn) pingPods(ctx context.Context, cl *client.Client, pods []int) (responded bool, first error) {
+	for _, ordinal := range pods {
+		ctx, cancel := context.WithTimeout(ctx, pingTimeout)
+		err := cl.Ping(ctx, s.podURL(cl, s.pod(ordinal)))
+		cancel()
+		_, rejected := errors.AsType[*client.Error](err)
+		responded = responded || err == nil || rejected
+		if err != nil {
+			first = cmp.Or(first, fmt.Errorf("pod %s is not ready: %w", s.pod(ordinal), err))
+		}
+	}
+	return responded, first
+}
+
+// podURL has the scheme and port of the client's first server.
+func (s *scaleIn) podURL(cl *client.Client, pod string) string {
+	u, _ := url.Parse(cl.Nodes()[0]) // the client has parsed it before
+	host := pod + "." + s.domain
+	if port := u.Port(); port != "" {
+		host = net.JoinHostPort(host, port)
+	}
+	return u.Scheme + "://" + host
+}
+
+// underReplicated names a partition with fewer replicas in sync than it should have, not counting
+// the one on exempt. A move is no fault: the old replica stays in sync until the new one is.
+func underReplicated(partitions []client.Placement, exempt string) error {
+	for _, p := range partitions {
+		inSync := len(p.InSync)
+		if slices.Contains(p.Replicas, exempt) && !slices.Contains(p.InSync, exempt) {
+			inSync++
+		}
+		if inSync < len(p.Replicas) {
+			return fmt.Errorf("%s/%d has %d of its %d replicas in sync", p.Topic, p.Partition, len(p.InSync), len(p.Replicas))
+		}
+	}
+	return nil
+}

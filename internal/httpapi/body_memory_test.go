@@ -75,7 +75,8 @@ func TestP29ASingleMessageIsDecompressed(t *testing.T) {
 	s.do(t, "POST", line, gzipText(t, strings.Repeat("x", bodyMax+1)), header).expect(t, 413, "message_too_large")
 	s.do(t, "POST", line, "this is not compressed", header).expect(t, 400, "does not match its Content-Encoding")
 	s.do(t, "POST", line, "x", "Content-Encoding: br").expect(t, 415, "unsupported_content_encoding")
-	if len(f.accepted) != 2 || string(f.accepted[0].Payload) != `{"id":1}` {
+	s.do(t, "POST", line, "x", "Content-Encoding: utf-8").expect(t, 202, "")
+	if len(f.accepted) != 3 || string(f.accepted[0].Payload) != `{"id":1}` {
 		t.Errorf("%d messages accepted, the first is %q", len(f.accepted), f.accepted[0].Payload)
 	}
 }

@@ -202,8 +202,10 @@ var errBatchIdempotencyKey = &refusal{status: 400, code: errIdempotencyKey.code,
 // readProduce waits for memory, then reads and decompresses a body of at most limit bytes. A larger
 // one is rejected with over.
 func (a *API) readProduce(c *call, held *bodyMemory, limit int, over *refusal) (body []byte, err error) {
-	enc, err := parseCoding(c.req.Header.Get("Content-Encoding"))
-	if err != nil {
+	header := c.req.Header.Get("Content-Encoding")
+	enc, err := parseCoding(header)
+	// Some clients put a character set there, which a single produce has always accepted.
+	if err != nil && (held.batch || rejectCompression(header) != nil) {
 		return nil, err
 	}
 	if err := a.reserveBody(c, held, enc, int64(limit)); err != nil {

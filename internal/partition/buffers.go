@@ -9,7 +9,7 @@ import (
 
 // Buffers are the reusable per-call buffers of all partitions of a process.
 type Buffers struct {
-	batches, scratches sync.Pool
+	batches, scratches, cycles sync.Pool
 }
 
 // NewBuffers returns an empty set.
@@ -17,6 +17,7 @@ func NewBuffers() *Buffers {
 	return &Buffers{
 		batches:   sync.Pool{New: func() any { return &batch{wake: make(chan struct{}, 1)} }},
 		scratches: sync.Pool{New: func() any { return new(scratch) }},
+		cycles:    sync.Pool{New: func() any { return new([]commitlog.Record) }},
 	}
 }
 
@@ -25,6 +26,21 @@ func (b *Buffers) batch() *batch { return b.batches.Get().(*batch) }
 func (b *Buffers) putBatch(x *batch) {
 	x.ctx, x.recs, x.err = nil, nil, nil
 	b.batches.Put(x)
+}
+
+// recordsKeepMax bounds a record buffer that is reused.
+const recordsKeepMax = 4096
+
+// records returns an empty buffer for the records of one commit cycle. A partition keeps none between cycles:
+// that would add up over thousands of partitions.
+func (b *Buffers) records() *[]commitlog.Record { return b.cycles.Get().(*[]commitlog.Record) }
+
+func (b *Buffers) putRecords(x *[]commitlog.Record) {
+	if cap(*x) <= recordsKeepMax {
+		clear(*x)
+		*x = (*x)[:0]
+		b.cycles.Put(x)
+	}
 }
 
 // scratch is what one Take or Fetch works with.

@@ -14,9 +14,6 @@ import (
 // the other may have a record. With more it may store one twice.
 const clockSkewMax = 2 * time.Second
 
-// scratchRecordsKeep bounds the record buffer a partition keeps between cycles.
-const scratchRecordsKeep = 1024
-
 // Commit stores recs behind what is stored, durable and visible when it returns, and
 // answers the offset of the first; they are consecutive. Concurrent callers share one
 // fsync. Errors: what Options.Gate says, ErrIncarnation for records accepted for another
@@ -59,7 +56,8 @@ func (p *Partition) short() error {
 // produce lock, which is never released between check and commit.
 func (p *Partition) cycle(run []*batch) {
 	live, err := p.opts.Gate()
-	recs := p.scratch[:0]
+	buffer := p.opts.Buffers.records()
+	recs := *buffer
 	began := p.clk.Now()
 	now := began.UnixMilli()
 	var withKey map[model.Source]bool // names of what this run commits; nil = none has one
@@ -106,11 +104,8 @@ func (p *Partition) cycle(run []*batch) {
 	if withKey != nil {
 		p.noteKeys(run, now)
 	}
-	clear(recs)
-	p.scratch = recs[:0]
-	if cap(recs) > scratchRecordsKeep {
-		p.scratch = nil
-	}
+	*buffer = recs
+	p.opts.Buffers.putRecords(buffer)
 }
 
 // commit writes the accepted records as one run and tells each batch its share.

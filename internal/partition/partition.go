@@ -64,7 +64,6 @@ type Partition struct {
 
 	produce  produceLock // see the package comment
 	combiner combiner
-	scratch  []commitlog.Record // guarded by produce
 	keys     *keys
 	streams  *streams    // guarded by produce; nil = none is known
 	sought   *sought     // guarded by produce

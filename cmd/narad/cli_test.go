@@ -300,7 +300,7 @@ func TestServeRefusesBeforeItTouchesData(t *testing.T) {
 			`local bind address is not advertisable`},
 		{"bad key", nil, map[string]string{"NARAD_HTTP_MAX_CONSUME_WAIT": "20s"}, `http.max_consume_wait (20s) must be <= http.shutdown_grace (10s)`},
 		{"bad address", []string{"--addr", "nonsense"}, nil, `http.addr "nonsense" is not host:port`},
-		{"missing config", []string{"--config", "/nonexistent/narad.json"}, nil, `config: open /nonexistent/narad.json`},
+		{"missing config", []string{"--config", "/nonexistent/narad.json"}, nil, `config: /nonexistent/narad.json: no such file`},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "data")

@@ -48,3 +48,13 @@ func TestCAFileEncodingsAndSize(t *testing.T) {
 		}
 	}
 }
+
+func FuzzPlainPEM(f *testing.F) {
+	f.Add([]byte("\xff\xfe-\x00\r\x00\n\x00"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		plain := string(plainPEM(b))
+		if again := string(plainPEM([]byte(plain))); again != plain || strings.ContainsAny(plain, "\x00\r\ufeff") {
+			t.Errorf("%q, and then %q", plain, again)
+		}
+	})
+}

@@ -101,6 +101,7 @@ func newRoot(io stdio) *cobra.Command {
 		backupCommand(rem), restoreCommand(rem),
 	)
 	strict(root)
+	decimalFlags(root)
 	return root
 }
 

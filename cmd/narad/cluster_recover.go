@@ -40,7 +40,7 @@ func clusterRecover(r *remote) *cobra.Command {
 		},
 	}
 	fl := c.Flags()
-	fl.StringVar(&file, "config", "", "JSON file to read, as for serve")
+	fl.StringVar(&file, "config", "", "YAML or JSON file to read, as for serve")
 	fl.StringVar(&by, "by", operator(), "who decides this, for the record")
 	fl.BoolVar(&yes, "yes", false, "do not ask")
 	for _, f := range serveFlags() {

@@ -57,7 +57,7 @@ func serverHealth(r *remote) *cobra.Command {
 			}
 		},
 	}
-	c.Flags().StringVar(&file, "config", "", "the node's JSON file")
+	c.Flags().StringVar(&file, "config", "", "the node's YAML or JSON config file")
 	c.Flags().String("addr", "", "the node's API listen address, if it was given as a flag")
 	c.Flags().BoolVar(&ready, "ready", false, "ask whether it can do its part (/readyz), not only whether it is alive (/healthz)")
 	durationVar(c, &wait, "wait", 0, "ask again for this long")

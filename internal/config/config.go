@@ -1,5 +1,5 @@
 // Package config holds the node's settings as one value: built-in defaults, then a
-// JSON file, then the environment, then flags, each layer overriding single keys;
+// YAML or JSON file, then the environment, then flags, each layer overriding single keys;
 // validated once, after the merge (CFG-1 to CFG-4). Nothing is reloaded.
 package config
 

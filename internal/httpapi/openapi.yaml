@@ -334,6 +334,69 @@ paths:
           $ref: "#/components/responses/NoAnswer"
         "503":
           $ref: "#/components/responses/OwnerUnavailable"
+  /v1/topics/{topic}/replay:
+    parameters:
+      - $ref: "#/components/parameters/topic"
+    get:
+      operationId: replay
+      summary: Read consecutive stored messages, acked or not, without leases
+      parameters:
+        - name: partition
+          in: query
+          required: true
+          description: the partition to read
+          schema:
+            type: integer
+            format: int32
+            minimum: 0
+        - name: offset
+          in: query
+          required: true
+          description: of the first message
+          schema:
+            type: integer
+            format: int64
+            minimum: 0
+        - name: max
+          in: query
+          description: messages to return at most
+          schema:
+            type: integer
+            format: int32
+            minimum: 1
+            maximum: 1000
+            default: 100
+      responses:
+        "200":
+          description: Messages from offset on, without receipt handles. A short batch does not mean that the partition ends there.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/MessageBatch"
+        "204":
+          description: The offset is at or past the end.
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "410":
+          $ref: "#/components/responses/Gone"
+        "421":
+          $ref: "#/components/responses/Moved"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "502":
+          $ref: "#/components/responses/NoAnswer"
+        "503":
+          $ref: "#/components/responses/OwnerUnavailable"
   /v1/topics/{topic}/purge:
     parameters:
       - $ref: "#/components/parameters/topic"

@@ -526,10 +526,12 @@ var replayChecks = map[string]check{
 	},
 	"R-4": corrupt(func(p *probe, s *server, topic string) {
 		p.ask(s, replay(topic, 0), "").is(410, "")
+		p.ask(s, replayBatch(topic, "partition=0&offset=0"), "").says(410, `"code":"record_unreadable"`)
 		p.ask(s, replay(topic, 1), "").is(204, "")
 	}),
 	"R-5": rows(consumeRefused("partition=0&offset=-1", "invalid argument: …"), consumeRefused("partition=0&offset=99999999999999999999", "invalid argument: …")),
 	"R-6": rows(consumeRefused("partition=3&offset=0", textRange), consumeRefused("partition=-1&offset=0", textRange)),
+	"R-9": replayingBatches,
 	"R-8": func(p *probe) {
 		s := p.server()
 		topic := p.newTopic(s)

@@ -163,6 +163,7 @@ func (l *lost) paused() {
 	consume, poll, replay := p.later(l.s, l.pinned(""), ""), p.later(l.s, l.pinned("&wait=1s"), ""), p.later(l.s, l.pinned("&offset=0"), "")
 	ack, left := p.later(l.s, l.ack(l.lease()), ""), p.later(l.s, l.ack(l.lease()), "")
 	both := p.later(l.s, "POST /v1/topics/"+l.topic+"/ack?extend=1", fmt.Sprintf(`{"receipt_handles":[%q,%q]}`, l.lease(), l.kept.Handle))
+	replayMany := p.later(l.s, replayBatch(l.topic, fmt.Sprint("offset=0&partition=", l.gone)), "")
 	backlog := l.askBacklog(p)
 	name := p.name()
 	create := p.later(l.s, "POST /v1/topics", fmt.Sprintf(`{"name":%q,"parent":%q}`, name, l.topic))
@@ -183,6 +184,7 @@ func (l *lost) paused() {
 	// A connection on which nothing comes any more is given up before that.
 	p.show("C-25", func(p *probe) { poll.of(p).is(502, textNoAnswer).within(5 * time.Second) })
 	p.show("R-7", func(p *probe) { replay.of(p).is(502, textNoAnswer).within(7 * time.Second) })
+	p.show("R-7", func(p *probe) { replayMany.of(p).is(502, textNoAnswer) })
 	for _, id := range []string{"A-9", "E-502A"} {
 		p.show(id, func(p *probe) { ack.of(p).is(502, textAckLost).within(4 * time.Second) })
 	}
@@ -258,6 +260,7 @@ func (l *lost) dead() {
 	p.show("C-13", down(l.pinned("&wait=5s")))
 	p.show("E-OWN1", down(l.pinned("")))
 	p.show("R-7", down(l.pinned("&offset=0")))
+	p.show("R-7", down(replayBatch(l.topic, fmt.Sprint("offset=0&partition=", l.gone))))
 	p.show("A-7", down(l.ack(l.lease())))
 	p.show("AB-8", func(p *probe) {
 		got := p.settleAll(l.s, l.topic, "", l.lease(), l.kept.Handle, "0:0:1")

@@ -160,7 +160,7 @@ var remoteChildChecks = map[string]check{
 		for line, body := range map[string]string{
 			"POST %s/produce": "x", "POST %s/produce/batch": batch(`{"payload":1}`), "GET %s/consume": "", "GET %s/consume?partition=0&offset=0": "",
 			"POST %s/ack": handles(`"0:0:1"`, 1), "POST %s/ack?receipt_handle=0:0:1": "", "PATCH %s": `{"partitions":4}`,
-			"GET %s/messages": "", "GET %s/offsets?at=oldest&partition=0": "", "POST %s/purge": "{}", "POST %s/seek": `{"to":"oldest"}`,
+			"GET %s/messages": "", "GET %s/replay?partition=0&offset=0": "", "GET %s/offsets?at=oldest&partition=0": "", "POST %s/purge": "{}", "POST %s/seek": `{"to":"oldest"}`,
 		} {
 			p.ask(m.source, fmt.Sprintf(line, "/v1/topics/"+m.child), body).is(409, fmt.Sprintf("remote child %q lives on remote west; consume it there", m.child))
 		}

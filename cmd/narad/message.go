@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/narad-mq/narad/client"
+	"github.com/narad-mq/narad/internal/rawjson"
 )
 
 // messageFormat is how consume, sub and replay print a message.
@@ -79,7 +80,7 @@ func jsonMessage(d client.Delivery) map[string]any {
 	switch {
 	case !utf8.Valid(d.Payload):
 		m["payload"], m["payload_encoding"] = d.Payload, "base64"
-	case !json.Valid(d.Payload):
+	case !rawjson.Portable(d.Payload):
 		m["payload"] = string(d.Payload)
 	default:
 		m["payload"] = json.RawMessage(d.Payload)

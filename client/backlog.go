@@ -17,6 +17,10 @@ type Depth struct {
 	Leased             int64         `json:"leased"`
 	OldestReadyAge     time.Duration `json:"-"` // since its commit; 0 = there is none
 	OldestUnsettledAge time.Duration `json:"-"` // the same, ready or leased
+
+	// Pending is how many messages are accepted and not yet visible to consumers. It is set for
+	// a topic as a whole, not for its partitions.
+	Pending int64 `json:"pending,omitempty"`
 }
 
 // PeekOptions narrow a Peek. The zero value looks at the ready messages of the whole topic.

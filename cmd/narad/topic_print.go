@@ -89,6 +89,9 @@ func printTopicDetails(w io.Writer, t client.TopicDetails) {
 	printSchemaVersion(w, t.SchemaVersion, t.Schema)
 	if d := t.Messages; d != nil {
 		fmt.Fprintf(w, "Messages:\t%d ready, %d leased%s\n", d.Ready, d.Leased, partialText(t.Topic))
+		if d.Pending > 0 {
+			fmt.Fprintf(w, "Pending:\t%d accepted, not yet visible to consumers\n", d.Pending)
+		}
 		fmt.Fprintf(w, "Oldest unsettled:\t%s\n", ageText(d.OldestUnsettledAge))
 	}
 	fmt.Fprintln(w, "\nPARTITION\tLEADER\tREPLICAS\tIN SYNC\tREADY\tLEASED\tOLDEST READY\tFIRST\tEND\tSIZE\tSTATUS")

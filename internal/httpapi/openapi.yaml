@@ -2807,6 +2807,10 @@ components:
           type: integer
           format: int64
           description: the same, ready or leased
+        pending:
+          type: integer
+          format: int64
+          description: accepted and not yet visible to consumers; only of a whole topic, and absent when 0
     PeekPage:
       type: object
       required: [messages, next]

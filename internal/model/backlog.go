@@ -11,6 +11,10 @@ type Depth struct {
 	Leased               int64 `json:"leased"`
 	OldestReadyAgeMS     int64 `json:"oldest_ready_age_ms"`     // since its commit; 0 = there is none
 	OldestUnsettledAgeMS int64 `json:"oldest_unsettled_age_ms"` // the same, ready or leased
+
+	// Pending is how many messages nodes have accepted and not committed yet. Only a topic as a
+	// whole has it: a message may still go to another partition.
+	Pending int64 `json:"pending,omitempty"`
 }
 
 // Add counts another partition in.

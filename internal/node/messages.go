@@ -130,6 +130,7 @@ func (n *Node) openBroker(context.Context) error {
 func (n *Node) openRouter(context.Context) error {
 	n.router = router.New(router.Options{
 		Table: n.owners, Local: n.broker, Peers: n.peers, MaxWait: n.cfg.HTTP.LongestWait(), Clock: n.clk, Logger: n.log,
+		Pending: func() map[model.Incarnation]int64 { return n.ingress.Pending() }, // ingress opens later, and before any request
 	})
 	n.store.Subscribe(n.router.TopicChanged) // ends with the store
 	return nil

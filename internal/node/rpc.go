@@ -123,6 +123,7 @@ func (n *Node) servePeers() {
 	s.ServeQueueManager(n.broker)
 	s.ServeCursors(n.fanout)
 	s.ServeBacklog(n.ingress.BacklogOf)
+	s.ServePending(n.ingress.Pending)
 	s.ServePurge(n.reclaimer)
 	s.ServeStatus(n.status)
 	s.ServeRemotes(n.remotes.Answer)

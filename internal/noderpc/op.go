@@ -58,10 +58,11 @@ const (
 	OpSkipRecord          Op = 58
 	OpCountBacklog        Op = 59
 	OpUnreachable         Op = 60
+	OpPending             Op = 61
 )
 
 // opCount is one past the highest operation.
-const opCount = 61
+const opCount = 62
 
 // opNames are the metric labels, by operation.
 var opNames = [opCount]string{
@@ -80,7 +81,7 @@ var opNames = [opCount]string{
 	OpPeek: "peek", OpOffsetAt: "offset_at", OpPurgeQueue: "purge_queue", OpSeek: "seek",
 	OpRelease: "release", OpCopy: "copy", OpChangeReplicas: "change_replicas",
 	OpRebalance: "rebalance", OpDecommission: "decommission", OpFind: "find", OpTakeOn: "take_on",
-	OpChangePartition: "change_partition", OpUnreachable: "unreachable",
+	OpChangePartition: "change_partition", OpUnreachable: "unreachable", OpPending: "pending",
 	OpReadBacklog: "read_backlog", OpReadExtent: "read_extent", OpReadFrames: "read_frames", OpReadCopy: "read_copy",
 }
 

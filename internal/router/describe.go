@@ -42,13 +42,20 @@ func (r *Router) Describe(ctx context.Context, topic string, partition int) (Det
 	if err != nil {
 		return Details{}, err
 	}
-	return r.describeView(ctx, view, partition, new(sync.Map))
+	if partition != -1 {
+		return r.describeView(ctx, view, partition, new(sync.Map))
+	}
+	pending := r.countPending(ctx)
+	d, err := r.describeView(ctx, view, partition, new(sync.Map))
+	d.Messages.Pending = pending()[view.ID]
+	return d, err
 }
 
 // DescribeAll is Describe for a page of topics, without Stats. An owner that does not answer is
 // waited for once.
 func (r *Router) DescribeAll(ctx context.Context, views []*model.TopicView) ([]Details, error) {
 	all, silent := make([]Details, len(views)), new(sync.Map)
+	pending := r.countPending(ctx)
 	var calls errgroup.Group
 	calls.SetLimit(statsMax)
 	for i, view := range views {
@@ -58,7 +65,11 @@ func (r *Router) DescribeAll(ctx context.Context, views []*model.TopicView) ([]D
 			return err
 		})
 	}
-	return all, calls.Wait()
+	err, counts := calls.Wait(), pending()
+	for i, view := range views {
+		all[i].Messages.Pending = counts[view.ID]
+	}
+	return all, err
 }
 
 // span is the range of one partition of a topic, or of all (-1).

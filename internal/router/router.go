@@ -24,7 +24,7 @@ import (
 	"github.com/narad-mq/narad/internal/telemetry"
 )
 
-// Options is what a Router is made of; all of it is required.
+// Options is what a Router is made of; all but Pending is required.
 type Options struct {
 	Table   *Table
 	Local   *broker.Broker
@@ -32,6 +32,10 @@ type Options struct {
 	MaxWait time.Duration // of a long poll that another node forwards to this one
 	Clock   clock.Clock
 	Logger  *slog.Logger
+
+	// Pending returns a new map of what this node has accepted and not committed, by topic id.
+	// If it is nil, descriptions do not count such messages.
+	Pending func() map[model.Incarnation]int64
 }
 
 // Router routes consumes, replays, settlements and descriptions.

@@ -2,9 +2,6 @@ package load
 
 import (
 	"fmt"
-	"os"
-	"strconv"
-	"strings"
 	"testing"
 
 	"github.com/narad-mq/narad/client"
@@ -27,30 +24,10 @@ func startLimited(t *testing.T, limit string, env ...string) *testutil.Node {
 	return node
 }
 
-// peakRSS is the most memory that the running process of a node has had resident, in bytes.
-func peakRSS(t *testing.T, node *testutil.Node) int64 {
-	t.Helper()
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", node.Pid()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	for line := range strings.Lines(string(b)) {
-		if f := strings.Fields(line); len(f) == 3 && f[0] == "VmHWM:" {
-			n, err := strconv.ParseInt(f[1], 10, 64)
-			if err != nil {
-				t.Fatal(err)
-			}
-			return n << 10
-		}
-	}
-	t.Fatal("no VmHWM")
-	return 0
-}
-
 // wantPeakBelow fails the test if the node has ever had limit bytes resident.
 func wantPeakBelow(t *testing.T, node *testutil.Node, limit int64) {
 	t.Helper()
-	peak := peakRSS(t, node)
+	peak := node.PeakRSS()
 	t.Logf("peak RSS %s", mib(peak))
 	if peak >= limit {
 		t.Errorf("peak RSS %s, want less than %s", mib(peak), mib(limit))

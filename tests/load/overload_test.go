@@ -15,7 +15,7 @@ const aheadMax = 2*16384 + 4000
 
 // Producers that are faster than the partitions are slowed down to their rate. Nothing piles up in
 // the WAL, and another topic is delivered throughout.
-func TestDSP11ProducersAreSlowedToWhatIsDelivered(t *testing.T) {
+func TestDSP11BurstsFitTheBudget(t *testing.T) {
 	for _, tc := range []struct {
 		name                    string
 		connections, partitions int
@@ -60,7 +60,7 @@ func TestDSP11ProducersAreSlowedToWhatIsDelivered(t *testing.T) {
 }
 
 // The bodies of 640 producers are larger than the node's memory. They take turns.
-func TestLIM16LargeMessagesShareTheBudget(t *testing.T) {
+func TestLIM16LargeMessagesFitTheBudget(t *testing.T) {
 	node := startLimited(t, containerLimit)
 	c := node.Client()
 	createTopic(t, c, "large", 3)

@@ -96,6 +96,7 @@ func (n *Node) openBroker(context.Context) error {
 	n.copies = replica.New(replica.Options{
 		Self: model.Volume{Node: n.cfg.Cluster.NodeID, Instance: n.dir.Instance}, FS: disk.OS{}, Metadata: replicaSets{n}, Sender: n.peers,
 		InTouch: n.inTouch, Clock: n.clk, Logger: n.log, Registry: n.reg, CatchUpRate: n.cfg.Cluster.CatchUpRate,
+		Unreachable: n.Unreachable,
 	})
 	n.broker, err = broker.Open(broker.Options{
 		FS: disk.OS{}, DataDir: n.dataDir(), Node: n.cfg.Cluster.NodeID, Volume: n.dir.Instance, Topics: n.store, Replicas: n.copies,

@@ -2178,6 +2178,9 @@ components:
           type: string
           enum: [alive, dead, unknown]
           description: as the leader found; unknown where the node that answers sees none
+        unreachable:
+          type: boolean
+          description: true if the member has not responded to the leader's heartbeats for 2 s, or if it is the leader and the node that responds cannot connect to it; omitted otherwise. The status stays alive for the first 30 s
         draining:
           type: boolean
           description: being decommissioned

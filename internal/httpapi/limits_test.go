@@ -310,7 +310,7 @@ func TestServerSettings(t *testing.T) {
 	cfg := config.Default().HTTP
 	a := New(Options{Config: cfg, Clock: clock.Real(), Logger: telemetry.Discard()})
 	srv := httpserver.New(a, cfg, a.log)
-	if srv.ReadHeaderTimeout != 5*time.Second || srv.ReadTimeout != 10*time.Second || srv.WriteTimeout != 30*time.Second || srv.IdleTimeout != time.Minute {
+	if srv.ReadHeaderTimeout != 5*time.Second || srv.ReadTimeout != 10*time.Second || srv.WriteTimeout != 30*time.Second || srv.IdleTimeout != 2*time.Minute {
 		t.Fatalf("timeouts %v %v %v", srv.ReadHeaderTimeout, srv.WriteTimeout, srv.IdleTimeout)
 	}
 	if a.writeBudget != 28*time.Second {

@@ -92,6 +92,7 @@ type Node struct {
 
 	recovered    atomic.Bool // this node serves the partitions it owns
 	stopRecovery func()      // and waits for it
+	catchUp      *catchUp    // set before recovered
 }
 
 // Start brings a node up with settings that were validated, on a data directory that Lock has taken.

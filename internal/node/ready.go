@@ -28,7 +28,8 @@ var (
 )
 
 // Ready returns nil, or why this node cannot do its part: its startup work first, then whether
-// it can accept messages, follows its cluster, is known to it, and has anybody to let in.
+// it can accept messages, follows its cluster, is known to it, has anybody to let in, and has
+// brought its replicas in sync since it started.
 func (n *Node) Ready() error {
 	if n.members.Removed() { // first: its startup work would wait for ever
 		return errRemoved
@@ -55,7 +56,7 @@ func (n *Node) Ready() error {
 	if noUser {
 		return errNoUser
 	}
-	return nil
+	return n.catchUp.err()
 }
 
 // starting is why the metastore holds up a start, if it does: a node without peers opens its
@@ -103,12 +104,14 @@ func (n *Node) recoverOwned(ctx context.Context) error {
 		}
 		switch err = cmp.Or(err, work.Err()); {
 		case err == nil:
+			n.catchUp = n.newCatchUp()
 			n.recovered.Store(true)
 			// Nobody waits for this: a removal goes by incarnation, so it cannot meet what a
 			// create has just made.
 			n.reclaimer.SweepSoon()
 			n.log.Info("startup reconciled: this node serves its partitions")
 			n.warnOfLoss()
+			watch.Go(func() { n.catchUp.wait(work) })
 		case work.Err() == nil: // else it was told to stop
 			n.fail(fmt.Errorf("startup recovery: %w", err))
 		}

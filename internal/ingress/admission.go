@@ -30,7 +30,7 @@ type admission struct {
 	mu         sync.Mutex // guards the fields below, every account and every ticket
 	accounts   map[identity]*account
 	spare      *account  // the last one that emptied, to be used again
-	total      int64     // sum of the accounts' loads, without what is stalled
+	total      int64     // sum of the accounts' loads
 	active     int64     // accounts with a load
 	waiting    list.List // of *ticket, oldest first
 	slow       list.List // of *ticket: those admitted that wait for a commit, oldest first
@@ -43,15 +43,16 @@ type admission struct {
 type account struct {
 	topic    identity
 	reserved int64   // cost of the produces that are admitted and have not returned
-	stalled  int64   // the part of reserved that does not count against other topics
-	divisor  float64 // of the share, while commits are slow; 1 to shareDivisorMax
+	awaiting int64   // the part of reserved that waits for commits
+	stalled  int64   // the part of awaiting that counts only against the topic's other produces of that kind
+	divisor  float64 // of the share for awaiting, while commits are slow; 1 to shareDivisorMax
 	pending  int64   // cost of the records that are in the WAL and not committed
 	exempt   int64   // the part of pending that slows nobody down
 	records  int64   // number of pending records
 	tickets  int     // produces that refer to this account
 }
 
-func (c *account) load() int64 { return c.reserved + c.pending - c.exempt }
+func (c *account) load() int64 { return c.reserved - c.stalled + c.pending - c.exempt }
 
 // ticket is one produce's share of the window.
 type ticket struct {
@@ -90,7 +91,7 @@ func (a *admission) admit(ctx context.Context, topic identity, n amount, commits
 	a.mu.Lock()
 	*t = ticket{account: a.account(topic), cost: a.cost(n), commits: commits}
 	t.account.tickets++
-	if a.fits(t.account) {
+	if a.fits(t) {
 		a.reserve(t)
 		a.mu.Unlock()
 		return t, nil
@@ -135,8 +136,8 @@ func (a *admission) giveUp(t *ticket, why error) error {
 	return why
 }
 
-// expire has produces that have waited long for their commits count against their own topics only.
-// Their partitions may be unavailable, and must not hold up other topics.
+// expire takes produces that have waited long for their commits out of the load. Their partitions may
+// be unavailable, and must not hold up other topics or produces that need only the WAL.
 func (a *admission) expire(now time.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -156,6 +157,7 @@ func (a *admission) release(t *ticket) {
 		if !t.commits {
 			return
 		}
+		c.awaiting -= t.cost
 		c.adapt(a.clock.Now().Sub(t.admitted))
 		if t.entry != nil {
 			a.slow.Remove(t.entry)
@@ -179,16 +181,19 @@ func (c *account) adapt(took time.Duration) {
 	}
 }
 
-// fits reports whether a topic is under its share. The size of the produce does not matter, so
+// fits reports whether a produce's topic is under its share. The size of the produce does not matter, so
 // that small ones cannot overtake a large one forever. The total may reach twice the window,
 // because a topic keeps what it took while fewer topics shared it.
-func (a *admission) fits(c *account) bool {
-	return a.open || a.total < 2*a.window && float64(c.load()*max(a.active, 1))*c.divisor < float64(a.window)
+func (a *admission) fits(t *ticket) bool {
+	c, topics := t.account, max(a.active, 1)
+	slowed := t.commits && float64(c.awaiting*topics)*c.divisor >= float64(a.window)
+	return a.open || a.total < 2*a.window && c.load()*topics < a.window && !slowed
 }
 
 func (a *admission) reserve(t *ticket) {
 	a.update(t.account, func(c *account) { c.reserved += t.cost })
 	if t.commits {
+		t.account.awaiting += t.cost
 		t.admitted, t.entry = a.clock.Now(), a.slow.PushBack(t)
 	}
 }
@@ -197,7 +202,7 @@ func (a *admission) reserve(t *ticket) {
 func (a *admission) grant() {
 	for e := a.waiting.Front(); e != nil && (a.open || a.total < 2*a.window); {
 		t, next := e.Value.(*ticket), e.Next()
-		if a.fits(t.account) {
+		if a.fits(t) {
 			a.waiting.Remove(e)
 			t.entry = nil
 			a.reserve(t)
@@ -221,14 +226,14 @@ func (a *admission) account(topic identity) *account {
 
 // update changes an account, and keeps the sums right.
 func (a *admission) update(c *account, change func(*account)) {
-	before := c.load() - c.stalled
+	before := c.load()
 	change(c)
 	if c.records <= 0 {
 		c.records, c.pending = 0, 0
 	}
 	c.pending = max(c.pending, 0)
 	c.exempt = min(max(c.exempt, 0), c.pending)
-	after := c.load() - c.stalled
+	after := c.load()
 	a.total += after - before
 	a.active += min(after, 1) - min(before, 1)
 	if c.tickets == 0 && c.records == 0 {

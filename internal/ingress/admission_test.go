@@ -242,3 +242,40 @@ func (findsNothing) Find(_ context.Context, _ string, _ int, sources []model.Sou
 	}
 	return offsets, nil
 }
+
+// Batches with idempotency keys wait for a partition whose owner is down, and are sent again and again.
+func TestP15ProducesThatWaitForADeadOwnerDoNotHoldUpTheWAL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld()
+		w.create("t", idA, 1)
+		w.own("t", 0, "n1")
+		w.node("n1").set(func(n *node) { n.alive = false })
+		in := mustOpen(t, w.options(disktest.NewSim(1), clock.Real()))
+		defer mustClose(t, in)
+		ctx, stop := context.WithCancel(t.Context())
+		var all sync.WaitGroup
+		defer all.Wait()
+		defer stop()
+		for range 8 {
+			after(300 * time.Millisecond)
+			all.Go(func() {
+				ms := keyedBatch(1000)
+				for i := range ms {
+					ms[i].IdempotencyKey = fmt.Sprint(i)
+				}
+				for clock.Sleep(ctx, clock.Real(), 10*time.Millisecond) {
+					if err := in.AcceptMany(ctx, "t", ms); err == nil {
+						t.Error("a batch with keys was accepted without its partition")
+					}
+				}
+			})
+		}
+		for i := range 60 {
+			after(time.Second)
+			began := time.Now()
+			if err := in.Accept(t.Context(), "t", Message{Payload: text("m"), Partition: AnyPartition}); err != nil || time.Since(began) != 0 {
+				t.Fatalf("produce %d: %v after %v", i, err, time.Since(began))
+			}
+		}
+	})
+}

@@ -243,6 +243,32 @@ func (findsNothing) Find(_ context.Context, _ string, _ int, sources []model.Sou
 	return offsets, nil
 }
 
+// Commits to the other partitions must not make the records of one without an owner count against the topic.
+func TestDSP11OnePartitionWithoutAnOwnerSlowsNobody(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const rounds = 200 // the waiting records are two windows
+		w := newWorld()
+		w.create("t", idA, 6)
+		w.setUnowned("t", 0, true)
+		o := w.options(disktest.NewSim(1), clock.Real())
+		o.Placement = withoutFind{w}
+		in := mustOpen(t, o)
+		defer mustClose(t, in)
+		for i := range rounds {
+			began := time.Now()
+			if err := in.AcceptMany(t.Context(), "t", keyedBatch(1000)); err != nil || time.Since(began) != 0 {
+				t.Fatalf("batch %d, with %d pending: %v after %v", i, in.Pending()[idA], err, time.Since(began))
+			}
+			after(100 * time.Millisecond)
+		}
+		w.setUnowned("t", 0, false)
+		after(10 * time.Second)
+		if got := w.all()["m"]; got != rounds*1000 || len(in.Pending()) != 0 {
+			t.Errorf("%d stored, pending %v", got, in.Pending())
+		}
+	})
+}
+
 // Batches with idempotency keys wait for a partition whose owner is down, and are sent again and again.
 func TestP15ProducesThatWaitForADeadOwnerDoNotHoldUpTheWAL(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -13,6 +13,7 @@ type topicState struct {
 	version      uint64           // Directory version view was read at
 	view         *model.TopicView // nil = absent from the local replica
 	destinations map[int32]*destination
+	stuck        int // destinations that are stuck
 }
 
 // destination is one partition of a topic: the records accepted for it that are not done,
@@ -38,6 +39,17 @@ type destination struct {
 	pause time.Duration // between two looks for an owner while there is none
 
 	unconfirmed model.Incarnation // of the first record, while the topic is unknown here and the leader was asked
+}
+
+// setStuck changes stuck, and keeps the topic's count right.
+func (d *destination) setStuck(stuck bool) {
+	switch {
+	case stuck && !d.stuck:
+		d.topic.stuck++
+	case !stuck && d.stuck:
+		d.topic.stuck--
+	}
+	d.stuck = stuck
 }
 
 // heapPlace is a destination's place in a dueHeap.

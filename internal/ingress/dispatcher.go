@@ -209,6 +209,7 @@ func (d *dispatcher) settle(now time.Time) {
 	if s.load.throttled {
 		s.report.warn("slowing producers down: messages arrive faster than their partitions can store them", "")
 	}
+	s.progress.noteOutages(s.topics)
 	d.admission.advance(&s.progress, s.track.base, s.track.frontier < s.ownFrom)
 	d.account(s.load.bytes + s.load.reread + d.fresh.held() + int64(s.survey.runs)*runBytes)
 	d.oldestAt.Store(s.survey.oldest)

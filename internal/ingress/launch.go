@@ -51,7 +51,8 @@ func (s *scheduler) begin(d *destination, now time.Time) *flight {
 		s.schedule(d, now)
 		return nil
 	}
-	d.stuck, d.again, d.unconfirmed = false, time.Time{}, ""
+	d.setStuck(false)
+	d.again, d.unconfirmed = time.Time{}, ""
 	if d.queue.first().rec == nil {
 		return s.read(d, limit, now)
 	}

@@ -22,6 +22,7 @@ type topicProgress struct {
 	stuck     amount // queued for an unavailable partition
 	done      amount
 	exemptAll bool // a partition became unavailable, and any pending record may be for it
+	outage    bool // a partition is unavailable now
 }
 
 func (p *progress) of(topic identity) *topicProgress {
@@ -35,6 +36,15 @@ func (p *progress) of(topic identity) *topicProgress {
 func (p *progress) exempt(d *destination) {
 	if v := d.topic.view; v != nil {
 		p.of(identity{d.topic.name, v.ID}).exemptAll = true
+	}
+}
+
+// noteOutages marks the topics that have an unavailable partition. Commits to their other partitions must
+// not use up the exemption: the records that wait would fill the share and block the producers.
+func (p *progress) noteOutages(topics map[string]*topicState) {
+	for i := range p.topics {
+		t := topics[p.topics[i].topic.topic]
+		p.topics[i].outage = t != nil && t.stuck > 0
 	}
 }
 
@@ -82,7 +92,10 @@ func (a *admission) advance(p *progress, checkpoint uint64, recovering bool) {
 		a.update(a.account(t.topic), func(c *account) {
 			c.records += t.recovered.records - t.done.records
 			c.pending += a.cost(t.recovered) - a.cost(t.done)
-			c.exempt += a.cost(t.recovered) + a.cost(t.stuck) - a.cost(t.done)/2
+			c.exempt += a.cost(t.recovered) + a.cost(t.stuck)
+			if !t.outage {
+				c.exempt -= a.cost(t.done) / 2
+			}
 			if t.exemptAll {
 				c.exempt = c.pending
 			}

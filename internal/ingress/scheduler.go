@@ -183,7 +183,7 @@ func (s *scheduler) shed(d *destination) {
 	if d.stuck {
 		return
 	}
-	d.stuck = true
+	d.setStuck(true)
 	s.progress.exempt(d)
 	for _, it := range d.queue.popRecords(^uint64(0)) {
 		if it.rec != nil {
@@ -222,7 +222,7 @@ func (s *scheduler) queueAt(o *owner, d *destination, due time.Time) {
 // putBack returns records to the front of d's queue.
 func (s *scheduler) putBack(d *destination, items []item, now time.Time) {
 	d.queue.unshift(items)
-	d.stuck = false // some are in memory
+	d.setStuck(false) // some are in memory
 	s.schedule(d, now)
 }
 

@@ -97,6 +97,7 @@ type API struct {
 	produceCap  *identityCap
 	batchBudget byteBudget
 	bodies      *memory.Pool
+	topicBodies topicPools
 
 	starting func() error
 	serving  atomic.Pointer[Backends] // nil until Begin

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"sync"
 	"time"
 
 	"github.com/narad-mq/narad/internal/memory"
@@ -19,6 +20,9 @@ const (
 	bodyFree = 32 << 10
 	// bodyWaitMax is how long a produce waits for memory before it is rejected.
 	bodyWaitMax = 5 * time.Second
+	// topicQuarters of the pool is the most that one topic's produces may hold or queue for, so
+	// that a topic that is overloaded or unavailable leaves room for the others.
+	topicQuarters = 3
 
 	bodyCopies      = 2   // the body as read, and its encoding for the WAL or another node
 	messageOverhead = 512 // bytes of bookkeeping for each message of a batch
@@ -28,9 +32,48 @@ const (
 
 var errNoBodyMemory = fmt.Errorf("%w: its memory for request bodies is in use", model.ErrOverloaded)
 
-// bodyMemory is what one produce holds of the pool.
+// topicPools has a pool for each topic whose produces hold memory or wait for it. A produce takes
+// its bytes from its topic's pool first, and then from the node's.
+type topicPools struct {
+	mu     sync.Mutex // guards byName and every topicPool.users
+	byName map[string]*topicPool
+}
+
+type topicPool struct {
+	*memory.Pool
+	of    *topicPools
+	name  string
+	users int
+}
+
+// join returns the topic's pool, which has size bytes. The caller must leave it.
+func (ps *topicPools) join(topic string, size int64) *topicPool {
+	ps.mu.Lock()
+	defer ps.mu.Unlock()
+	p := ps.byName[topic]
+	if p == nil {
+		if ps.byName == nil {
+			ps.byName = map[string]*topicPool{}
+		}
+		p = &topicPool{Pool: memory.NewPool(topic, size), of: ps, name: topic}
+		ps.byName[topic] = p
+	}
+	p.users++
+	return p
+}
+
+func (p *topicPool) leave() {
+	p.of.mu.Lock()
+	defer p.of.mu.Unlock()
+	if p.users--; p.users == 0 {
+		delete(p.of.byName, p.name)
+	}
+}
+
+// bodyMemory is what one produce holds of the node's pool, and of its topic's.
 type bodyMemory struct {
 	pool  *memory.Pool
+	topic *topicPool // nil = the body was expected to be small
 	batch bool
 	held  int64
 }
@@ -60,8 +103,9 @@ func (a *API) reserveBody(c *call, m *bodyMemory, enc coding, limit int64) error
 	if cost <= bodyFree {
 		return nil
 	}
-	if !m.pool.TryAcquire(cost) {
-		if err := a.awaitBodyMemory(c, cost, limit); err != nil {
+	m.topic = a.topicBodies.join(c.topic, m.pool.Size()/4*topicQuarters)
+	if !m.tryAcquire(cost) {
+		if err := a.awaitBodyMemory(c, m, cost, limit); err != nil {
 			return err
 		}
 	}
@@ -69,10 +113,35 @@ func (a *API) reserveBody(c *call, m *bodyMemory, enc coding, limit int64) error
 	return nil
 }
 
-func (a *API) awaitBodyMemory(c *call, cost, limit int64) error {
+// tryAcquire takes n bytes of both pools if they are free.
+func (m *bodyMemory) tryAcquire(n int64) bool {
+	if !m.topic.TryAcquire(n) {
+		m.pool.CountWait()
+		return false
+	}
+	if !m.pool.TryAcquire(n) {
+		m.topic.Release(n)
+		return false
+	}
+	return true
+}
+
+// acquire waits for n bytes of both pools. After an error it has taken nothing.
+func (m *bodyMemory) acquire(ctx context.Context, n int64) error {
+	if err := m.topic.Acquire(ctx, n); err != nil {
+		return err
+	}
+	err := m.pool.Acquire(ctx, n)
+	if err != nil {
+		m.topic.Release(n)
+	}
+	return err
+}
+
+func (a *API) awaitBodyMemory(c *call, m *bodyMemory, cost, limit int64) error {
 	ctx, cancel := context.WithTimeout(c.req.Context(), bodyWaitMax)
 	defer cancel()
-	err := a.bodies.Acquire(ctx, cost)
+	err := m.acquire(ctx, cost)
 	// The wait was not the client's fault, so its time to send the body starts again.
 	if s, ok := ctx.Value(http.ServerContextKey).(*http.Server); ok && s.ReadTimeout > 0 {
 		_ = http.NewResponseController(c.resp).SetReadDeadline(a.clock.Now().Add(s.ReadTimeout))
@@ -103,11 +172,18 @@ func (m *bodyMemory) grow(size int64) error {
 		return errNoBodyMemory
 	}
 	m.pool.Force(more)
+	if m.topic != nil {
+		m.topic.Force(more)
+	}
 	m.held = cost
 	return nil
 }
 
 func (m *bodyMemory) release() {
 	m.pool.Release(m.held)
-	m.held = 0
+	if m.topic != nil {
+		m.topic.Release(m.held)
+		m.topic.leave()
+	}
+	m.held, m.topic = 0, nil
 }

@@ -3,11 +3,16 @@ package httpapi
 import (
 	"bytes"
 	"compress/gzip"
+	"context"
 	"errors"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	promtest "github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/narad-mq/narad/internal/ingress"
 	"github.com/narad-mq/narad/internal/memory"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/testutil"
@@ -94,5 +99,48 @@ func TestP30AnIdempotencyKeyIsNeverIgnored(t *testing.T) {
 	s.do(t, "POST", line+"/batch", batch, "Idempotency-Key: a").expect(t, 400, "give each message")
 	if len(f.accepted) != 2 || f.accepted[0].IdempotencyKey != "order 7" || f.accepted[1].IdempotencyKey != "order 7" {
 		t.Errorf("accepted %+v", f.accepted)
+	}
+}
+
+// stuckTopic is a producer whose produces to the topic "stuck" wait until gate is closed.
+type stuckTopic struct {
+	*fake
+	gate chan struct{}
+}
+
+func (p stuckTopic) Accept(ctx context.Context, topic string, m ingress.Message) error {
+	if topic == "stuck" {
+		<-p.gate
+	}
+	return p.fake.Accept(ctx, topic, m)
+}
+
+func TestLIM16OneTopicLeavesMemoryToTheOthers(t *testing.T) {
+	const size, producers = 64 << 10, 12
+	f, pool := stuckTopic{&fake{}, make(chan struct{})}, memory.NewPool("requests", 8*bodyCopies*size)
+	s := serve(t, nil)
+	s.api.bodies = pool
+	be := f.backends()
+	be.Produce = f
+	s.api.Begin(be)
+	body := strings.Repeat("x", size)
+	var all sync.WaitGroup
+	finish := sync.OnceFunc(func() { close(f.gate); all.Wait() })
+	defer finish()
+	for range producers {
+		all.Go(func() { s.do(t, "POST", "/v1/topics/stuck/produce", body) }) // 202, or 503 on a slow machine
+	}
+	testutil.Eventually(t, time.Minute, func() bool {
+		return pool.Used() >= pool.Size()/4*3 && promtest.ToFloat64(s.api.metrics.inFlight) > 8
+	}, "the stuck topic to use up its memory")
+
+	s.do(t, "POST", "/v1/topics/quiet/produce", body).expect(t, 202, "")
+	s.do(t, "POST", "/v1/topics/quiet/produce/batch", list(100, `{"payload":1}`)).expect(t, 202, `"accepted":100`)
+	finish()
+	s.idle(t)
+	s.api.topicBodies.mu.Lock()
+	defer s.api.topicBodies.mu.Unlock()
+	if n := len(s.api.topicBodies.byName); n != 0 || pool.Used() != 0 {
+		t.Errorf("%d topics and %d bytes are left", n, pool.Used())
 	}
 }

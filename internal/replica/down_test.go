@@ -283,3 +283,23 @@ func TestRS5aSlowNodeIsNotDown(t *testing.T) {
 		}
 	})
 }
+
+// A follower that lacks nothing is sent nothing, so it must stay in sync. If it were taken out, it would be taken in
+// again on its old confirmation, over and over, and a node that lost its files meanwhile would never be asked (RS-3c).
+func TestRS5aFollowerThatLacksNothingStaysInSync(t *testing.T) {
+	withFleet(t, 2, 2, func(w *fleet) {
+		w.replace("c", timesOut)
+		w.leaderKnows.Store(true)
+		w.mustCommit(0)
+		pass(3 * time.Second)
+		entries := w.entries.Load()
+		w.leaders[1].Update() // as after any change of the topic
+		pass(3 * time.Second)
+		if n := w.entries.Load() - entries; n > 0 || w.inSync(1) != 3 {
+			w.t.Errorf("%d changes of an idle partition, and %d replicas are in sync", n, w.inSync(1))
+		}
+		if took := w.mustCommit(1); took > raftRound || w.inSync(1) != 2 {
+			w.t.Errorf("the next commit took %v, and %d replicas are in sync", took, w.inSync(1))
+		}
+	})
+}

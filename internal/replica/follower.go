@@ -67,6 +67,11 @@ func (f *follower) kick() {
 	f.link.push(f)
 }
 
+// hasAll reports whether there is nothing to send or to ask while the log ends at end. Caller holds the leader's lock.
+func (f *follower) hasAll(end int64) bool {
+	return f.placed && f.cut == nil && f.told == f.l.news && f.place.End >= end
+}
+
 // inSync reports whether the record has it so. Caller holds the leader's lock.
 func (f *follower) inSync() bool { return slices.Contains(f.l.lead.Set.InSync, f.volume) }
 
@@ -94,7 +99,7 @@ func (f *follower) plan() (read func() (peer.CopyStep, error)) {
 	behind := f.place.End < end
 	// One that lacks what it once confirmed gets nothing while it may lead: half refilled, it would not know of its loss.
 	ousting := f.lacks() && (f.mayLead() || f.counts())
-	if l.ended != nil || f.gone || ousting || f.placed && f.cut == nil && f.told == news && !behind {
+	if l.ended != nil || f.gone || ousting || f.hasAll(end) {
 		f.busy, f.owes, f.failures = false, time.Time{}, failures{}
 		if !f.inSync() {
 			l.decide() // it owes nothing any more

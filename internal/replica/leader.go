@@ -222,7 +222,7 @@ func (l *Leader) lacks(v model.Volume) bool {
 
 func (l *Leader) silent(v model.Volume) bool {
 	f := l.follower(v)
-	return f != nil && !f.owes.IsZero() && (l.now().Sub(f.owes) >= silentAfter || f.link.down())
+	return f != nil && !f.owes.IsZero() && (l.now().Sub(f.owes) >= silentAfter || !f.hasAll(l.log.End()) && f.link.down())
 }
 
 // decide moves the high watermark as far as it may go, and proposes the change of the record

@@ -134,7 +134,7 @@ func (q *consumeQuery) parseOffset(offset param, pinned bool) (err error) {
 		return errReplayPart
 	}
 	if q.max > 0 {
-		return invalid("max and offset exclude each other")
+		return invalid("max and offset exclude each other; GET /v1/topics/{topic}/replay reads a batch")
 	}
 	return nil
 }

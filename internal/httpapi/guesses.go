@@ -20,7 +20,7 @@ const (
 // Stems and advice that several rows share.
 const (
 	stemsDelay   = "delay deliverat deliverafter deliverydelay notbefore visibleat runat scheduleat scheduledat schedule"
-	stemsNack    = "nack nak reject requeue release abandon redeliver retry fail failed"
+	stemsNack    = "nack nak negative unack noack keep reject requeue release abandon redeliver retry fail failed"
 	stemsExtend  = "extend renew touch heartbeat keepalive"
 	stemsLease   = "visibilitytimeout visibility vt lease leasetime leasetimeout leaseduration lockduration ackdeadline ackwait ttr"
 	stemsDead    = "deadletter deadletterqueue deadletterexchange dlq dlx maxreceivecount maxretries maxattempts maxdeliveries"
@@ -59,11 +59,11 @@ var guesses = [...]guess{
 	{[]string{"consume"}, "maxnumberofmessages maxmessages maxrecords limit count batch batchsize prefetch prefetchcount", "1", "to get a batch, use max"},
 	{[]string{"consume"}, "group groupid consumergroup subscription", "", "all consumers of a topic share one queue; give each group a child topic of its own"},
 	{[]string{"consume"}, "from frombeginning start startoffset fromoffset at after", valuesOff, "to read stored messages again, use partition with offset or since"},
-	{[]string{"consume", "peek"}, stemsFilter, "", "messages cannot be selected by key or content; partition selects one partition"},
-	{[]string{"consume", "peek", "find offsets"}, "partitions", "", "use partition, which takes one number"},
+	{[]string{"consume", "peek", "replay"}, stemsFilter, "", "messages cannot be selected by key or content; partition selects one partition"},
+	{[]string{"consume", "peek", "replay", "find offsets"}, "partitions", "", "use partition, which takes one number"},
 
 	{[]string{"ack", "extend"}, stemsNack, valuesOff, adviceNack},
-	{[]string{"ack"}, "ack success ok", valuesOn, adviceNack},
+	{[]string{"ack"}, "ack success ok delete remove", valuesOn, adviceNack},
 	{[]string{"ack"}, "action op operation mode outcome result status", "ack acked ok success done complete completed delete", "this route acks; use POST /v1/topics/{topic}/nack or /extend"},
 	{[]string{"ack"}, stemsExtend, valuesOff, adviceExtend},
 	{[]string{"nack"}, "requeue redeliver retry", valuesOn, "a nack always gives the message back; " + adviceAck},
@@ -79,7 +79,9 @@ var guesses = [...]guess{
 
 	{[]string{"peek"}, "offset from start since pagetoken cursor page", "", "to go on, set after to the next of the previous page"},
 	{[]string{"peek"}, "max count maxmessages maxnumberofmessages", "", "use limit"},
-	{[]string{"peek"}, "ack autoack noack delete ackmode wait waittime " + stemsLease, valuesOff, "this route only looks; to take messages, use GET /v1/topics/{topic}/consume"},
+	{[]string{"replay"}, "limit count maxmessages maxnumberofmessages batchsize to until end endoffset before", "", "use max, the number of messages to read from offset on"},
+	{[]string{"replay"}, "since at from start startoffset fromoffset after pagetoken cursor page", "", "use offset; GET /v1/topics/{topic}/offsets finds the offset of a time"},
+	{[]string{"peek", "replay"}, "ack autoack noack delete ackmode wait waittime " + stemsLease, valuesOff, "this route only looks; to take messages, use GET /v1/topics/{topic}/consume"},
 	{[]string{"list topics", "list partitions"}, "offset page cursor after nexttoken nextpagetoken", "0", "to go on, set page_token to the next_page_token of the previous page"},
 	{[]string{"list topics", "list partitions", "list users", "list remotes", "list moves"}, "prefix queuenameprefix name topic filter search pattern", "", "this list has no filter; filter the response"},
 	{[]string{"get schema"}, "version", "", "the response lists every version"},

@@ -22,6 +22,9 @@ func (a *API) replayBatch(c *call, be *Backends) error {
 	partition, p, err := backlogQuery(c, names[:]...)
 	var q consumeQuery
 	badOffset := q.parseOffset(p[0], partition != anyPartition)
+	if !p[0].set {
+		badOffset = invalid("offset is required, with partition; GET /v1/topics/{topic}/offsets?at=oldest lists the first of each partition")
+	}
 	limit, badLimit := intParam("max", p[1], replayDefault, 1, model.PeekMessagesMax)
 	view, missing := readableHere(c, be)
 	if err := cmp.Or(c.caller.MayPeek(c.topic), missing, err, badOffset, badLimit); err != nil {

@@ -19,7 +19,7 @@ func TestBODY11AGuessDoesNotAck(t *testing.T) {
 		"nack=true": "/nack", "nack": "/nack", "n%61ck=1": "/nack", "requeue=true": "/nack", "action=nack": "/nack", "success=false": "/nack",
 		"visibility_timeout=60": "/extend", "VisibilityTimeout=0": "/nack", "visibility_timeout_ms=1": "/extend",
 		"Extend=true": "use extend", "amp;extend=0": "use extend", "delay_seconds=5": "cannot be delayed", "multiple=true": "receipt_handles",
-		"dry-run=true": "no dry run",
+		"dry-run=true": "no dry run", "delete=false": "/nack", "negative=true": "/nack", "unack=1": "/nack", "keep=true": "/nack",
 	} {
 		got := n.do(t, "POST", ack+"&"+pair, "")
 		got.expect(t, 400, advice)
@@ -55,6 +55,21 @@ func TestBODY11GuessesOnOtherRoutes(t *testing.T) {
 			t.Errorf("%s: %d %s, want %q", line, got.status, got.body, advice)
 		}
 	}
+}
+
+// A wrong guess at a replay would return other messages than were asked for.
+func TestBODY11GuessesAtAReplay(t *testing.T) {
+	n := newNode(t, nil)
+	n.create(t, "t")
+	const replay = "/v1/topics/t/replay?partition=0"
+	for pair, advice := range map[string]string{
+		"limit=1000": "use max", "since=2026-12-26": "/offsets", "from=7": "/offsets", "to=9": "use max", "until=2026-12-26": "use max",
+		"key=a": "cannot be selected", "partitions=1": "use partition", "wait=5s": "/consume", "ack=true": "/consume",
+	} {
+		n.do(t, "GET", replay+"&offset=0&"+pair, "").expect(t, 400, advice)
+	}
+	n.do(t, "GET", replay, "").expect(t, 400, "offset is required")
+	n.do(t, "GET", "/v1/topics/t/consume?partition=0&offset=0&max=5", "", clientHeader+": test").expect(t, 400, "/replay")
 }
 
 // TestBODY11And13OnEveryRoute: the backends are missing, so a request that reached its handler would panic.

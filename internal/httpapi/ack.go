@@ -85,7 +85,7 @@ func (a *API) ackBatch(c *call, be *Backends, op model.SettleOp) error {
 	if len(body) == 0 {
 		return errHandleRequired
 	}
-	list, err := decodeHandles(body)
+	list, err := decodeHandles(withoutBOM(body))
 	if err != nil {
 		return err
 	}

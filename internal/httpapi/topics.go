@@ -284,7 +284,7 @@ func (a *API) readJSON(c *call, over *refusal, into any) error {
 	if err != nil {
 		return err
 	}
-	c.body = bytes.TrimPrefix(body, []byte("\ufeff")) // of a file that was saved on Windows
+	c.body = withoutBOM(body)
 	if err := rawjson.DecodeStrict(c.body, "the body", into); err != nil {
 		return invalidJSON(err.Error())
 	}
@@ -300,3 +300,6 @@ func (a *API) sendJSON(c *call, status int, v any) error {
 	_ = c.send(status, typeJSON, append(body, '\n'))
 	return nil
 }
+
+// withoutBOM drops the byte order mark of a JSON body that was saved on Windows.
+func withoutBOM(body []byte) []byte { return bytes.TrimPrefix(body, []byte("\ufeff")) }

@@ -129,7 +129,7 @@ func (a *API) produceBatch(c *call, be *Backends) error {
 	if err != nil {
 		return err
 	}
-	messages, stream, err := decodeBatch(body)
+	messages, stream, err := decodeBatch(withoutBOM(body))
 	if err != nil {
 		return err
 	}

@@ -6,13 +6,18 @@
 //
 //	+-------+---------+----------+----------+-----------------+-----------------+---------+
 //	| magic | version | cluster  | instance | node            | address         | CRC-32C |
-//	| NRID  | u8 = 1  | 16 bytes | 16 bytes | u8 length, text | u16 length, text| u32 BE  |
+//	| NRID  | u8      | 16 bytes | 16 bytes | u8 length, text | u16 length, text| u32 BE  |
 //	+-------+---------+----------+----------+-----------------+-----------------+---------+
 //
 // The CRC covers everything before it. Ids are random; all zeroes is "not known yet".
+//
+// The version says which data format the directory holds: 1 means format 2, and every later
+// format is its own number. A release rejects a version that it does not know before it opens
+// any other file, so raising it keeps older releases away from newer data.
 package identity
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -27,13 +32,14 @@ import (
 const (
 	fileName = "identity"
 	magic    = "NRID"
-	version  = 1
+	version  = 1 // of a directory in data format 2
 	headSize = len(magic) + 1 + 2*len(model.ID{})
 	sumSize  = 4
 
 	nodeMax = 128 // bytes of a node id
 	addrMax = 261 // bytes of a host:port
 	fileMax = headSize + 1 + nodeMax + 2 + addrMax + sumSize
+	readMax = 1 << 20 // bytes; a later version may be longer than fileMax
 )
 
 // Identity is whose a data directory is.
@@ -42,6 +48,10 @@ type Identity struct {
 	Instance model.ID // made with the directory: a copy has the same, an emptied one another
 	Node     string   // node id
 	Addr     string   // host:port of the API of the last process that served it; "" = none has
+
+	// Format is the newest data format that the directory may hold; zero means format 2. Raise it
+	// and Save before anything of a newer format is written. It is never lowered.
+	Format model.DataFormat
 }
 
 // Open reads the identity of a data directory, or gives it one if it has none. A directory
@@ -58,12 +68,14 @@ func Open(fsys disk.FS, dir, node string) (Identity, error) {
 // Read is Open for who only looks: a directory without identity is fs.ErrNotExist.
 func Read(fsys disk.FS, dir, node string) (Identity, error) {
 	name := path.Join(dir, fileName)
-	b, err := disk.ReadFile(fsys, name, int64(fileMax))
+	b, err := disk.ReadFile(fsys, name, readMax)
 	if err != nil {
 		return Identity{}, err
 	}
 	id, err := decode(b)
 	switch {
+	case errors.Is(err, model.ErrFormatVersion):
+		return Identity{}, model.InFile(err, name)
 	case err != nil:
 		return Identity{}, fmt.Errorf("%s: %w; restore it from a backup of this directory, or remove it if the directory is certainly this node's", name, err)
 	case id.Node != node:
@@ -87,12 +99,37 @@ func (id Identity) encode() ([]byte, error) {
 		return nil, fmt.Errorf("%w: identity of node %q at %q", model.ErrInvalid, id.Node, id.Addr)
 	}
 	b := append(make([]byte, 0, fileMax), magic...)
-	b = append(b, version)
+	b = append(b, versionOf(id.Format))
 	b = append(b, id.Cluster[:]...)
 	b = append(b, id.Instance[:]...)
 	b = append(append(b, byte(len(id.Node))), id.Node...)
 	b = append(binary.BigEndian.AppendUint16(b, uint16(len(id.Addr))), id.Addr...)
 	return binary.BigEndian.AppendUint32(b, sum(b)), nil
+}
+
+func versionOf(format model.DataFormat) byte {
+	if format <= model.DataFormat2 {
+		return version
+	}
+	return byte(format)
+}
+
+// newerFormat returns the data format of an identity that this release is too old for, else zero.
+// A file whose checksum holds with a known version in place of its own is damaged, not newer.
+func newerFormat(b []byte) model.DataFormat {
+	at := len(magic)
+	if len(b) <= at || string(b[:at]) != magic || model.DataFormat(b[at]) <= model.NewestDataFormat {
+		return 0
+	}
+	if body := len(b) - sumSize; body > at {
+		known := bytes.Clone(b[:body])
+		for f := model.DataFormat2; f <= model.NewestDataFormat; f++ {
+			if known[at] = versionOf(f); sum(known) == binary.BigEndian.Uint32(b[body:]) {
+				return 0
+			}
+		}
+	}
+	return model.DataFormat(b[at])
 }
 
 func sum(b []byte) uint32 { return crc32.Checksum(b, crc32.MakeTable(crc32.Castagnoli)) }
@@ -101,14 +138,20 @@ func decode(b []byte) (id Identity, err error) {
 	damaged := func(what string) (Identity, error) {
 		return Identity{}, fmt.Errorf("%w: %s", model.ErrCorrupt, what)
 	}
+	if found := newerFormat(b); found != 0 {
+		return Identity{}, &model.FormatError{Kind: "data format", Found: int(found), Reads: int(model.NewestDataFormat)}
+	}
 	body := len(b) - sumSize
 	switch {
 	case body < headSize+1+2 || string(b[:len(magic)]) != magic:
 		return damaged("not an identity")
-	case b[len(magic)] != version:
-		return damaged(fmt.Sprintf("version %d, want %d", b[len(magic)], version))
+	case b[len(magic)] != versionOf(model.DataFormat(b[len(magic)])):
+		return damaged(fmt.Sprintf("version %d, which no release writes", b[len(magic)]))
 	case binary.BigEndian.Uint32(b[body:]) != sum(b[:body]):
 		return damaged("checksum")
+	}
+	if b[len(magic)] != version {
+		id.Format = model.DataFormat(b[len(magic)])
 	}
 	at := len(magic) + 1
 	id.Cluster = model.ID(b[at:])

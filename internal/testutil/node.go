@@ -68,6 +68,10 @@ type Node struct {
 	Env  []string // added to the environment, NAME=value
 	Wrap []string // command put before the binary, such as strace and its flags
 
+	// Binary is the narad command that the next Launch runs, such as a ReleaseBinary. If it is
+	// empty, the node runs the command built from this tree.
+	Binary string
+
 	URL  string // base URL while running
 	cmd  *exec.Cmd
 	done chan struct{} // closed once the process was waited for
@@ -102,7 +106,11 @@ func (n *Node) dumpLog() {
 // exits before.
 func (n *Node) Launch() bool {
 	n.t.Helper()
-	argv := append(append([]string{}, n.Wrap...), Binary(n.t), "serve", "--addr", n.Addr, "--node-id", n.ID, "--data-dir", n.Dir)
+	bin := n.Binary
+	if bin == "" {
+		bin = Binary(n.t)
+	}
+	argv := append(append([]string{}, n.Wrap...), bin, "serve", "--addr", n.Addr, "--node-id", n.ID, "--data-dir", n.Dir)
 	n.cmd = exec.Command(argv[0], argv[1:]...)
 	n.cmd.Env = append(append(os.Environ(), "NARAD_SECURITY_ENABLED=false", "NARAD_CLUSTER_ADDR=127.0.0.1:0"), n.Env...)
 	n.cmd.SysProcAttr = processGroup()

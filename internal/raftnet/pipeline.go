@@ -9,9 +9,12 @@ import (
 )
 
 // repeatUnanswered is after how long without any answer a request that says nothing new is sent all the same:
-// the pause between two heartbeats. A pipeline that breaks alone is found by the next heartbeat of a member,
-// which is an entry.
+// the pause between two heartbeats.
 const repeatUnanswered = 250 * time.Millisecond
+
+// repeatMax is after how long such a request is sent even though heartbeats are answered. Only a request finds
+// out that a pipeline is broken, as it is when its follower restarted between two heartbeats.
+const repeatMax = 5 * time.Second
 
 // pipeline is one of Raft's pipelines: how a leader sends the log to a follower that is up
 // to date. Three things are added to it.
@@ -129,7 +132,7 @@ func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 
 // needless reports whether a request repeats the last one to a follower that has been in touch since.
 func (p *pipeline) needless(req *raft.AppendEntriesRequest, now time.Time) bool {
-	if len(req.Entries) > 0 || req.LeaderCommitIndex != p.last.LeaderCommitIndex {
+	if len(req.Entries) > 0 || req.LeaderCommitIndex != p.last.LeaderCommitIndex || now.Sub(p.sent) >= repeatMax {
 		return false
 	}
 	h := p.t.heartbeatsTo(string(p.to))

@@ -95,6 +95,7 @@ var guesses = [...]guess{
 	{[]string{"create user", "set grants"}, "grants admin role tags", valuesOff, adviceBody},
 	{[]string{"set grants"}, "append add merge", valuesOff, "this route replaces all grants; send the whole list"},
 	{[]string{"create remote", "update remote", "test remote"}, "url username password capem limits source", "", adviceBody},
+	{[]string{"delete topic"}, "partition offset before receipthandle receipthandles ackedonly", "", "want force or nothing: this route deletes the whole topic; to remove messages, use POST /v1/topics/{topic}/purge"},
 	{[]string{"delete topic", "detach child", "delete user", "delete remote"}, "ifempty ifunused", valuesOff, "a delete has no conditions; check first"},
 	{[]string{"detach child", "delete user", "delete remote"}, "cascade recursive delete purge", valuesOff, "no topic is deleted with it; use DELETE /v1/topics/{topic}"},
 	{[]string{"decommission", "forget server"}, "force", valuesOff, "the checks cannot be skipped; for a dead member whose volume is gone, decommission with accept_loss=true"},

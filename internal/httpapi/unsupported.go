@@ -66,7 +66,7 @@ func (c *call) checkParams() error {
 			continue
 		}
 		name = name[:min(len(name), nameBytesMax)]
-		if why := c.route.objection(name, value); why != "" {
+		if why := c.route.objection(name, value, c.route.strict); why != "" {
 			return invalid(fmt.Sprintf("query parameter %q is not supported: %s", name, why))
 		}
 		if name == "" || len(ignored) > ignoredNamesMax {
@@ -86,7 +86,8 @@ func (c *call) checkParams() error {
 }
 
 // objection says why the route cannot ignore an unknown parameter and what to use instead; "" if it can.
-func (r *route) objection(name, value string) string {
+// With strict it ignores none.
+func (r *route) objection(name, value string, strict bool) string {
 	if r.ops {
 		return "" // a probe or a scrape never fails for its query
 	}
@@ -100,7 +101,7 @@ func (r *route) objection(name, value string) string {
 	switch {
 	case guessed && !hasWord(g.harmless, strings.ToLower(value)):
 		return g.advice
-	case r.strict:
+	case strict:
 		return "want " + strings.Join(r.params, ", ")
 	}
 	return ""
@@ -158,9 +159,10 @@ func (c *call) checkStrayBody() error {
 	if err != nil {
 		return err
 	}
+	strict := r.strict && r.method != "DELETE" // some REST clients send the resource with its DELETE
 	words = append(words, "")
 	for i, name := range words[:len(words)-1] {
-		if why := r.objection(name, words[i+1]); why != "" {
+		if why := r.objection(name, words[i+1], strict); why != "" {
 			return invalid(fmt.Sprintf("%s; %.*q in the body is not supported: %s", text, nameBytesMax, name, why))
 		}
 	}

@@ -112,10 +112,10 @@ func TestBODY13ABodyThatAsksForNothingIsIgnored(t *testing.T) {
 	for _, body := range []string{"x", `{"trace":7,"auto_ack":false}`, strings.Repeat(" ", strayBodyMax)} {
 		s.do(t, "GET", "/v1/topics/t/consume", body).expect(t, 204, "")
 	}
-	for _, body := range []string{"{}", "null", `""`} {
+	for _, body := range []string{"{}", "null", `""`, `{"name":"t","partitions":3}`} {
 		s.do(t, "DELETE", "/v1/topics/t", body).expect(t, 204, "")
 	}
-	s.do(t, "DELETE", "/v1/topics/t", "x").expect(t, 400, "takes no body")
+	s.do(t, "DELETE", "/v1/topics/t", `{"partition":1}`).expect(t, 400, "takes no body")
 }
 
 func TestBODY13ACharacterSetIsNoCompression(t *testing.T) {

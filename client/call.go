@@ -190,6 +190,7 @@ func (c *Client) open(ctx context.Context, base string, r *request) (*http.Respo
 		return nil, fmt.Errorf("narad client: %w", err)
 	}
 	req.Header["X-Narad-Client"] = []string{c.opt.name}
+	req.Header["Accept"] = []string{"*/*"} // exempts this client from the server's http.legacy_clients
 	if r.contentType != "" {
 		req.Header["Content-Type"] = []string{r.contentType}
 	}

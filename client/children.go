@@ -17,6 +17,9 @@ type ChildStatus struct {
 	LagComplete bool  `json:"lag_complete"` // false: some partition did not report, LagMessages is a lower bound
 
 	RemoteStatus
+
+	// Deprecated: Use Delay.
+	DelayMS int64 `json:"-"`
 }
 
 // Children are the children of a parent, in the order they were attached.

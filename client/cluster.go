@@ -45,6 +45,11 @@ type NodeStatus struct {
 	ProduceInFlight int        `json:"produce_in_flight"`
 	DispatchBacklog int64      `json:"dispatch_backlog"` // accepted records that no partition has yet
 	Quarantine      Quarantine `json:"quarantine"`
+
+	// Moves are the moves to this node.
+	//
+	// Deprecated: Use [Client.Moves].
+	Moves []Worker `json:"moves,omitzero"`
 }
 
 // Quarantine is what a node has set aside and does not serve.

@@ -155,7 +155,6 @@ func decodeMessage(p []byte, topic string) (Delivery, error) {
 		key                 string
 		hasKey              bool
 		keyCode, payloadEnc string
-		payload             []byte
 	)
 	err := members(p, func(name, value []byte) (err error) {
 		switch string(name) {
@@ -176,7 +175,7 @@ func decodeMessage(p []byte, topic string) (Delivery, error) {
 		case "key_encoding":
 			keyCode, err = text(value)
 		case "payload":
-			payload = value
+			d.Raw = value
 		case "payload_encoding":
 			payloadEnc, err = text(value)
 		case "timestamp":
@@ -194,7 +193,8 @@ func decodeMessage(p []byte, topic string) (Delivery, error) {
 		d.Key, err = decodeText(key, keyCode)
 	}
 	if err == nil {
-		d.Payload, err = payloadOf(payload, payloadEnc)
+		d.Binary = payloadEnc == "base64"
+		d.Payload, err = payloadOf(d.Raw, payloadEnc)
 	}
 	if err != nil {
 		err = fmt.Errorf("narad client: message %s/%d@%d: %w", d.Topic, d.Partition, d.Offset, err)

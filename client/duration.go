@@ -34,7 +34,7 @@ func (m millis) MarshalJSON() ([]byte, error) {
 func (m *millis) UnmarshalJSON(b []byte) error {
 	var ms int64
 	err := json.Unmarshal(b, &ms)
-	*m = millis(time.Duration(min(ms, Forever.Milliseconds())) * time.Millisecond)
+	*m = millis(fromMS(ms))
 	return err
 }
 
@@ -101,10 +101,17 @@ func (t *Topic) wire() any {
 }
 
 // MarshalJSON writes the API's form.
-func (t Topic) MarshalJSON() ([]byte, error) { return json.Marshal(t.wire()) }
+func (t Topic) MarshalJSON() ([]byte, error) {
+	t.useMS()
+	return json.Marshal(t.wire())
+}
 
 // UnmarshalJSON reads the API's form.
-func (t *Topic) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, t.wire()) }
+func (t *Topic) UnmarshalJSON(b []byte) error {
+	err := json.Unmarshal(b, t.wire())
+	t.fillMS()
+	return err
+}
 
 func (t *TopicDetails) wire() any {
 	return &struct {
@@ -115,10 +122,17 @@ func (t *TopicDetails) wire() any {
 }
 
 // MarshalJSON writes the API's form.
-func (t TopicDetails) MarshalJSON() ([]byte, error) { return json.Marshal(t.wire()) }
+func (t TopicDetails) MarshalJSON() ([]byte, error) {
+	t.useMS()
+	return json.Marshal(t.wire())
+}
 
 // UnmarshalJSON reads the API's form.
-func (t *TopicDetails) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, t.wire()) }
+func (t *TopicDetails) UnmarshalJSON(b []byte) error {
+	err := json.Unmarshal(b, t.wire())
+	t.fillMS()
+	return err
+}
 
 func (t *CreateTopic) wire() any {
 	return &struct {
@@ -129,7 +143,12 @@ func (t *CreateTopic) wire() any {
 }
 
 // MarshalJSON writes the API's form.
-func (t CreateTopic) MarshalJSON() ([]byte, error) { return json.Marshal(t.wire()) }
+func (t CreateTopic) MarshalJSON() ([]byte, error) {
+	overrideRetentionMS(&t.Retention, t.RetentionMS)
+	overrideMS(&t.VisibilityTimeout, t.VisibilityTimeoutMS)
+	overrideMS(&t.FanoutDelay, t.FanoutDelayMS)
+	return json.Marshal(t.wire())
+}
 
 // UnmarshalJSON reads the API's form.
 func (t *CreateTopic) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, t.wire()) }
@@ -143,7 +162,10 @@ func (t *AlterTopic) wire() any {
 }
 
 // MarshalJSON writes the API's form.
-func (t AlterTopic) MarshalJSON() ([]byte, error) { return json.Marshal(t.wire()) }
+func (t AlterTopic) MarshalJSON() ([]byte, error) {
+	overrideRetentionMS(&t.Retention, t.RetentionMS)
+	return json.Marshal(t.wire())
+}
 
 // UnmarshalJSON reads the API's form.
 func (t *AlterTopic) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, t.wire()) }
@@ -162,6 +184,7 @@ func (c *ChildStatus) wire() *childWire {
 
 // MarshalJSON writes the API's form.
 func (c ChildStatus) MarshalJSON() ([]byte, error) {
+	defaultMS(&c.Delay, c.DelayMS)
 	w := c.wire()
 	if c.Remote == nil {
 		w.Behind = nil
@@ -176,6 +199,7 @@ func (c ChildStatus) MarshalJSON() ([]byte, error) {
 func (c *ChildStatus) UnmarshalJSON(b []byte) error {
 	c.Headroom = Forever // unless it says
 	err := json.Unmarshal(b, c.wire())
+	c.DelayMS = c.Delay.Milliseconds()
 	if c.Remote == nil {
 		c.Headroom = 0
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 func TestDurationsHaveTheAPIsFormInJSON(t *testing.T) {
-	topic := client.Topic{Name: "t", Retention: client.Forever, VisibilityTimeout: time.Second}
+	topic := client.Topic{Name: "t", Retention: client.Forever, VisibilityTimeout: time.Second, VisibilityTimeoutMS: 1000}
 	for want, v := range map[string]any{
 		`{"name":"t"}`: client.CreateTopic{Name: "t"},
 		`{"name":"t","retention_ms":3600000,"fanout_delay_ms":60000}`: client.CreateTopic{Name: "t", Retention: time.Hour, FanoutDelay: time.Minute},
@@ -19,7 +19,7 @@ func TestDurationsHaveTheAPIsFormInJSON(t *testing.T) {
 		`{"retention_ms":0}`: client.AlterTopic{Retention: client.Forever},
 		`"retention_ms":0,"visibility_timeout_ms":1000`: topic,
 		`"schema_version":2`:                            client.TopicDetails{Topic: topic, SchemaVersion: 2},
-		`"delay_ms":1000`:                               client.ChildStatus{Name: "c", Delay: time.Second},
+		`"delay_ms":1000`:                               client.ChildStatus{Name: "c", Delay: time.Second, DelayMS: 1000},
 		`"heartbeat_age_seconds":1.5`:                   client.Member{ID: "n1", HeartbeatAge: 1500 * time.Millisecond},
 	} {
 		b, err := json.Marshal(v)

@@ -1,6 +1,9 @@
 package client
 
-import "time"
+import (
+	"encoding/json"
+	"time"
+)
 
 // Bounds the server sets to messages and requests.
 const (
@@ -53,4 +56,13 @@ type Delivery struct {
 	Timestamp     time.Time // commit time, to the second
 	Handle        string    // names this lease; "" on a replay
 	DeliveryCount int       // 1 for the first delivery by the owner process; 0 on a replay
+
+	// Raw is the payload as the response carried it: a JSON value.
+	//
+	// Deprecated: Use Payload, which is always the stored bytes.
+	Raw json.RawMessage `json:"-"`
+	// Binary reports that Raw is the base64 of a payload that is neither JSON nor text.
+	//
+	// Deprecated: Use !utf8.Valid(d.Payload).
+	Binary bool `json:"-"`
 }

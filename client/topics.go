@@ -38,6 +38,13 @@ type Topic struct {
 	// Of DescribeTopic and TopicsWithDepth.
 	Messages *Depth `json:"messages,omitempty"`
 	Partial  bool   `json:"partial,omitempty"` // some partition could not be asked, and is not counted
+
+	// Deprecated: Use Retention. Here 0 means forever.
+	RetentionMS int64 `json:"-"`
+	// Deprecated: Use VisibilityTimeout.
+	VisibilityTimeoutMS int64 `json:"-"`
+	// Deprecated: Use FanoutDelay.
+	FanoutDelayMS int64 `json:"-"`
 }
 
 // PartitionStats describes one partition of a topic.
@@ -89,6 +96,13 @@ type CreateTopic struct {
 	Schema            json.RawMessage `json:"schema,omitempty"`      // JSON Schema every payload must meet
 	Parent            string          `json:"parent,omitempty"`      // make it a child of this topic
 	FanoutDelay       time.Duration   `json:"-"`                     // of a child
+
+	// Deprecated: Use Retention. Here nil means the default and 0 forever.
+	RetentionMS *int64 `json:"-"`
+	// Deprecated: Use VisibilityTimeout.
+	VisibilityTimeoutMS int64 `json:"-"`
+	// Deprecated: Use FanoutDelay.
+	FanoutDelayMS int64 `json:"-"`
 }
 
 // AlterTopic is what may change in a topic's life; a nil or zero field stays as it is. Its
@@ -101,6 +115,9 @@ type AlterTopic struct {
 	MaxAckedAhead     *int          `json:"max_acked_ahead_per_partition,omitempty"`
 	Replicas          *int          `json:"replicas,omitempty"`    // up and down
 	MinInSync         *int          `json:"min_in_sync,omitempty"` // 0 = most of the replicas
+
+	// Deprecated: Use Retention. Here nil means unchanged and 0 forever.
+	RetentionMS *int64 `json:"-"`
 }
 
 // CreateTopic makes a topic, ready for use when it returns. A name that exists is

@@ -20,6 +20,7 @@ func clusterMoves(r *remote) *cobra.Command {
 			return cl.Moves(ctx, true)
 		}),
 	}
+	c.Flags().Bool("detail", false, "deprecated: the progress of each move is always shown")
 	c.AddCommand(clusterMoveAbort(r))
 	return c
 }

@@ -38,7 +38,8 @@ type HTTP struct {
 	MetricsAddr               string
 	MetricsUnauthenticated    bool
 	PprofAddr                 string
-	TLSCertFile, TLSKeyFile   string // PEM, of the API port: both or none
+	LegacyClients             []string // names of clients that cannot read "payload_encoding":"json"
+	TLSCertFile, TLSKeyFile   string   // PEM, of the API port: both or none
 }
 
 // TLS reports whether the API port speaks TLS.
@@ -197,6 +198,7 @@ func (c *Config) keys() []key {
 		{"http.metrics_addr", "NARAD_HTTP_METRICS_ADDR", &c.HTTP.MetricsAddr},
 		{"http.metrics_unauthenticated", "NARAD_HTTP_METRICS_UNAUTHENTICATED", &c.HTTP.MetricsUnauthenticated},
 		{"http.pprof_addr", "NARAD_HTTP_PPROF_ADDR", &c.HTTP.PprofAddr},
+		{"http.legacy_clients", "NARAD_HTTP_LEGACY_CLIENTS", &c.HTTP.LegacyClients},
 		{"cluster.node_id", "NARAD_NODE_ID", &c.Cluster.NodeID},
 		{"cluster.addr", "NARAD_CLUSTER_ADDR", &c.Cluster.Addr},
 		{"cluster.advertise_addr", "NARAD_CLUSTER_ADVERTISE_ADDR", &c.Cluster.AdvertiseAddr},

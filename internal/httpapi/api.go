@@ -91,6 +91,8 @@ type API struct {
 	secured     bool           // security.enabled
 	everybody   *access.Caller // of each request while security is off
 
+	legacyClients []string // http.legacy_clients
+
 	maxWait     time.Duration
 	writeBudget time.Duration // of a metadata change, see changeContext
 	consumeCap  *identityCap
@@ -132,6 +134,8 @@ func New(o Options) *API {
 		consumeCap:  newIdentityCap(o.Config.MaxConsumeInFlightPerID, "consume"),
 		produceCap:  newIdentityCap(o.Config.MaxProduceInFlightPerID, "produce"),
 		bodies:      o.Memory,
+
+		legacyClients: o.Config.LegacyClients,
 	}
 	if !a.secured {
 		a.everybody = access.SecurityOff()

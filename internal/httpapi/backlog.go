@@ -75,7 +75,7 @@ func encodePage(page *router.Page) []byte {
 			b = append(b, ',')
 		}
 		m := &page.Messages[i]
-		b = fmt.Appendf(appendMessageFields(b, &m.Message), `,"payload_truncated":%t,"size":%d,"age_ms":%d,"delivery_count":%d,"lease_ends_in_ms":%d}`,
+		b = fmt.Appendf(appendMessageFields(b, &m.Message, currentForm), `,"payload_truncated":%t,"size":%d,"age_ms":%d,"delivery_count":%d,"lease_ends_in_ms":%d}`,
 			len(m.Payload) < m.Size, m.Size, m.AgeMS, m.Deliveries, m.LeaseMS)
 	}
 	b = append(b, ']')

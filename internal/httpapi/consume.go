@@ -162,7 +162,7 @@ func (a *API) replay(c *call, be *Backends, q consumeQuery) error {
 	}
 	buf := a.buffers.get(messageSizeHint(&m))
 	defer a.buffers.put(buf)
-	*buf = append(appendReplayed(*buf, &m), '\n')
+	*buf = append(appendReplayed(*buf, &m, a.formFor(c.req)), '\n')
 	_ = c.send(200, typeJSON, *buf)
 	return nil
 }
@@ -180,11 +180,11 @@ func (a *API) sendDeliveries(c *call, rt Router, got []model.Delivery, batch boo
 	kept := got
 	if batch {
 		n := 0
-		*buf, n = appendBatch(*buf, got)
+		*buf, n = appendBatch(*buf, got, a.formFor(c.req))
 		kept = got[:n]
 		rt.Release(c.req.Context(), c.topic, got[n:])
 	} else {
-		*buf = appendDelivery(*buf, &got[0])
+		*buf = appendDelivery(*buf, &got[0], a.formFor(c.req))
 	}
 	*buf = append(*buf, '\n')
 	if err := c.send(200, typeJSON, *buf); err != nil {
@@ -195,7 +195,7 @@ func (a *API) sendDeliveries(c *call, rt Router, got []model.Delivery, batch boo
 
 // appendBatch appends the batch shape with as many deliveries as fit the bound,
 // and says how many: at least the first.
-func appendBatch(dst []byte, got []model.Delivery) ([]byte, int) {
+func appendBatch(dst []byte, got []model.Delivery, form messageForm) ([]byte, int) {
 	dst = append(dst, `{"messages":[`...)
 	records := 0
 	for i := range got {
@@ -203,7 +203,7 @@ func appendBatch(dst []byte, got []model.Delivery) ([]byte, int) {
 		if i > 0 {
 			dst = append(dst, ',')
 		}
-		dst = appendDelivery(dst, &got[i])
+		dst = appendDelivery(dst, &got[i], form)
 		if records += len(dst) - from; records > batchAnswerMax && i > 0 {
 			return append(dst[:from], "]}"...), i
 		}

@@ -44,21 +44,21 @@ const statusWait = 2 * time.Second
 
 // memberView is a member as the listing shows it.
 type memberView struct {
-	ID              string           `json:"id"`
-	Addr            string           `json:"addr"`
-	Zone            string           `json:"zone,omitempty"`
-	Release         string           `json:"release,omitempty"`
-	Status          string           `json:"status"`
-	Unreachable     bool             `json:"unreachable,omitempty"`
-	Draining        bool             `json:"draining"`
-	OwnedPartitions int              `json:"owned_partitions"`
-	Copies          int              `json:"copies"` // of partitions that others lead
-	OutboundMoves   int              `json:"outbound_moves"`
-	Voter           bool             `json:"voter"`
-	Leader          bool             `json:"leader"`
-	HeartbeatAge    float64          `json:"heartbeat_age_seconds"`
-	NodeStatus      *peer.NodeStatus `json:"node_status,omitempty"`
-	StatusError     string           `json:"status_error,omitempty"`
+	ID              string          `json:"id"`
+	Addr            string          `json:"addr"`
+	Zone            string          `json:"zone,omitempty"`
+	Release         string          `json:"release,omitempty"`
+	Status          string          `json:"status"`
+	Unreachable     bool            `json:"unreachable,omitempty"`
+	Draining        bool            `json:"draining"`
+	OwnedPartitions int             `json:"owned_partitions"`
+	Copies          int             `json:"copies"` // of partitions that others lead
+	OutboundMoves   int             `json:"outbound_moves"`
+	Voter           bool            `json:"voter"`
+	Leader          bool            `json:"leader"`
+	HeartbeatAge    float64         `json:"heartbeat_age_seconds"`
+	NodeStatus      *nodeStatusView `json:"node_status,omitempty"`
+	StatusError     string          `json:"status_error,omitempty"`
 	// Blocked is what keeps it from leaving, while it is to.
 	Blocked []membership.Blocker `json:"decommission_blocked,omitempty"`
 }
@@ -112,7 +112,7 @@ func (a *API) listMembers(c *call, be *Backends) error {
 	}
 	slices.SortFunc(list, func(a, b memberView) int { return cmp.Compare(a.ID, b.ID) })
 	if detail {
-		askStatus(c.req.Context(), be.Nodes, list)
+		addDetail(c.req.Context(), be, list)
 	}
 	return a.sendJSON(c, 200, struct {
 		Members []memberView `json:"members"`
@@ -169,7 +169,7 @@ func askStatus(ctx context.Context, nodes Nodes, list []memberView) {
 			case err == nil && status.Node != list[i].ID: // it moved, and another one took its address
 				list[i].StatusError = "another member answers at its address"
 			case err == nil:
-				list[i].NodeStatus = &status
+				list[i].NodeStatus = &nodeStatusView{NodeStatus: status}
 			case errors.Is(err, peer.ErrUnsupported):
 				list[i].StatusError = "the member runs a release that reports no status"
 			case errors.Is(err, context.DeadlineExceeded):

@@ -223,6 +223,20 @@ func TestListMembersDetail(t *testing.T) {
 	}
 }
 
+func TestCPT5NodeStatusListsTheMovesToTheMember(t *testing.T) {
+	status := func(id string) func(context.Context) (peer.NodeStatus, error) {
+		return func(context.Context) (peer.NodeStatus, error) { return peer.NodeStatus{Node: id}, nil }
+	}
+	r, s := newRoster(), serve(t, nil)
+	be := (&fake{stats: []model.PartitionStats{{SizeBytes: 100, BehindBytes: map[string]int64{"n1": 30}}}}).backends()
+	be.Directory, be.Members, be.Duties = r, r, &duties{}
+	be.Nodes = &nodes{status: map[string]func(context.Context) (peer.NodeStatus, error){"h1:7942": status("n1"), "h2:7942": status("n2"), "h3:7942": status("n3")}}
+	s.api.Begin(be)
+	s.do(t, "GET", "/v1/cluster/members?detail=true", "").expect(t, 200, `"moves":[`+
+		`{"topic":"b","partition":0,"source":"n2","target":"n1","started_at":"2023-11-14T22:13:20Z","phase":"moving","attempts":1,"copied_bytes":70},`+
+		`{"topic":"b","partition":1,"source":"n3","target":"n1","started_at":"2023-11-14T22:13:20Z","phase":"blocked","attempts":1,"copied_bytes":0,"blocked":"source_dead"}]`)
+}
+
 // The transport's words for it say nothing to an operator.
 func TestListMembersDetailOfOneThatTakesNoRequests(t *testing.T) {
 	busy := func(context.Context) (peer.NodeStatus, error) {

@@ -11,8 +11,8 @@ import (
 
 // appendDelivery appends the message object of a queue delivery: its fields in the order of
 // openapi.yaml.
-func appendDelivery(dst []byte, d *model.Delivery) []byte {
-	dst = appendMessageFields(dst, &d.Message)
+func appendDelivery(dst []byte, d *model.Delivery, form messageForm) []byte {
+	dst = appendMessageFields(dst, &d.Message, form)
 	dst = append(dst, `,"receipt_handle":"`...)
 	dst = d.Handle.AppendTo(dst)
 	dst = append(dst, `","delivery_count":`...)
@@ -22,11 +22,11 @@ func appendDelivery(dst []byte, d *model.Delivery) []byte {
 
 // appendReplayed appends the message object of a replay read, which has neither
 // handle nor count.
-func appendReplayed(dst []byte, m *model.Message) []byte {
-	return append(appendMessageFields(dst, m), '}')
+func appendReplayed(dst []byte, m *model.Message, form messageForm) []byte {
+	return append(appendMessageFields(dst, m, form), '}')
 }
 
-func appendMessageFields(dst []byte, m *model.Message) []byte {
+func appendMessageFields(dst []byte, m *model.Message, form messageForm) []byte {
 	dst = append(dst, `{"topic":`...)
 	dst = rawjson.AppendString(dst, m.Topic)
 	dst = append(dst, `,"partition":`...)
@@ -49,7 +49,7 @@ func appendMessageFields(dst []byte, m *model.Message) []byte {
 		dst = append(dst, `,"payload_encoding":"base64"`...)
 	case rawjson.Portable(m.Payload): // other JSON goes as text: it would make the whole response unreadable
 		dst = append(dst, m.Payload...)
-		if firstByte(m.Payload) == '"' {
+		if form == currentForm && firstByte(m.Payload) == '"' {
 			dst = append(dst, `,"payload_encoding":"json"`...) // else it would look like text
 		}
 	default:

@@ -39,12 +39,12 @@ func TestAppendDelivery(t *testing.T) {
 				Message: model.Message{Topic: "t", Partition: 2, Offset: 17, Key: []byte(tc.key), Payload: []byte(tc.payload), CommittedAt: 1_700_000_000_999},
 				Handle:  model.Handle{Partition: 2, Offset: 17, Nonce: 42}, Count: 3,
 			}
-			got := string(appendDelivery(nil, &d))
+			got := string(appendDelivery(nil, &d, currentForm))
 			prefix, suffix := `{"topic":"t","partition":2,"offset":17,`, `,"timestamp":1700000000,"receipt_handle":"2:17:42","delivery_count":3}`
 			if !strings.HasPrefix(got, prefix+tc.want) || !strings.HasSuffix(got, suffix) || !json.Valid([]byte(got)) {
 				t.Fatalf("got  %.300s\nwant %s%s%s", got, prefix, tc.want, suffix)
 			}
-			replayed := string(appendReplayed(nil, &d.Message))
+			replayed := string(appendReplayed(nil, &d.Message, currentForm))
 			if replayed != strings.TrimSuffix(got, `,"receipt_handle":"2:17:42","delivery_count":3}`)+"}" {
 				t.Fatalf("replayed %s", replayed)
 			}
@@ -64,7 +64,7 @@ func FuzzMessage(f *testing.F) {
 			return
 		}
 		d := model.Delivery{Message: model.Message{Topic: "t", Key: key, Payload: payload}}
-		out := appendDelivery(nil, &d)
+		out := appendDelivery(nil, &d, currentForm)
 		var m struct {
 			Key             *string         `json:"key"`
 			KeyEncoding     string          `json:"key_encoding"`
@@ -118,12 +118,12 @@ func decoded(t *testing.T, s, enc string) []byte {
 func TestCB4_AnswerBound(t *testing.T) {
 	one := model.Delivery{Message: model.Message{Topic: "t", Payload: bytes.Repeat([]byte("<"), 512<<10)}} // 3 MiB encoded
 	got := []model.Delivery{one, one, one}
-	out, n := appendBatch(nil, got)
+	out, n := appendBatch(nil, got, currentForm)
 	if n != 2 || !json.Valid(out) {
 		t.Fatalf("%d of 3 kept, %d bytes", n, len(out))
 	}
 	huge := model.Delivery{Message: model.Message{Topic: "t", Payload: bytes.Repeat([]byte("<"), 3<<19)}} // 9 MiB
-	if out, n := appendBatch(nil, []model.Delivery{huge, huge}); n != 1 || len(out) < batchAnswerMax || !json.Valid(out) {
+	if out, n := appendBatch(nil, []model.Delivery{huge, huge}, currentForm); n != 1 || len(out) < batchAnswerMax || !json.Valid(out) {
 		t.Fatalf("%d kept, %d bytes: the first record goes whatever its size", n, len(out))
 	}
 	small := model.Delivery{Message: model.Message{Topic: "t", Payload: bytes.Repeat([]byte("x"), 80_000)}}
@@ -131,7 +131,7 @@ func TestCB4_AnswerBound(t *testing.T) {
 	for range 100 {
 		got = append(got, small)
 	}
-	if out, n := appendBatch(nil, got); n != 100 || !json.Valid(out) {
+	if out, n := appendBatch(nil, got, currentForm); n != 100 || !json.Valid(out) {
 		t.Fatalf("%d of 100 kept", n)
 	}
 }
@@ -148,7 +148,7 @@ func BenchmarkAppendDelivery(b *testing.B) {
 			b.SetBytes(int64(len(payload)))
 			b.ReportAllocs()
 			for b.Loop() {
-				buf = appendDelivery(buf[:0], &d)
+				buf = appendDelivery(buf[:0], &d, currentForm)
 			}
 		})
 	}

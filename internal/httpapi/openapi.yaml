@@ -2245,7 +2245,7 @@ components:
           description: of partitions that others lead
     NodeStatus:
       type: object
-      description: with detail, what the member says of itself
+      description: with detail, what the member says of itself; its field moves is deprecated in favour of listMoves
     Forgotten:
       type: object
       required: [id, voter]

@@ -54,7 +54,7 @@ func (a *API) replayBatch(c *call, be *Backends) error {
 		if i > 0 {
 			*buf = append(*buf, ',')
 		}
-		*buf = appendReplayed(*buf, &messages[i].Message)
+		*buf = appendReplayed(*buf, &messages[i].Message, currentForm)
 	}
 	*buf = append(*buf, "]}\n"...)
 	_ = c.send(200, typeJSON, *buf)

@@ -88,19 +88,7 @@ func order(id, partition int) format1.Message {
 	return m
 }
 
-// fill writes the contents of a fixture and kills the nodes.
-func fill(nodes []*node) format1.Contents {
-	n := nodes[0]
-	for _, each := range nodes {
-		eventually("all members are up", func() bool {
-			ready, _ := each.try("admin", "GET", "/readyz", "")
-			if ready != http.StatusOK {
-				return false
-			}
-			_, b := each.try("admin", "GET", "/v1/cluster/members", "")
-			return strings.Count(string(b), `"alive"`) == len(nodes)
-		})
-	}
+func (n *node) createUsersAndTopics() {
 	n.call("POST", "/v1/users", `{"username":"shop","password":"password-of-shop","grants":[{"action":"create","patterns":["orders*"]},{"action":"produce","patterns":["orders","blobs"]},{"action":"consume","patterns":["orders*"]}]}`)
 	n.call("POST", "/v1/users", `{"username":"ops","password":"an-earlier-password","grants":[{"action":"admin"}]}`)
 	n.call("PUT", "/v1/users/ops/password", `{"new_password":"password-of-ops"}`)
@@ -114,6 +102,22 @@ func fill(nodes []*node) format1.Contents {
 	n.produce("deleted", order(0, 0))
 	n.call("DELETE", "/v1/topics/deleted", "")
 	n.call("PATCH", "/v1/topics/blobs", `{"partitions":4}`)
+}
+
+// fill writes the contents of a fixture and kills the nodes.
+func fill(nodes []*node) format1.Contents {
+	n := nodes[0]
+	for _, each := range nodes {
+		eventually("all members are up", func() bool {
+			ready, _ := each.try("admin", "GET", "/readyz", "")
+			if ready != http.StatusOK {
+				return false
+			}
+			_, b := each.try("admin", "GET", "/v1/cluster/members", "")
+			return strings.Count(string(b), `"alive"`) == len(nodes)
+		})
+	}
+	n.createUsersAndTopics()
 
 	// The children start at offset 2 of each parent partition.
 	produceOrders := func(from, to int) {

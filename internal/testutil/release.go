@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"runtime"
 	"strings"
-	"sync"
 	"testing"
 )
 
@@ -17,9 +16,6 @@ const (
 	ReleaseFormat1 = "15b7100"
 	ReleaseFormat2 = "bb7354d"
 )
-
-// releaseMu keeps the parallel tests of one process from building the same release twice.
-var releaseMu sync.Mutex
 
 // ReleaseSource is ExportRelease for a test.
 func ReleaseSource(t testing.TB, commit string) string {
@@ -89,10 +85,8 @@ func BuildRelease(commit string) (string, error) {
 }
 
 // cached returns path, and has create make it first if it is missing. create works under a
-// temporary name that is then renamed, so a concurrent process sees all of the result or none.
+// temporary name that is then renamed, so a concurrent caller sees all of the result or none.
 func cached(path string, create func(tmp string) error) (string, error) {
-	releaseMu.Lock()
-	defer releaseMu.Unlock()
 	if _, err := os.Stat(path); err == nil {
 		return path, nil
 	}
@@ -109,7 +103,7 @@ func cached(path string, create func(tmp string) error) (string, error) {
 		return "", err
 	}
 	if err := os.Rename(tmp, path); err != nil {
-		if _, statErr := os.Stat(path); statErr != nil { // otherwise another process was first
+		if _, statErr := os.Stat(path); statErr != nil { // otherwise another caller was first
 			return "", err
 		}
 	}

@@ -10,7 +10,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"runtime/debug"
 	"strconv"
 	"strings"
 	"syscall"
@@ -25,9 +24,6 @@ const (
 	exitStuck   = 2 // what is waited for needs a person
 	exitUsage   = 64
 )
-
-// release is set at link time for release builds: -ldflags "-X main.release=v1.2.3".
-var release = ""
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -82,13 +78,13 @@ func newRoot(io stdio) *cobra.Command {
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          cobra.NoArgs,
-		RunE:          func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
 	root.SetIn(io.in)
 	root.SetOut(io.out)
 	root.SetErr(io.err)
 	root.SetFlagErrorFunc(flagError)
 	rem := newRemote(io, root)
+	addVersionFlag(root, rem)
 	// For the client verbs only: a node keeps its log for as long as it takes to stop.
 	root.PersistentPreRun = func(cmd *cobra.Command, _ []string) {
 		rem.out, rem.err = stoppable(cmd.Context(), io.out), stoppable(cmd.Context(), io.err)
@@ -147,37 +143,4 @@ func group(use, short string, subs ...*cobra.Command) *cobra.Command {
 	}
 	c.AddCommand(subs...)
 	return c
-}
-
-func versionCommand(r *remote) *cobra.Command {
-	return &cobra.Command{
-		Use: "version", Short: "Print the version", Args: cobra.NoArgs,
-		RunE: func(*cobra.Command, []string) error {
-			build := map[string]string{"version": version(), "commit": commit()}
-			if release != "" {
-				return r.say(build, "narad %s", release)
-			}
-			return r.say(build, "narad dev (%s)", commit())
-		},
-	}
-}
-
-// version names the build: the release, or dev.
-func version() string {
-	if release != "" {
-		return release
-	}
-	return "dev"
-}
-
-// commit is the source revision the toolchain stamped into the build.
-func commit() string {
-	if bi, ok := debug.ReadBuildInfo(); ok {
-		for _, s := range bi.Settings {
-			if s.Key == "vcs.revision" {
-				return s.Value[:min(12, len(s.Value))]
-			}
-		}
-	}
-	return "unknown"
 }

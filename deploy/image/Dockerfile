@@ -5,6 +5,8 @@ WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
+# The files that .dockerignore leaves out must not mark the build as modified.
+RUN [ ! -d .git ] || git ls-files -z --deleted -- ':!client' ':!cmd' ':!internal' | git update-index -z --skip-worktree --stdin
 ARG TARGETARCH
 ARG RELEASE
 RUN GOFLAGS=-trimpath GOARCH=$TARGETARCH deploy/image/rootfs.sh /rootfs "$RELEASE"

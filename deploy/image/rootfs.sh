@@ -6,7 +6,7 @@ umask 022
 root=$1
 
 mkdir -p "$root/usr/local/bin" "$root/etc/narad"
-CGO_ENABLED=0 GOOS=linux go build -ldflags "-s -w -X main.release=${2:-}" -o "$root/usr/local/bin/narad" ./cmd/narad
+CGO_ENABLED=0 GOOS=linux go build -buildvcs=true -ldflags "-s -w -X main.release=${2:-}" -o "$root/usr/local/bin/narad" ./cmd/narad
 
 echo 'narad:x:10001:10001::/nonexistent:/sbin/nologin' >"$root/etc/passwd"
 echo 'narad:x:10001:' >"$root/etc/group"

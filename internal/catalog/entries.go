@@ -36,6 +36,7 @@ type entryInfo struct {
 	name    string
 	command reflect.Type
 	decode  func(payload []byte) (Command, error)
+	format  model.DataFormat // that the entry type starts; zero unless its command is RaiseFormat
 }
 
 func entry[C Command](name string) entryInfo {
@@ -48,7 +49,8 @@ func entry[C Command](name string) entryInfo {
 	}}
 }
 
-// registry lists the types this build applies by their numbers. Read-only.
+// registry lists the types this build applies by their numbers. Read-only. Each data format
+// above 2 has one row, made by formatEntry.
 var registry = [...]entryInfo{
 	// Every release applies these.
 	1:  entry[CreateTopic]("create topic"),
@@ -109,7 +111,8 @@ const NewestType = EntryType(len(registry) - 1)
 // TypeOf is the type a command is logged as; 0 of none.
 func TypeOf(c Command) EntryType {
 	is := reflect.TypeOf(c)
-	return EntryType(max(slices.IndexFunc(registry[:], func(e entryInfo) bool { return e.command == is }), 0))
+	raise, _ := c.(RaiseFormat)
+	return EntryType(max(slices.IndexFunc(registry[:], func(e entryInfo) bool { return e.command == is && e.format == raise.Format }), 0))
 }
 
 func (t EntryType) String() string {

@@ -60,7 +60,7 @@ func (s *Store) Applies(c catalog.Command) error {
 		// ones to stand in: a joiner that never reports would stop every takeover.
 		return nil
 	}
-	held := &model.HeldBackError{EntryType: int(t), Name: t.String(), Remotes: t > newest31 && t <= newest32}
+	held := &model.HeldBackError{EntryType: int(t), Name: t.String(), Remotes: t > newest31 && t <= newest32, Format: formatOf(c)}
 	for _, h := range holders(s.Servers(), s.Members(), s.self.NodeID, s.gate.newest) {
 		if h.newest >= t {
 			continue

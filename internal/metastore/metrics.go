@@ -14,6 +14,7 @@ type collector struct {
 	store  *Store
 	state  *prometheus.Desc
 	expiry *prometheus.Desc // of Raft's certificates, with TLS only
+	format *prometheus.Desc
 	others []prometheus.Collector
 }
 
@@ -22,6 +23,7 @@ func newCollector(s *Store) *collector {
 		store:  s,
 		state:  prometheus.NewDesc("narad_raft_state", "1 for the state Raft is in, 0 for the others.", []string{"state"}, nil),
 		expiry: prometheus.NewDesc("narad_raft_tls_cert_not_after_seconds", "Unix time at which the leaf and the earliest CA expire.", []string{"kind"}, nil),
+		format: prometheus.NewDesc("narad_member_data_format", "Newest data format that a member is known to read, up to the newest of this release.", []string{"member"}, nil),
 		others: []prometheus.Collector{s.machine},
 	}
 	add := func(name, help string, read func() float64) {
@@ -54,6 +56,7 @@ func flag(b bool) float64 {
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	ch <- c.state
 	ch <- c.expiry
+	ch <- c.format
 	for _, o := range c.others {
 		o.Describe(ch)
 	}
@@ -68,6 +71,12 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	if leaf, ca, ok := c.store.transport.CertificateExpiry(); ok {
 		ch <- prometheus.MustNewConstMetric(c.expiry, prometheus.GaugeValue, float64(leaf.Unix()), "leaf")
 		ch <- prometheus.MustNewConstMetric(c.expiry, prometheus.GaugeValue, float64(ca.Unix()), "ca")
+	}
+	for id, format := range c.store.memberFormats() {
+		// An id comes from another node, and a label that is not UTF-8 must not fail the scrape.
+		if m, err := prometheus.NewConstMetric(c.format, prometheus.GaugeValue, float64(format), id); err == nil {
+			ch <- m
+		}
 	}
 	for _, o := range c.others {
 		o.Collect(ch)

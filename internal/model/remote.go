@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"strconv"
+	"strings"
 )
 
 // Sentinels of remotes; see errors.go for the rules.
@@ -121,13 +123,18 @@ func TargetID(topic Incarnation, restore ID) string {
 // ErrHeldBack.
 type HeldBackError struct {
 	EntryType int
-	Name      string   // of the entry type
-	Remotes   bool     // it is one of remotes, which have nothing older to fall back to
-	Members   []string // ids that hold it back, ascending; the reason names the first
+	Name      string     // of the entry type
+	Remotes   bool       // it is one of remotes, which have nothing older to fall back to
+	Format    DataFormat // that the entry type starts; zero for any other type
+	Members   []string   // ids that hold it back, ascending; the reason names the first
 	Reason    string
 }
 
 func (e *HeldBackError) Error() string {
+	if e.Format != 0 {
+		return fmt.Sprintf("this request needs data format %d, which not every cluster member reads; upgrade or remove %s: %s",
+			e.Format, quoteAll(e.Members), e.Reason)
+	}
 	if e.Remotes {
 		return "not every cluster member runs a release that applies the remote Raft entry types; " +
 			"upgrade or remove the member named here: " + e.Reason
@@ -137,3 +144,11 @@ func (e *HeldBackError) Error() string {
 
 // Is makes the error match ErrHeldBack.
 func (e *HeldBackError) Is(target error) bool { return target == ErrHeldBack }
+
+func quoteAll(ids []string) string {
+	quoted := make([]string, len(ids))
+	for i, id := range ids {
+		quoted[i] = strconv.Quote(id)
+	}
+	return strings.Join(quoted, ", ")
+}

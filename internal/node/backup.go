@@ -107,5 +107,9 @@ func Restore(ctx context.Context, archive io.Reader, t backup.Target) (s backup.
 		return s, r, fmt.Errorf("data directory %s: %w", t.Dir, err)
 	}
 	s, r, err = backup.Restore(ctx, archive, t)
+	if err == nil {
+		mark := formatMark{fs: t.FS, dir: t.Dir, node: t.Node, log: t.Logger}
+		err = mark.raise(s.EntryTypes.Format())
+	}
 	return s, r, errors.Join(err, unlock())
 }

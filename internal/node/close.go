@@ -59,6 +59,9 @@ func (n *Node) Close() error {
 	closePart(&c, "stop seeding", n.seeder)
 	closePart(&c, "close access", n.auth)
 	closePart(&c, "stop asking other nodes", n.rpcClient)
+	if n.stopFollowing != nil {
+		n.stopFollowing()
+	}
 	closePart(&c, "close metastore", n.store) // last: everything above reads it
 	if !n.dir.Instance.IsZero() {             // it has said that it starts
 		n.log.Info("narad serve stopped")

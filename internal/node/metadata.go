@@ -38,7 +38,7 @@ func (n *Node) openMetastore(ctx context.Context) error {
 	o.APIAddr, o.Build, o.Clock, o.Registry = n.self.APIAddr, n.build.Version, n.clk, n.reg
 	o.Logger = keepLast(n.log, slog.LevelError, &n.lastLogs.metastore)
 	o.Reader = leaderReader{n}
-	o.Directory = metastore.Directory{Instance: n.dir.Instance, Cluster: n.dir.Cluster, Learn: n.saveCluster}
+	o.Directory = metastore.Directory{Instance: n.dir.Instance, Cluster: n.dir.Cluster, Learn: n.learnCluster}
 	if n.store, err = metastore.Open(ctx, o); err != nil {
 		return err
 	}

@@ -88,6 +88,9 @@ type Node struct {
 	backups    *backup.Service
 	poller     *telemetry.Poller // reads what a sick volume may hang on
 
+	raising       chan struct{} // held by the one request that raises the data format
+	stopFollowing func()        // ends followFormat and waits for it; nil if nothing runs
+
 	heir atomic.Uint64 // whose turn it is, see handOn
 
 	recovered    atomic.Bool // this node serves the partitions it owns
@@ -105,10 +108,12 @@ func Start(ctx context.Context, cfg config.Config, secrets Secrets, build Build,
 	n.began = n.clk.Now()
 	for _, step := range []func(context.Context) error{
 		n.takeDataDir,    // before anything reads or writes data: whose it is
+		n.openFormatMark, // before other nodes can send data
 		n.listen,         // health answers from here on, so that liveness never waits for a recovery
 		n.openClient,     // before the metastore: an empty node asks its peers whether there is a cluster
 		n.introduce,      // before the metastore: a second process of a running node must not take part
 		n.openMetastore,  // everything below asks it who owns what
+		n.followFormat,   // before anything writes messages
 		n.askSecurity,    // before anything is served
 		n.openMembership, // as early as it can: others may be waiting for this node's answer
 		n.openAccess,     // users are in the metastore; a first one is made in the background

@@ -19,7 +19,20 @@ import (
 // before there is any: noderpc.Replica.
 type rpcReplica struct {
 	store atomic.Pointer[metastore.Store]
+	mark  *formatMark
 }
+
+// Format implements noderpc.Replica. Every cluster accepts a node that does not know its own yet,
+// so such a node must not pass its format on.
+func (r *rpcReplica) Format() model.DataFormat {
+	if f := r.mark.get(); f > model.DataFormat2 && !r.Cluster().IsZero() {
+		return f
+	}
+	return model.DataFormat2
+}
+
+// MarkFormat implements noderpc.Replica.
+func (r *rpcReplica) MarkFormat(f model.DataFormat) error { return r.mark.raise(f) }
 
 // Index implements noderpc.Replica.
 func (r *rpcReplica) Index() uint64 {
@@ -117,6 +130,7 @@ func (n *Node) servePeers() {
 	s.ServeBackups(backupSource{n.broker, n})
 	s.ServeHeir(n.ingress)
 	s.ServeReplicaChanges(n.store.Propose)
+	s.ServeFormat(n.store.Propose)
 	s.ServeQueue(queue)
 	s.ServeTokens(queue)
 	s.ServeStats(queue, n.broker)

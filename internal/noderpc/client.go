@@ -124,10 +124,14 @@ func (c *Client) Call(ctx context.Context, addr string, op Op, body []byte) (Res
 		err = fmt.Errorf("%s to %s: %w", op, addr, err)
 	}
 	c.metrics.observe(op, res, err, c.clk.Now().Sub(start))
-	if err == nil && !op.alone() {
-		res.Ahead = !c.replica.Reach(ctx, res.index)
+	if err != nil || op.alone() {
+		return res, err
 	}
-	return res, err
+	if res.index, err = acceptStamp(c.replica, res.index); err != nil {
+		return Response{}, fmt.Errorf("%s to %s: %w", op, addr, err)
+	}
+	res.Ahead = !c.replica.Reach(ctx, res.index)
+	return res, nil
 }
 
 func (c *Client) call(ctx context.Context, addr string, op Op, body []byte) (Response, error) {

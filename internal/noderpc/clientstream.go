@@ -99,7 +99,7 @@ func (st *clientStream) send(ctx context.Context, id uint64, op Op, body []byte)
 	client := st.link.peer.client
 	head := frameHead{kind: frameRequest, id: id, size: 1 + len(body), indexed: st.indexed}
 	if st.indexed {
-		head.index = client.replica.Index()
+		head.index = stamp(client.replica)
 	}
 	if len(body) > joinMax {
 		return st.writer.write(ctx, append(appendHead(make([]byte, 0, headerSize+indexSize+1), head), byte(op)), body)

@@ -59,10 +59,11 @@ const (
 	OpCountBacklog        Op = 59
 	OpUnreachable         Op = 60
 	OpPending             Op = 61
+	OpRaiseFormat         Op = 62
 )
 
 // opCount is one past the highest operation.
-const opCount = 62
+const opCount = 63
 
 // opNames are the metric labels, by operation.
 var opNames = [opCount]string{
@@ -81,7 +82,7 @@ var opNames = [opCount]string{
 	OpPeek: "peek", OpOffsetAt: "offset_at", OpPurgeQueue: "purge_queue", OpSeek: "seek",
 	OpRelease: "release", OpCopy: "copy", OpChangeReplicas: "change_replicas",
 	OpRebalance: "rebalance", OpDecommission: "decommission", OpFind: "find", OpTakeOn: "take_on",
-	OpChangePartition: "change_partition", OpUnreachable: "unreachable", OpPending: "pending",
+	OpChangePartition: "change_partition", OpUnreachable: "unreachable", OpPending: "pending", OpRaiseFormat: "raise_format",
 	OpReadBacklog: "read_backlog", OpReadExtent: "read_extent", OpReadFrames: "read_frames", OpReadCopy: "read_copy",
 }
 

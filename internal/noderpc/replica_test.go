@@ -11,6 +11,7 @@ import (
 
 // copyAt is a replica that tests move by hand.
 type copyAt struct {
+	noReplica
 	mu    sync.Mutex
 	index uint64
 	moved chan struct{}
@@ -119,7 +120,7 @@ func TestAloneOperationsDoNotWait(t *testing.T) {
 }
 
 // stuck is a replica that does not come further.
-type stuck struct{}
+type stuck struct{ noReplica }
 
 func (stuck) Index() uint64                              { return 1 }
 func (stuck) Reach(_ context.Context, index uint64) bool { return index <= 1 }

@@ -253,6 +253,11 @@ func (st *serverStream) run(ctx context.Context, r *route, index uint64, op Op, 
 		gate = r.gate(body)
 	}
 	var err error
+	if !op.alone() {
+		if index, err = acceptStamp(st.replica, index); err != nil {
+			return refusal(http.StatusServiceUnavailable, "not applied: "+err.Error())
+		}
+	}
 	if !op.alone() && st.replica.Index() < index {
 		err = st.gates.wait(len(body), func() (err error) {
 			if !st.replica.Reach(ctx, index) {
@@ -308,7 +313,7 @@ func (st *serverStream) answerHead(id uint64) frameHead {
 	if !st.indexed {
 		return frameHead{id: id}
 	}
-	return frameHead{id: id, indexed: true, index: st.replica.Index()}
+	return frameHead{id: id, indexed: true, index: stamp(st.replica)}
 }
 
 func (st *serverStream) send(id uint64, res *Response) error {

@@ -74,7 +74,8 @@ func knows(level model.ReleaseLevel, f feature) bool {
 
 // shape is one way to send a request: the bytes of its body that make it, and the feature
 // a peer needs to read them. Fields are only ever appended to a request, so that an older
-// shape is the start of the newer one (NET-3).
+// shape is the start of the newer one (NET-3). A request offers no shape that cuts off something
+// a user sent: it fails instead (FMT-26).
 type shape struct {
 	needs feature // 0 = every release reads it
 	end   int

@@ -105,6 +105,7 @@ func requestDecoders(level model.ReleaseLevel) []func(b []byte) (v any, again []
 			k, err := decodeAssignment(noderpc.NewDecoder(b))
 			return k, nil, err
 		},
+		reencodeFormat,
 		func(b []byte) (any, []byte, error) {
 			r, err := decodePurge(noderpc.NewDecoder(b))
 			return r, nil, err

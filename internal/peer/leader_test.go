@@ -496,6 +496,8 @@ type replicaAt uint64
 
 func (r replicaAt) Index() uint64                              { return uint64(r) }
 func (r replicaAt) Reach(_ context.Context, index uint64) bool { return uint64(r) >= index }
+func (replicaAt) Format() model.DataFormat                     { return model.DataFormat2 }
+func (replicaAt) MarkFormat(model.DataFormat) error            { return nil }
 
 // A node that cannot show what its requester's does says so, and denies nothing: what it does
 // not find may well exist.

@@ -97,9 +97,13 @@ func verify(t *testing.T, d deployment, want manifest) {
 	sameJSON(t, "schemas", got.Schemas, want.Schemas)
 	sameJSON(t, "users", got.Users, want.Users)
 	verifyDeliveries(t, root, want.Topics, verifyMessages(t, got.Messages, want.Messages, unplaced))
+	orders := want.Topics[slices.IndexFunc(want.Topics, func(topic client.Topic) bool { return topic.Name == "orders" })]
+	keyed := slices.DeleteFunc(want.Messages, func(m message) bool { return m.IdempotencyKey == "" })
+	fresh, retries := retryElsewhere(t, root, orders, keyed)
 	d.stop(t)
 	for _, n := range d {
-		verifyIdempotencyKeys(t, n.Dir, want)
+		verifyIdempotencyKeys(t, n.Dir, orders, keyed)
+		verifyIdempotencyKeys(t, n.Dir, fresh, retries)
 	}
 }
 
@@ -185,26 +189,40 @@ func verifyDeliveries(t *testing.T, root *client.Client, topics []client.Topic, 
 	})
 }
 
+// retryElsewhere produces messages with idempotency keys again, to a new topic like their own. The
+// keys of a fixture have expired, so a retry cannot meet them. This shows what it would look for:
+// it must go to the same partition, and verifyIdempotencyKeys must find it in the same way.
+func retryElsewhere(t *testing.T, root *client.Client, like client.Topic, keyed []message) (fresh client.Topic, retries []message) {
+	fresh, err := root.EnsureTopic(t.Context(), client.CreateTopic{Name: "retries", Partitions: like.Partitions, Replicas: like.Replicas})
+	check(t, err)
+	awaitInSync(t, root)
+	for _, m := range keyed {
+		now := time.Now().Unix()
+		place, err := root.ProduceCommitted(t.Context(), fresh.Name, client.Message{Key: m.Key, Payload: m.Payload, IdempotencyKey: m.IdempotencyKey})
+		check(t, err)
+		if place.Partition != m.Partition {
+			t.Errorf("a retry of %s goes to partition %d, but its key is in partition %d", m.IdempotencyKey, place.Partition, m.Partition)
+		}
+		m.Topic, m.Place, m.Time = fresh.Name, place, now
+		retries = append(retries, m)
+	}
+	return fresh, retries
+}
+
 // verifyIdempotencyKeys looks each key up in a stopped node's partitions. Keys expire 10 minutes
 // after their commit, so the partitions are opened with a clock that stands at that commit.
-func verifyIdempotencyKeys(t *testing.T, dataDir string, want manifest) {
-	keys := 0
-	for _, m := range want.Messages {
-		if m.IdempotencyKey == "" {
-			continue
-		}
-		keys++
-		topic := want.Topics[slices.IndexFunc(want.Topics, func(topic client.Topic) bool { return topic.Name == m.Topic })]
+func verifyIdempotencyKeys(t *testing.T, dataDir string, topic client.Topic, keyed []message) {
+	if len(keyed) == 0 {
+		t.Fatal("the fixture has no idempotency keys")
+	}
+	for _, m := range keyed {
 		got := findKeys(t, dataDir, model.Incarnation(topic.ID), m,
 			model.KeySource(m.IdempotencyKey, m.Key, m.Payload),
 			model.KeySource(m.IdempotencyKey, m.Key, []byte("another payload")),
 			model.KeySource("an unused key", m.Key, m.Payload))
 		if want := []int64{m.Offset, model.OtherStored, model.NotStored}; !slices.Equal(got, want) {
-			t.Errorf("idempotency key %s in %s: a retry, a reuse and a new key found %v, want %v", m.IdempotencyKey, filepath.Base(dataDir), got, want)
+			t.Fatalf("idempotency key %s of %s on %s: a retry, a reuse and a new key found %v, want %v", m.IdempotencyKey, m.Topic, filepath.Base(dataDir), got, want)
 		}
-	}
-	if keys == 0 {
-		t.Error("the fixture has no idempotency keys")
 	}
 }
 

@@ -252,6 +252,9 @@ func (l *lost) dead() {
 		}
 		return false
 	}, "the victim to be marked dead")
+	p.eventually(func() bool {
+		return strings.Contains(p.ask(l.s, "GET /v1/cluster/members", "").body, `"unreachable":true`)
+	}, "the victim to be listed as unreachable")
 	down := func(line string) func(p *probe) {
 		return func(p *probe) {
 			p.ask(l.s, line, "").is(503, textOwnerDown).has("Retry-After", "1").within(time.Second)

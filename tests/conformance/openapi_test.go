@@ -386,7 +386,7 @@ var notHere = []unshown{
 var notAlone = []unshown{
 	{` 502$`, "needs another node"},
 	{`/forget (200|409)$|^Forgotten\.`, "needs several nodes"},
-	{`^Member\.status_error$`, "needs a node that does not answer"},
+	{`^Member\.(status_error|unreachable)$`, "needs a node that does not answer"},
 	{`^Topic\.(replicas|min_in_sync)$|^PartitionStats\.(replicas|in_sync|epoch)$`, "needs several nodes to hold copies"},
 	{`^Member\.zone$`, "needs nodes that were given one"},
 	{`^(TopicDetails|ListedTopic)\.partial$|\.missing_partitions$|^PartitionStats\.owner_liveness$`, "needs a node that does not answer"},

@@ -26,6 +26,7 @@ var floors = map[string]floor{
 	"internal/loadgen":    {level: 7, also: []string{"client"}},
 
 	"internal/preflight": {level: 6},
+	"internal/migrate":   {level: 6},
 	"internal/httpapi":   {level: 6},
 
 	"internal/router":     {level: 5},

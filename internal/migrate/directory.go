@@ -46,6 +46,8 @@ func (d *directory) open() (err error) {
 	return err
 }
 
+// openMetadata takes the format from fsm.db. An identity file says little: format 2 creates it even
+// in a format-1 directory that it then fails to open.
 func (d *directory) openMetadata() (err error) {
 	has := func(name string) bool { return exists(path.Join(d.path, name)) }
 	fsm := path.Join(d.path, "metastore/fsm.db")
@@ -54,8 +56,6 @@ func (d *directory) openMetadata() (err error) {
 		if d.meta, err = readMetadata(fsm); err == nil && d.meta.index == 0 && has("identity") {
 			err = errLaterFormat
 		}
-	case has("identity"):
-		err = errLaterFormat
 	case has("metastore") || has("topics") || has(walDir):
 		return fmt.Errorf("%s is missing, and it holds the topics and users: move it back if it was moved away, and start no node on this directory until then", fsm)
 	default:

@@ -21,7 +21,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
@@ -164,7 +163,10 @@ func (m *migration) readSegment(ctx context.Context, s segment) ([]byte, error) 
 		return nil, err
 	}
 	defer f.Close()
-	m.file = slices.Grow(m.file[:0], int(s.size))[:s.size]
+	if int64(cap(m.file)) < s.size {
+		m.file = make([]byte, s.size+s.size/8) // full segments differ a little in size
+	}
+	m.file = m.file[:s.size]
 	if n, err := f.ReadAt(m.file, 0); n < len(m.file) {
 		return nil, fmt.Errorf("read %s: %w", s.path, err)
 	}

@@ -1,6 +1,8 @@
 package migrate
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"path"
 
@@ -55,7 +57,7 @@ func (m *migration) checkPartition(ctx context.Context, p *partition) (err error
 		return err
 	}
 	acks, err := m.readAcks(p)
-	if err != nil {
+	if err = cmp.Or(err, m.checkNotTruncated(p)); err != nil {
 		return err
 	}
 	end, tail, err := m.readLog(ctx, "checking", p, func(_ int64, r *commitlog.Record) error {
@@ -84,6 +86,21 @@ func (m *migration) checkPartition(ctx context.Context, p *partition) (err error
 	}
 	x.Files = []peer.CopyFile{{Name: position.FileName, Data: position.Encode(acks, p.topic.ID)}}
 	return m.readCursors(p)
+}
+
+// checkNotTruncated finds a log that commit bb7354d has opened, which is possible while fsm.db is
+// moved away. That release truncates the newest segment, and may then write its own format to it.
+func (m *migration) checkNotTruncated(p *partition) error {
+	if len(p.segments) == 0 {
+		return nil
+	}
+	newest := p.segments[len(p.segments)-1]
+	b, err := readSmall(newest.path)
+	emptied := newest.size == 0 && newest.base == 0 && exists(path.Join(p.home.path, "identity"))
+	if emptied || bytes.HasPrefix(b, []byte("NSG")) {
+		m.damage(0, "%s: a later release has truncated it, and an unknown number of messages is missing", newest.path)
+	}
+	return err
 }
 
 // readCursors adds the cursor files of the topic's children, which format 2 reads unchanged.

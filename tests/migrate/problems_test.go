@@ -136,6 +136,11 @@ func TestMIG5UnusableDirectoriesAreExplained(t *testing.T) {
 	fails(t.TempDir(), "holds no Narad data")
 	fails(filepath.Join(dir, "absent"), "cannot read the data directory")
 	fails(filepath.Join(dir, "LOCK"), "is a file")
+	edit(t, dir, "identity", func([]byte) []byte { return nil }) // as a failed start of bb7354d leaves it
+	_, err := run(t, options(dir))
+	check(t, err)
+	check(t, os.Truncate(filepath.Join(dir, "topics/blobs/p00000/00000000000000000000.log"), 0))
+	fails(dir, "a later release has truncated it")
 	edit(t, dir, "topics/orders/incarnation", func([]byte) []byte { return []byte("?") })
 	fails(dir, "incarnation is damaged")
 	edit(t, dir, "metastore/fsm.db", func(b []byte) []byte { return bytes.ReplaceAll(b, []byte(":45000"), []byte(":46000")) })

@@ -18,6 +18,7 @@ import (
 	"github.com/narad-mq/narad/client"
 	"github.com/narad-mq/narad/internal/backup"
 	"github.com/narad-mq/narad/internal/disk"
+	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/node"
 	"github.com/narad-mq/narad/internal/userfile"
 )
@@ -132,7 +133,7 @@ func restoreCommand(r *remote) *cobra.Command {
 		if verify {
 			s, err := backup.Verify(cmd.Context(), archive, archiveProgress(r.err, "checking"))
 			if err != nil {
-				return err
+				return nameArchive(args[0], err)
 			}
 			return showAs(r, s, printArchive)
 		}
@@ -147,7 +148,7 @@ func restoreCommand(r *remote) *cobra.Command {
 			fmt.Fprintln(r.err, "warning: --token is for a cluster, but cluster.peers is not set: this restores a node that runs alone.\n"+
 				"For a member, restore into an empty directory with the --config and the variables of its 'narad serve'.")
 		}
-		return restore(cmd.Context(), r, archive, t)
+		return nameArchive(args[0], restore(cmd.Context(), r, archive, t))
 	}
 	fl := c.Flags()
 	fl.BoolVar(&verify, "verify-only", false, "check the archive and say what it holds; write nothing")
@@ -155,6 +156,14 @@ func restoreCommand(r *remote) *cobra.Command {
 	fl.BoolVar(&t.FewerReplicas, "fewer-replicas", false, "give topics that had more copies as many as there are nodes")
 	fl.StringVar(&t.By, "by", operator(), "who restores, for the record")
 	return c
+}
+
+// nameArchive adds the archive's name to an error about its version.
+func nameArchive(name string, err error) error {
+	if name == "-" || !errors.Is(err, model.ErrFormatVersion) {
+		return err
+	}
+	return fmt.Errorf("%s: %w", name, err)
 }
 
 func restore(ctx context.Context, r *remote, archive io.Reader, t backup.Target) error {

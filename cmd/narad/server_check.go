@@ -14,9 +14,9 @@ import (
 func serverCheck(r *remote) *cobra.Command {
 	c := &cobra.Command{
 		Use: "check", Short: "Say what would go wrong if a node started here", Args: cobra.NoArgs,
-		Long: "Try what a start needs: settings, ports, volume, limits, certificates, peers and clock. Run it as\n" +
-			"the user and with the settings of 'narad serve'. It changes nothing. Exit code 1 if a check\n" +
-			"fails; a warning, as of a peer that does not run yet, leaves it 0.",
+		Long: "Try what a start needs: settings, ports, volume, data format, limits, certificates, peers and clock.\n" +
+			"Run it as the user and with the settings of 'narad serve'. It changes nothing. Exit code 1 if a\n" +
+			"check fails; a warning, as of a peer that does not run yet, leaves it 0.",
 		Example: "  narad server check --data-dir /var/lib/narad",
 		PreRunE: r.localOnly,
 	}

@@ -11,9 +11,11 @@ import (
 	"hash"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/narad-mq/narad/internal/catalog"
+	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/model"
 )
 
@@ -107,10 +109,14 @@ func newScanner(from io.Reader) (*scanner, error) {
 	if err := s.fill(b[:]); err != nil {
 		return nil, err
 	}
+	s.sum.Write([]byte(magic))
+	// Every checksum covers the magic, so the first entry tells a damaged version from a later one.
+	if found := disk.LaterVersion(b[:], magic, func([]byte) bool { return s.next(kindHead) == nil }); found != 0 {
+		return nil, &model.FormatError{Kind: "backup version", Found: found, Reads: int(magic[len(magic)-1] - '0')}
+	}
 	if string(b[:]) != magic {
 		return nil, s.refuse(fmt.Errorf("it begins with %q, and a backup that this release reads with %q", b, magic))
 	}
-	s.sum.Write(b[:])
 	return s, nil
 }
 
@@ -118,6 +124,9 @@ func newScanner(from io.Reader) (*scanner, error) {
 func (s *scanner) refuse(problem error) error {
 	if problem == nil {
 		return nil
+	}
+	if other, ok := errors.AsType[*model.FormatError](problem); ok {
+		return other
 	}
 	return fmt.Errorf("%w archive at byte %d: %w", model.ErrCorrupt, s.at, problem)
 }
@@ -174,7 +183,11 @@ func (s *scanner) decode(v any) error {
 	}
 	d := json.NewDecoder(bytes.NewReader(s.body))
 	d.DisallowUnknownFields()
-	return s.refuse(d.Decode(v))
+	err := d.Decode(v)
+	if err != nil && strings.HasPrefix(err.Error(), "json: unknown field") { // encoding/json has no error type for it
+		return fmt.Errorf("%w: a newer release wrote the archive (%w): use that release or a later one", model.ErrFormatVersion, err)
+	}
+	return s.refuse(err)
 }
 
 // end is nil if nothing follows.

@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/narad-mq/narad/internal/catalog"
+	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/fanout"
 	"github.com/narad-mq/narad/internal/ingress"
 	"github.com/narad-mq/narad/internal/model"
@@ -71,6 +72,7 @@ type reader struct {
 	*scanner
 	to       sink
 	progress Progress
+	codec    commitlog.Codec
 
 	manifest manifest
 	done     int64 // of its offsets
@@ -95,6 +97,9 @@ var errDeleted = errors.New("topic was deleted during the backup")
 
 func (r *reader) read(ctx context.Context, archive io.Reader) (err error) {
 	if r.scanner, err = newScanner(archive); err != nil {
+		return err
+	}
+	if r.codec, err = commitlog.NewCodec("", ""); err != nil {
 		return err
 	}
 	r.starts, r.summary.Removed = map[string][]logStart{}, map[string]int64{}
@@ -143,7 +148,8 @@ func (r *reader) uncopied() map[string]int64 {
 func (r *reader) head() error {
 	err := r.decode(&r.summary.Head)
 	if has := r.summary.EntryTypes; has > catalog.NewestType {
-		return fmt.Errorf("the archive is of a newer release, with %d types of metadata where this one has %d: use that release or a later one", has, catalog.NewestType)
+		return fmt.Errorf("%w: the archive is of a newer release, with %d types of metadata where this one has %d: use that release or a later one",
+			model.ErrFormatVersion, has, catalog.NewestType)
 	}
 	return err
 }
@@ -216,6 +222,9 @@ func (r *reader) partition(ctx context.Context, t *model.Topic, p int) error {
 		}
 		next := f.Chunk.Next
 		records, err := f.Chunk.Check(t.ID, p, at)
+		if err == nil {
+			err = f.Chunk.CheckFormat(r.codec)
+		}
 		if err == nil && (next <= at || next > x.End || f.Expired && records > 0) {
 			err = fmt.Errorf("%d records up to offset %d, want some of %d to %d", records, next, at, x.End)
 		}
@@ -265,6 +274,9 @@ func checkExtent(x peer.Extent) error {
 	for _, f := range x.Files {
 		if !replica.IsBeside(f.Name) {
 			return fmt.Errorf("file %.300q does not belong beside a log", f.Name)
+		}
+		if err := cmp.Or(position.CheckFile(f.Name, f.Data), fanout.CheckFile(f.Name, f.Data)); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -304,7 +304,8 @@ func askLeader[A any](ctx context.Context, t *taker, r peer.LogRange, ask func(p
 func (t *taker) retry(ctx context.Context, try func() error) error {
 	for until := t.Clock.Now().Add(retryFor); ctx.Err() == nil; {
 		err := try()
-		if err == nil || errors.Is(err, errDeleted) || errors.Is(err, peer.ErrUnsupported) || t.Clock.Now().After(until) {
+		if err == nil || errors.Is(err, errDeleted) || errors.Is(err, peer.ErrUnsupported) ||
+			errors.Is(err, model.ErrFormatVersion) || t.Clock.Now().After(until) {
 			return err
 		}
 		pause := t.Clock.NewTimer(retryPause)

@@ -77,6 +77,9 @@ func (b *Broker) Frames(_ context.Context, r peer.LogRange) (peer.Frames, error)
 			c = lent
 		}
 	}
+	if err == nil {
+		err = pt.Log().CheckChunk(c)
+	}
 	return peer.Frames{Chunk: c, History: history}, err
 }
 

@@ -56,6 +56,8 @@ type Options struct {
 	// Cursors answers how far the readers have come whose files lie beside a partition log:
 	// those of fan-out. nil = there are none.
 	Cursors func(dir string) int64
+	// CheckCursors returns an error if one of those files has another version; nil = there are none.
+	CheckCursors func(fsys disk.FS, dir string) error
 	// Needed answers the first offset of the partition in dir that a child has not copied; required
 	// where topics have children.
 	Needed func(fsys disk.FS, dir string, partition int, child *model.Topic) int64

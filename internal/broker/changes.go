@@ -47,7 +47,7 @@ func (b *Broker) Retire(name string, id model.Incarnation) (stalePath string, er
 	if marker == "" || marker != id {
 		return "", nil
 	}
-	if stalePath, err = datadir.SetAside(b.opts.FS, dir, id, b.opts.Clock.Now()); err != nil {
+	if stalePath, err = b.renameStale(dir, id); err != nil {
 		return "", fmt.Errorf("set aside %s of %s: %w", name, id, err)
 	}
 	return stalePath, nil

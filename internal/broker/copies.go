@@ -13,6 +13,7 @@ import (
 	"github.com/narad-mq/narad/internal/datadir"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
+	"github.com/narad-mq/narad/internal/position"
 	"github.com/narad-mq/narad/internal/replica"
 )
 
@@ -187,6 +188,9 @@ func (b *Broker) openCopy(t *topic, s *slot, step *peer.CopyStep) (*replica.Copy
 	if err := b.claim(t, true); err != nil {
 		return nil, err
 	}
+	if err := b.checkSidecars(dir); err != nil {
+		return nil, err
+	}
 	o := b.logOptions(t, p, dir)
 	o.Copied, o.Reached, o.Changed = true, func() int64 { return 0 }, func() {}
 	o.Retention = func() time.Duration { return 0 } // its leader's
@@ -255,4 +259,13 @@ func (b *Broker) RetireCopy(name string, id model.Incarnation, p int, confirmed 
 		return "", nil
 	}
 	return left, err
+}
+
+// checkSidecars rejects a replica whose position or cursors have another version: a follower
+// overwrites these files with the leader's without reading them.
+func (b *Broker) checkSidecars(dir string) error {
+	if err := position.CheckFormat(b.opts.FS, dir); err != nil || b.opts.CheckCursors == nil {
+		return err
+	}
+	return b.opts.CheckCursors(b.opts.FS, dir)
 }

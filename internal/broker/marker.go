@@ -51,3 +51,12 @@ func (b *Broker) lifeOf(dir string) (model.Incarnation, error) {
 	}
 	return "", unknown
 }
+
+// renameStale gives the directory of a deleted topic its stale name. A directory with segments of
+// another version stays where it is.
+func (b *Broker) renameStale(dir string, id model.Incarnation) (string, error) {
+	if err := commitlog.CheckTopicFormat(b.opts.FS, dir); err != nil {
+		return "", err
+	}
+	return datadir.SetAside(b.opts.FS, dir, id, b.opts.Clock.Now())
+}

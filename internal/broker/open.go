@@ -275,7 +275,7 @@ func (b *Broker) claim(t *topic, create bool) error {
 }
 
 func (b *Broker) setAside(t *topic, dir string, old model.Incarnation) error {
-	stale, err := datadir.SetAside(b.opts.FS, dir, old, b.opts.Clock.Now())
+	stale, err := b.renameStale(dir, old)
 	if err != nil {
 		return fmt.Errorf("set aside %s of %s: %w", t.name, old, err)
 	}

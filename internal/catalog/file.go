@@ -93,7 +93,8 @@ func Inspect(path string, knows EntryType) (facts Facts, err error) {
 			return err
 		}
 		if meta.newest > knows {
-			return fmt.Errorf("%w: it has applied entry type %d, this build applies 1 to %d", errNewerDatabase, uint8(meta.newest), uint8(knows))
+			return fmt.Errorf("%w: it has applied entry type %d, this build applies 1 to %d: run the release that wrote it, or a later one",
+				errNewerDatabase, uint8(meta.newest), uint8(knows))
 		}
 		sum, err := sumRows(tx)
 		if err == nil && trusted && sum != meta.rows {
@@ -110,7 +111,7 @@ func Inspect(path string, knows EntryType) (facts Facts, err error) {
 }
 
 // errNewerDatabase: the file applied an entry type this build does not know.
-var errNewerDatabase = errors.New("written by a newer Narad release than this build")
+var errNewerDatabase = fmt.Errorf("%w: written by a newer Narad release than this build", model.ErrFormatVersion)
 
 // Transient reports whether a file of the directory is a copy or a half-installed image of an
 // earlier process, which holds nothing that the database does not.

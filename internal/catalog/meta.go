@@ -23,6 +23,7 @@ type fsmMeta struct {
 const (
 	fsmMetaVersion = 3
 	fsmMetaSize    = 54
+	fsmMetaFormat1 = 2 // the version in data format 1
 )
 
 var (
@@ -41,7 +42,25 @@ func (m fsmMeta) encode() []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
+// metaFormatError returns a *model.FormatError if b has another version, which decides its length and
+// checksum. Bytes whose checksum holds with this version in place of their own are damaged.
+func metaFormatError(b []byte) error {
+	if len(b) == 0 || b[0] == 0 || b[0] == fsmMetaVersion {
+		return nil
+	}
+	if _, err := decodeFSMMeta(append([]byte{fsmMetaVersion}, b[1:]...)); err == nil {
+		return nil
+	}
+	if b[0] == fsmMetaFormat1 {
+		return model.Format1Error("")
+	}
+	return &model.FormatError{Kind: "metadata version", Found: int(b[0]), Reads: fsmMetaVersion}
+}
+
 func decodeFSMMeta(b []byte) (fsmMeta, error) {
+	if err := metaFormatError(b); err != nil {
+		return fsmMeta{}, err
+	}
 	if len(b) != fsmMetaSize {
 		return fsmMeta{}, fmt.Errorf("fsm.db: fsm_meta of %d bytes, want %d: %w", len(b), fsmMetaSize, model.ErrCorrupt)
 	}

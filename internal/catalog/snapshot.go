@@ -15,6 +15,7 @@ import (
 	"github.com/narad-mq/narad/internal/boltfile"
 	"github.com/narad-mq/narad/internal/clock"
 	"github.com/narad-mq/narad/internal/disk"
+	"github.com/narad-mq/narad/internal/model"
 )
 
 // errSnapshotEarly: the replay has not handed over everything fsm.db holds, so the
@@ -107,7 +108,7 @@ func removeIfThere(path string) error {
 func (m *Machine) Restore(image io.ReadCloser) error {
 	path := filepath.Join(m.self.Dir, restoreName)
 	facts, err := m.receive(path, image)
-	if errors.Is(err, errNewerDatabase) {
+	if errors.Is(err, model.ErrFormatVersion) {
 		m.Stop("newer_database", facts.Index, 0, err)
 	}
 	if err != nil {

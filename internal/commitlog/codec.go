@@ -74,6 +74,9 @@ func (c Codec) decode(dst []byte, h frameHeader, stored []byte) ([]byte, error) 
 	if h.codec == codecNone {
 		return append(dst, stored...), nil
 	}
+	if err := h.formatError(); err != nil {
+		return dst, err
+	}
 	z := c.dec
 	if z == nil {
 		z = new(zstdDecoder) // of a codec that nobody configured

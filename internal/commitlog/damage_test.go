@@ -310,8 +310,8 @@ func TestDamagedLengthAllocatesLittle_F22(t *testing.T) {
 	closeLog(t, l)
 }
 
-// An envelope of an unknown version reads as damaged and hides no neighbour.
-func TestUnknownEnvelopeVersion(t *testing.T) {
+// An envelope that does not decode reads as damaged and hides no neighbour.
+func TestUndecodableEnvelope(t *testing.T) {
 	fsys := disktest.NewSim(1)
 	l := openTest(t, fsys)
 	commit(t, l, 3, 50)
@@ -319,7 +319,7 @@ func TestUnknownEnvelopeVersion(t *testing.T) {
 	err := fsys.Corrupt(path.Join(testDir, segmentName(0)), func(b []byte) []byte {
 		f := frames(t, b)[0]
 		first := int64(recordLenSize) + envelopeSize(&[]Record{record(0, 50)}[0])
-		b[f.at+frameHeaderSize+first+recordLenSize] = 9
+		b[f.at+frameHeaderSize+first+recordLenSize+1] = 0x7f // a key that is longer than the record
 		putFrameHeader(b[f.at:], idOf(t, b), f.frameHeader)
 		return b
 	})

@@ -94,8 +94,9 @@ func (l *Log) readTime(f disk.File, p plan, offset int64) (int64, *index, error)
 	if err != nil {
 		return 0, nil, err
 	}
-	if r := &recs[offset-frame.base]; !r.damaged {
-		return r.CommittedAt, k.found, nil
+	r := &recs[offset-frame.base]
+	if r.damaged {
+		return 0, nil, &DamageError{Offset: offset, Next: offset + 1}
 	}
-	return 0, nil, &DamageError{Offset: offset, Next: offset + 1}
+	return r.CommittedAt, k.found, r.formatError()
 }

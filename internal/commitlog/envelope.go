@@ -29,7 +29,9 @@ type Stored struct {
 	Key, Payload []byte // Key is nil when there is none
 	CommittedAt  int64  // Unix milliseconds
 	Source       model.Source
-	damaged      bool // the frame checks out, the envelope does not decode
+	damaged      bool  // the frame checks out, the envelope does not decode
+	unknown      bool  // the frame checks out, the envelope has another version
+	version      uint8 // of an unknown envelope
 }
 
 // envelopeSize is the bytes of r as stored, without its length prefix.
@@ -64,9 +66,13 @@ func appendRecord(dst []byte, r *Record) []byte {
 
 // decodeEnvelope decodes one record; the result aliases b. One that does not
 // decode is marked damaged: it reads as a damaged record and hides no neighbour.
+// One of another version is marked unknown: readers stop there.
 func decodeEnvelope(offset int64, b []byte) Stored {
 	bad := Stored{Offset: offset, damaged: true}
-	if len(b) < envelopeMin || b[0] != envelopeVersion && b[0] != envelopeSourced {
+	if len(b) > 0 && b[0] != envelopeVersion && b[0] != envelopeSourced {
+		return Stored{Offset: offset, unknown: true, version: b[0]}
+	}
+	if len(b) < envelopeMin {
 		return bad
 	}
 	keyLen, n := binary.Uvarint(b[1:])

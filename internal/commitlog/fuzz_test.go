@@ -84,13 +84,16 @@ func FuzzFrame(f *testing.F) {
 		putFrameHeader(frame, id, h)
 		k := newWalk(newWindow(bytes.NewReader(frame), int64(len(frame)), readAheadBytes, make([]byte, windowBytes)), framePos{}, id)
 		got, at, ok, err := k.step()
-		if err != nil || ok != (h.codec <= codecZstd) || ok && (at != 0 || got.base != h.base) {
+		if err != nil || !ok || at != 0 || got.base != h.base {
 			t.Fatalf("a frame whose checksums fit: %+v at %d, %v %v", got, at, ok, err)
 		}
-		if !ok {
+		recs, err := l.decode(k.w, []framed{{got, 0}})
+		if errors.Is(err, model.ErrFormatVersion) != (h.codec > codecZstd) {
+			t.Fatalf("codec %d: %v", h.codec, err)
+		}
+		if h.codec > codecZstd {
 			return
 		}
-		recs, err := l.decode(k.w, []framed{{got, 0}})
 		if err != nil {
 			if !errors.Is(err, model.ErrCorrupt) {
 				t.Fatal(err)
@@ -114,7 +117,7 @@ func FuzzEnvelope(f *testing.F) {
 		if s.Offset != 5 {
 			t.Fatal("offset lost")
 		}
-		if s.damaged {
+		if s.damaged || s.unknown {
 			return
 		}
 		r := Record{Key: s.Key, Payload: s.Payload, CommittedAt: s.CommittedAt, Source: s.Source}
@@ -152,6 +155,9 @@ func FuzzRecover(f *testing.F) {
 			if err := disk.WriteFileAtomic(fsys, path.Join(testDir, name), content); err != nil {
 				t.Fatal(err)
 			}
+		}
+		if CheckFormat(fsys, testDir, Codec{}) != nil {
+			return // another version, see version_test.go
 		}
 		l := openTest(t, fsys)
 		for o := range min(l.HighWatermark(), 100) {

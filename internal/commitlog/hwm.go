@@ -8,6 +8,7 @@ import (
 	"path"
 
 	"github.com/narad-mq/narad/internal/disk"
+	"github.com/narad-mq/narad/internal/model"
 )
 
 const hwmName = "hwm"
@@ -38,18 +39,21 @@ func readHWM(fsys disk.FS, dir string) (b boundary, err error) {
 	if err != nil {
 		return b, err
 	}
-	if info.Size != disk.FactSize {
-		return boundary{damaged: info.Size != 0}, nil
+	if info.Size == 0 {
+		return boundary{}, nil
 	}
-	var raw [disk.FactSize]byte
-	n, err := f.ReadAt(raw[:], 0)
+	raw := make([]byte, min(info.Size, disk.FactSize+1)) // one more tells a longer file
+	n, err := f.ReadAt(raw, 0)
 	if disk.IsMediumError(err) {
 		return boundary{damaged: true, refused: true}, nil
 	}
 	if n < len(raw) {
 		return b, fmt.Errorf("read %s: %w", hwmName, err)
 	}
-	v, ok := disk.DecodeFact(hwmMagic(), raw[:])
+	if found := disk.LaterFact(hwmMagic(), raw); found != 0 {
+		return b, &model.FormatError{File: path.Join(dir, hwmName), Kind: "high watermark version", Found: found, Reads: int(hwmMagic()[3] - '0')}
+	}
+	v, ok := disk.DecodeFact(hwmMagic(), raw)
 	if !ok || v < 0 || v > offsetMax {
 		return boundary{damaged: true}, nil
 	}

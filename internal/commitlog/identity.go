@@ -14,8 +14,8 @@ import (
 // segmentHeaderSize is the bytes before the first frame of a segment.
 const segmentHeaderSize = 36
 
-// segmentMagic begins every segment, segmentVersion says how the frames behind its header
-// look. The header itself looks the same in all versions.
+// segmentMagic begins every segment, segmentVersion says how the rest of its header and
+// its frames look.
 const (
 	segmentMagic   = "NSG"
 	segmentVersion = '1'
@@ -90,6 +90,7 @@ var errForeign = errors.New("segment is not of this log")
 
 // identify reads whose the segment in f is. A damaged header costs no record: the frames
 // are then held to what this log expects. errForeign: it is another's, or was renamed.
+// A segment of another version is a *model.FormatError.
 func (l *Log) identify(f io.ReaderAt, base int64) (identity, error) {
 	var b [segmentHeaderSize]byte
 	n, err := f.ReadAt(b[:], 0)
@@ -99,13 +100,12 @@ func (l *Log) identify(f io.ReaderAt, base int64) (identity, error) {
 	if err != nil && !errors.Is(err, io.EOF) {
 		return identity{}, fmt.Errorf("read header of %s, %d bytes of %d: %w", segmentName(base), n, len(b), err)
 	}
+	if err := segmentFormatError(b[:n], base); err != nil {
+		return identity{}, model.InFile(err, l.segmentPath(base))
+	}
 	h, version := parseSegmentHeader(b[:])
-	switch version {
-	case 0:
+	if version == 0 {
 		return l.header(base).identity(), nil
-	case segmentVersion:
-	default:
-		return identity{}, fmt.Errorf("%s has format version %q, this release reads %q", l.segmentPath(base), version, segmentVersion)
 	}
 	if h.incarnation.Differs(l.opt.Incarnation) || h.partition != l.opt.Partition || h.base != base {
 		return identity{}, fmt.Errorf("%w: %s holds offsets from %d of partition %d of topic incarnation %q, not of partition %d of %q",

@@ -288,7 +288,7 @@ func TestLaterFormatIsRefused(t *testing.T) {
 	if err := fsys.Corrupt(path.Join(testDir, segmentName(0)), func([]byte) []byte { return b }); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(complete(Options{FS: fsys, Dir: testDir})); err == nil || !strings.Contains(err.Error(), "format version '2'") {
+	if _, err := Open(complete(Options{FS: fsys, Dir: testDir})); err == nil || !strings.Contains(err.Error(), "segment version 2; this release reads 1") {
 		t.Fatalf("open: %v", err)
 	}
 	if !bytes.Equal(activeBytes(t, fsys, 0), b) {

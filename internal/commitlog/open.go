@@ -199,8 +199,8 @@ func (l *Log) trim(f disk.File, a *segment) error {
 // back before the restart does not order new records before old ones.
 func (l *Log) seedFloor(t *tail, w *window, last framed) error {
 	recs, err := l.decode(w, []framed{last})
-	if errors.Is(err, model.ErrCorrupt) {
-		return nil // the floor is a comfort; reads report the damage
+	if errors.Is(err, model.ErrCorrupt) || errors.Is(err, model.ErrFormatVersion) {
+		return nil // the floor is optional; reads report the error
 	}
 	if err != nil {
 		return err

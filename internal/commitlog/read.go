@@ -64,7 +64,8 @@ func (e *ReadError) Unwrap() error { return e.Err }
 
 // Read returns the record at offset. Errors: *model.AgedOutError below the oldest
 // retained offset, ErrPastEnd, *DamageError (matches model.ErrDamaged),
-// model.ErrLogClosed, or *ReadError, which fails this read only.
+// model.ErrLogClosed, *model.FormatError, which no reader may pass over, or *ReadError,
+// which fails this read only.
 func (l *Log) Read(offset int64) (Stored, error) {
 	var one [1]Stored
 	recs, err := l.ReadRun(one[:0], offset, 1, 0)
@@ -99,6 +100,7 @@ type run struct {
 	gate    int64 // hold back records committed later; 0 = none
 	gated   int64 // commit time of the record the gate held back
 	bad     bool  // stopped at an envelope that does not decode
+	unknown error // stopped at an envelope of another version
 }
 
 func (r *run) full() bool { return r.records == 0 || r.gated != 0 || r.bad }
@@ -112,6 +114,9 @@ func (r *run) take(s *Stored) bool {
 		return false
 	case s.damaged:
 		r.bad = true
+		return false
+	case s.unknown:
+		r.unknown = s.formatError()
 		return false
 	case r.gate != 0 && s.CommittedAt > r.gate:
 		r.gated = s.CommittedAt
@@ -151,6 +156,9 @@ func (l *Log) read(r *run) error {
 		} else {
 			r.copy(recs)
 		}
+		if r.unknown != nil {
+			return l.inSegment(r.unknown, r.next)
+		}
 		if r.bad {
 			return &DamageError{Offset: r.next, Next: r.next + 1}
 		}
@@ -185,6 +193,9 @@ func (l *Log) readFailed(offset, end int64, err error) error {
 	}
 	if rerr := l.readable(offset, end); rerr != nil {
 		return rerr
+	}
+	if ferr := l.inSegment(err, offset); ferr != nil {
+		return ferr
 	}
 	var r *ReadError
 	if !errors.As(err, &r) {

@@ -24,8 +24,8 @@ type (
 
 // Slab reads records for a copy to another log, appended to dst, passing over
 // damaged ones. At the high watermark it returns an empty slab. Errors:
-// *model.AgedOutError, model.ErrLogClosed, or *ReadError; records found before an error
-// are returned without it.
+// *model.AgedOutError, model.ErrLogClosed, *model.FormatError or *ReadError; records found
+// before an error are returned without it.
 func (l *Log) Slab(dst []Stored, from int64, lim SlabLimit) (Slab, error) {
 	r := run{dst: dst, next: from, had: len(dst), records: max(lim.MaxRecords, 1), bytes: lim.MaxBytes, gate: lim.MaxCommittedAt}
 	var skipped int64

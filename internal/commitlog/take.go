@@ -146,6 +146,9 @@ func (c Chunk) Check(life model.Incarnation, partition int, from int64) (records
 // segment is the chunk's header, if that is of the partition.
 func (c Chunk) segment(life model.Incarnation, partition int) (segmentHeader, error) {
 	h, version := parseSegmentHeader(c.Header[:])
+	if err := segmentFormatError(c.Header[:], h.base); err != nil {
+		return h, fmt.Errorf("%w: %w", model.ErrInvalid, err)
+	}
 	if version != segmentVersion || h.salt == 0 || h.incarnation.Differs(life) || h.partition != partition {
 		return h, fmt.Errorf("%w: frames of partition %d of topic incarnation %q, version %q", model.ErrInvalid, h.partition, h.incarnation, version)
 	}
@@ -163,8 +166,10 @@ func checkFrames(c Chunk, id identity, from int64) (first frameHeader, records i
 			return first, 0, fmt.Errorf("%w: no frame of segment %016x behind offset %d", model.ErrInvalid, id.salt, last.end())
 		case h.size() > int64(len(b)):
 			return first, 0, fmt.Errorf("%w: frame at offset %d takes %d bytes, %d are left", model.ErrInvalid, h.base, h.size(), len(b))
-		case h.codec > codecZstd || disk.CRC32C(0, b[frameHeaderSize:h.size()]) != h.sum:
+		case disk.CRC32C(0, b[frameHeaderSize:h.size()]) != h.sum:
 			return first, 0, fmt.Errorf("%w: frame at offset %d is damaged", model.ErrInvalid, h.base)
+		case h.formatError() != nil:
+			return first, 0, fmt.Errorf("%w: frame at offset %d: %w", model.ErrInvalid, h.base, h.formatError())
 		case h.base < last.end() || h.end() > offsetMax || h.epoch < last.epoch:
 			return first, 0, fmt.Errorf("%w: frame at offset %d of epoch %d behind offset %d of epoch %d", model.ErrInvalid, h.base, h.epoch, last.end(), last.epoch)
 		}

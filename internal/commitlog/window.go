@@ -119,12 +119,9 @@ func (w *window) headerAt(pos int64, id identity) (h frameHeader, ok bool, err e
 	return h, true, nil
 }
 
-// whole reports whether the frame whose header headerAt accepted at pos can be decoded:
-// a known codec, and the payload as it was written.
+// whole reports whether the frame whose header headerAt accepted at pos has its payload as it
+// was written. Its codec may be unknown: that is no damage, and decoding reports it.
 func (w *window) whole(pos int64, h frameHeader) (bool, error) {
-	if h.codec > codecZstd {
-		return false, nil
-	}
 	crc := uint32(0)
 	for p, end := pos+frameHeaderSize, pos+h.size(); p < end; {
 		b, err := w.at(p, int(min(end-p, int64(len(w.buf)))))

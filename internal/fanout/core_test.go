@@ -105,12 +105,13 @@ func FuzzDecodeRecord(f *testing.F) {
 	f.Add([]byte(`{"epoch":"67953471cc57a32a","next_offset":98332}`))
 	f.Add(appendRecord(nil, record{epoch: strings.Repeat("e", 300), next: 0}))
 	f.Add([]byte(`{"crc":"00000000"`))
+	f.Add([]byte(`{"version":2}`))
 	f.Add(appendRecord(nil, record{someEpoch, 98332, "\x05\x02"}))
 	f.Add([]byte(`{"epoch":"e","next_offset":1,"copied":"AA=="}`))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		r, fixed, err := decodeRecord(b)
 		if err != nil {
-			if !errors.Is(err, model.ErrCorrupt) {
+			if errors.Is(err, model.ErrCorrupt) == errors.Is(err, model.ErrFormatVersion) {
 				t.Fatal(err)
 			}
 			return

@@ -2,6 +2,7 @@ package fanout
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -57,8 +58,15 @@ func appendRecord(dst []byte, r record) []byte {
 
 // decodeRecord reads what appendRecord wrote, and the variable-length form of older
 // releases, which has no checksum (fixed is false for it, and for a record too long to
-// pad). Every failure matches model.ErrCorrupt.
+// pad). A later version is a *model.FormatError; every other failure matches model.ErrCorrupt.
 func decodeRecord(b []byte) (r record, fixed bool, err error) {
+	if r, fixed, err = decodeKnownRecord(b); err != nil { // it accepts no unknown field, so no later version
+		err = cmp.Or(recordFormatError(b), err)
+	}
+	return r, fixed, err
+}
+
+func decodeKnownRecord(b []byte) (r record, fixed bool, err error) {
 	if len(b) > cursorFileMax {
 		return record{}, false, corrupt("%d bytes, at most %d", len(b), cursorFileMax)
 	}

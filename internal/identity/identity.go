@@ -85,6 +85,15 @@ func Read(fsys disk.FS, dir, node string) (Identity, error) {
 	return id, nil
 }
 
+// CheckFormat returns a *model.FormatError if a data directory holds a newer format than this release
+// reads. served reports whether it has an intact identity that names a cluster.
+func CheckFormat(fsys disk.FS, dir string) (served bool, err error) {
+	name := path.Join(dir, fileName)
+	b, _ := disk.ReadFile(fsys, name, readMax) // Open reports what cannot be read
+	id, err := decode(b)
+	return !id.Cluster.IsZero(), model.InFile(err, name)
+}
+
 // Save replaces the identity of a data directory; it is durable when Save returns.
 func (id Identity) Save(fsys disk.FS, dir string) error {
 	b, err := id.encode()

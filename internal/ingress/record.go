@@ -63,9 +63,21 @@ type fields struct {
 	tried                            uint8
 }
 
+// CheckFormat returns a *model.FormatError for a record body of another version, else nil. The caller
+// has verified the body's checksum. No release writes version 0.
+func CheckFormat(body []byte) error {
+	if len(body) == 0 || body[0] == 0 || body[0] == bodyFormat {
+		return nil
+	}
+	return &model.FormatError{Kind: "WAL record version", Found: int(body[0]), Reads: bodyFormat}
+}
+
 // decodeFields parses a record body strictly: every byte is accounted for, and
-// every failure is model.ErrCorrupt.
+// every failure is a *model.FormatError or model.ErrCorrupt.
 func decodeFields(body []byte) (fields, error) {
+	if err := CheckFormat(body); err != nil {
+		return fields{}, err
+	}
 	d := noderpc.NewDecoder(body)
 	format := d.U8()
 	f := fields{topic: d.Bytes(), incarnation: d.Bytes(), key: d.Bytes(), partition: d.I32(), acceptedAt: d.I64()}

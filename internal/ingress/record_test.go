@@ -89,8 +89,6 @@ func TestRecordDamage(t *testing.T) {
 	}{
 		{"empty", func([]byte) []byte { return nil }},
 		{"format 0", put(0, 0)},
-		{"format 2", put(0, 2)},
-		{"format 4", put(0, 4)},
 		{"topic length huge", put(1, 0xff, 0xff, 0xff, 0xff)},
 		{"topic length past the body", put(1, 0, 0, 1, 0)},
 		{"topic empty", func([]byte) []byte { r := vectorRecord(); r.topic = ""; return r.AppendTo(nil) }},
@@ -132,8 +130,8 @@ func FuzzRecord(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		got, err := decodeFields(body)
 		if err != nil {
-			if !errors.Is(err, model.ErrCorrupt) {
-				t.Fatalf("error %v does not match ErrCorrupt", err)
+			if errors.Is(err, model.ErrCorrupt) == errors.Is(err, model.ErrFormatVersion) {
+				t.Fatalf("error %v does not match exactly one of ErrCorrupt and ErrFormatVersion", err)
 			}
 			return
 		}

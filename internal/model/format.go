@@ -59,3 +59,8 @@ func InFile(err error, file string) error {
 	named.File = file
 	return &named
 }
+
+// Format1Error is the error for a file that only data format 1 has.
+func Format1Error(file string) error {
+	return &FormatError{File: file, Kind: "data format", Found: int(DataFormat1), Reads: int(NewestDataFormat)}
+}

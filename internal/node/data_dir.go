@@ -14,6 +14,7 @@ import (
 	"github.com/narad-mq/narad/internal/membership"
 	"github.com/narad-mq/narad/internal/model"
 	"github.com/narad-mq/narad/internal/peer"
+	"github.com/narad-mq/narad/internal/preflight"
 	"github.com/narad-mq/narad/internal/wal"
 )
 
@@ -50,6 +51,7 @@ func (n *Node) checkMetadata() error {
 
 // Lock makes a data directory if need be, and keeps other processes off it for as long as this one lives:
 // whichever part of a node has left a call to a hung disk behind, that may write until then.
+// It rejects a directory of another data format before anything is written to it.
 func Lock(dir string) error {
 	if err := disk.MkdirDurable(disk.OS{}, filepath.ToSlash(dir)); err != nil {
 		return fmt.Errorf("data directory: %w", err)
@@ -57,7 +59,7 @@ func Lock(dir string) error {
 	if _, err := disk.Lock(filepath.Join(dir, datadir.Lock)); err != nil {
 		return fmt.Errorf("data directory %s: %w", dir, err)
 	}
-	return nil
+	return preflight.CheckStart(disk.OS{}, filepath.ToSlash(dir))
 }
 
 // introduce makes this process known, and refuses to start it as a second one of a node that

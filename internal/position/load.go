@@ -2,6 +2,7 @@ package position
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -23,7 +24,8 @@ type opener interface {
 
 // Load reads the persisted position of the partition in dir, as it was for the
 // incarnation inc; model.NoPosition when there is none. Damage is never an error, only less
-// position; whatever the disk does not give is one, for it may hold the newest acks.
+// position; whatever the disk does not give is one, for it may hold the newest acks. So is
+// a position of another version.
 func Load(fsys disk.FS, dir string, inc model.Incarnation) (model.Position, error) {
 	st, err := readState(fsys, path.Join(dir, FileName), inc)
 	if err != nil {
@@ -43,10 +45,22 @@ func (c *Committer) Load(k model.PartitionKey, dir string, inc model.Incarnation
 	return st.position(), nil
 }
 
-// Parse is Load for the content of a file.
+// Parse is Load for the content of a file. Content of another version has no position; see CheckFile.
 func Parse(content []byte, inc model.Incarnation) model.Position {
-	st, _ := readSlots(bytes.NewReader(content), inc) // no read of memory fails
+	st, err := readSlots(bytes.NewReader(content), inc)
+	if err != nil {
+		return model.NoPosition()
+	}
 	return st.position()
+}
+
+// CheckFile returns a *model.FormatError if a file from beside a log is a position of another version.
+func CheckFile(name string, content []byte) error {
+	if name != FileName {
+		return nil
+	}
+	_, err := readSlots(bytes.NewReader(content), "")
+	return model.InFile(err, name)
 }
 
 // state is what the file of a partition holds.
@@ -88,7 +102,8 @@ func readState(at opener, name string, inc model.Incarnation) (*state, error) {
 		return nil, err
 	}
 	defer f.Close()
-	return readSlots(f, inc)
+	st, err := readSlots(f, inc)
+	return st, cmp.Or(model.InFile(err, name), err)
 }
 
 func readSlots(f io.ReaderAt, inc model.Incarnation) (*state, error) {
@@ -99,6 +114,9 @@ func readSlots(f io.ReaderAt, inc model.Incarnation) (*state, error) {
 			return nil, fmt.Errorf("%s slot %d: %w", FileName, i, err)
 		}
 		sl, written, err := decodeSlot(b)
+		if errors.Is(err, model.ErrFormatVersion) {
+			return nil, err
+		}
 		if err != nil {
 			st.damage = append(st.damage, fmt.Errorf("%s slot %d: %w", FileName, i, err))
 			continue

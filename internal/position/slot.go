@@ -75,11 +75,15 @@ func slotPages(b []byte) int64 {
 }
 
 // decodeSlot reads one slot and what stands behind it in its pages. written is false when
-// there are only zeros, which is how an unused one looks; any other invalid content is an
-// error that matches model.ErrCorrupt. It allocates at most one run per two bytes of body.
+// there are only zeros, which is how an unused one looks. A later version is a
+// *model.FormatError, and other invalid content matches model.ErrCorrupt. It allocates
+// at most one run per two bytes of body.
 func decodeSlot(b []byte) (s slot, written bool, err error) {
 	if bytes.Count(b, []byte{0}) == len(b) {
 		return slot{}, false, nil
+	}
+	if err := slotFormatError(b); err != nil {
+		return slot{}, true, err
 	}
 	if len(b) < slotHeader || string(b[:4]) != slotMagic {
 		return slot{}, true, corrupt("no slot in %d bytes that begin with %q", len(b), b[:min(4, len(b))])

@@ -158,7 +158,7 @@ func TestSlotRoundTrip(t *testing.T) {
 }
 
 // FuzzSlot: any bytes, with the CRC right or not, decode to a valid position or to
-// model.ErrCorrupt, and what decodes survives another round.
+// model.ErrCorrupt or model.ErrFormatVersion, and what decodes survives another round.
 func FuzzSlot(f *testing.F) {
 	b := slot{seq: 7, incarnation: testInc, pos: goldenPosition}.append(nil)
 	f.Add(b[:slotHeader+4], true)
@@ -177,7 +177,7 @@ func FuzzSlot(f *testing.F) {
 		}
 		s, written, err := decodeSlot(in)
 		if err != nil {
-			if !errors.Is(err, model.ErrCorrupt) {
+			if errors.Is(err, model.ErrCorrupt) == errors.Is(err, model.ErrFormatVersion) {
 				t.Fatalf("error of another kind: %v", err)
 			}
 			return

@@ -63,9 +63,9 @@ func (c *checker) trySync(dir string) (time.Duration, error) {
 	return c.Clock.Now().Sub(began).Round(time.Microsecond), cmp.Or(err, f.Close(), c.FS.Remove(name))
 }
 
-// whose looks whether the data directory is this node's to take.
+// whose looks whether the data directory is this node's to take, and in a format that it reads.
 func (c *checker) whose() {
-	dir := c.dataDir()
+	dir, check := c.dataDir(), checkFormats
 	if _, err := c.FS.Stat(path.Join(dir, datadir.Lock)); err == nil {
 		unlock, err := disk.Lock(path.Join(dir, datadir.Lock))
 		if err == nil {
@@ -73,7 +73,12 @@ func (c *checker) whose() {
 		}
 		if err != nil {
 			c.note(Fail, "%v: a node runs on this directory, or it is another user's", err)
+			check = CheckStart // the files of a running node change, and it holds the lock of fsm.db
 		}
+	}
+	if err := check(c.FS, dir); err != nil {
+		c.note(Fail, "%v", err)
+		return
 	}
 	_, unfinished := backup.ReadReceipt(c.FS, dir)
 	id, err := identity.Read(c.FS, dir, c.Config.Cluster.NodeID)

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"path"
 
+	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/datadir"
 	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/model"
@@ -58,6 +59,9 @@ func (r *Reclaimer) giveUp(ctx context.Context, v *model.TopicView, p int) (left
 }
 
 func (r *Reclaimer) removeCopy(ctx context.Context, dir, topic string) error {
+	if err := commitlog.CheckSegments(r.fs, dir); err != nil {
+		return r.keepOtherFormat(dir, err)
+	}
 	bytes, err := r.removeEntries(ctx, dir, 1)
 	if err == nil {
 		err = errors.Join(r.fs.Remove(dir), disk.SyncDir(r.fs, path.Dir(dir)))

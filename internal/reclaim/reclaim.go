@@ -249,6 +249,9 @@ func (r *Reclaimer) purge(ctx context.Context, name string, id model.Incarnation
 		return false, err
 	}
 	stale, err := r.retirer.Retire(name, id)
+	if errors.Is(err, model.ErrFormatVersion) {
+		return false, r.keepOtherFormat(path.Join(r.root, name), err)
+	}
 	if err != nil {
 		return false, fmt.Errorf("retire %s of incarnation %s: %w", name, id, err)
 	}

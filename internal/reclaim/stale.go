@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path"
 
+	"github.com/narad-mq/narad/internal/commitlog"
 	"github.com/narad-mq/narad/internal/datadir"
 	"github.com/narad-mq/narad/internal/disk"
 	"github.com/narad-mq/narad/internal/model"
@@ -37,6 +38,9 @@ func (r *Reclaimer) removeStale(ctx context.Context, dir, name string, id model.
 	if err := r.checkMarker(dir, id); err != nil {
 		return false, err
 	}
+	if err := commitlog.CheckTopicFormat(r.fs, dir); err != nil {
+		return false, r.keepOtherFormat(dir, err)
+	}
 	bytes, err := r.removeTree(ctx, dir)
 	if err != nil {
 		return false, fmt.Errorf("remove %s: %w", dir, err)
@@ -47,6 +51,13 @@ func (r *Reclaimer) removeStale(ctx context.Context, dir, name string, id model.
 	r.log.Info("reclaim: removed the data of a deleted topic", "topic", name, "topic_id", id, "dir", dir,
 		"bytes", bytes, "reason", reason, "confirmation", "gone: the leader's, after a barrier")
 	return true, nil
+}
+
+// keepOtherFormat reports a directory that stays because another release wrote it: the metadata of
+// this release says nothing about its messages.
+func (r *Reclaimer) keepOtherFormat(dir string, cause error) error {
+	r.limiter.Warn(r.log, "format/"+dir, "reclaim: a directory of another data format is kept", "dir", dir, "err", cause)
+	return fmt.Errorf("%w: %w", ErrKept, cause)
 }
 
 // checkMarker refuses a directory that does not say it is the incarnation's. An

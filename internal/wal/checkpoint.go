@@ -83,6 +83,17 @@ func (l *Log) Advance(seq uint64) error {
 
 // loadCheckpoint reads the stored value; 0 = there is none to be trusted.
 func (l *Log) loadCheckpoint() (uint64, error) {
+	stored, err := l.readCheckpoint()
+	if errors.Is(err, errCheckpointUnreadable) { // nor would the disk take a write of a part of that page
+		return 0, l.opt.FS.Remove(l.catalog.pathOf(checkpointName))
+	}
+	return stored, err
+}
+
+var errCheckpointUnreadable = errors.New("the checkpoint cannot be read from the disk")
+
+// readCheckpoint is the part of loadCheckpoint that changes nothing.
+func (l *Log) readCheckpoint() (uint64, error) {
 	name := l.catalog.pathOf(checkpointName)
 	if _, err := l.opt.FS.Stat(name); errors.Is(err, os.ErrNotExist) {
 		return 0, nil
@@ -97,9 +108,12 @@ func (l *Log) loadCheckpoint() (uint64, error) {
 		err = nil
 	}
 	err = errors.Join(err, f.Close())
-	if disk.IsMediumError(err) { // nor would the disk take a write of a part of that page
+	if disk.IsMediumError(err) {
 		l.opt.Logger.Warn("the disk does not give the ingress dispatch checkpoint; dispatch starts at the oldest WAL segment", "file", name, "err", err)
-		return 0, l.opt.FS.Remove(name)
+		return 0, errCheckpointUnreadable
+	}
+	if err == nil {
+		err = checkpointFormatError(name, b[:n])
 	}
 	if err != nil {
 		return 0, err

@@ -5,7 +5,9 @@
 // # 1 Scope and version
 //
 // Format 2, told by the names of its segments. Integers are big endian, checksums CRC-32C. Only
-// the node that wrote a log reads it.
+// the node that wrote a log reads it. Format 1 named its segments <20 digits>.wal, and a later
+// format N ends their names with .v<N>.wal. Open fails with a *model.FormatError, and changes
+// nothing, if it finds another version of a segment or of the checkpoint.
 //
 // # 2 Files and names
 //

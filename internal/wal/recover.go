@@ -26,11 +26,11 @@ type lastSegment struct {
 // recover checks everything in the directory, and only then makes durable what it
 // accepted, starts a new segment and sets the log's state.
 func (l *Log) recover() error {
-	stored, err := l.loadCheckpoint()
+	at, err := l.list()
 	if err != nil {
 		return err
 	}
-	at, err := l.list()
+	stored, err := l.loadCheckpoint()
 	if err != nil {
 		return err
 	}
@@ -67,6 +67,9 @@ func (l *Log) startAt(stored, oldest uint64) uint64 {
 func (l *Log) list() (found, error) {
 	infos, err := l.opt.FS.List(l.opt.Dir)
 	if err != nil {
+		return found{}, err
+	}
+	if err := checkNames(l.opt.Dir, infos, l.opt.Logger); err != nil {
 		return found{}, err
 	}
 	var at found

@@ -20,7 +20,8 @@ const endless = ^uint64(0)
 // comment.
 type scan struct {
 	frames
-	seg *segment
+	seg       *segment
+	checkBody func([]byte) error // see CheckFormat; may be nil
 
 	done   uint64 // records below are done: damage to them matters to nobody
 	synced uint64 // records below were synced: what is bad there is damaged, not torn
@@ -74,7 +75,7 @@ type ran struct {
 func (s *scan) walk() (at ran, err error) {
 	at.next = s.seg.base
 	for whole := true; at.next < s.until; { // whole: the last frame ended its group
-		f, _, bad, err := s.whole(at.end)
+		f, b, bad, err := s.whole(at.end)
 		if err != nil {
 			return at, err
 		}
@@ -87,6 +88,11 @@ func (s *scan) walk() (at ran, err error) {
 			}
 			whole = true
 			continue
+		}
+		if s.checkBody != nil && f.seq >= s.done {
+			if err := s.checkBody(b[frameHeaderSize:f.size()]); err != nil {
+				return at, err
+			}
 		}
 		if whole {
 			at.group = at.end

@@ -24,6 +24,10 @@ const (
 	fsmMetaVersion = 3
 	fsmMetaSize    = 54
 	fsmMetaFormat1 = 2 // the version in data format 1
+
+	// fsmMetaVersionMax tells a version from the first byte of garbage, since there is no magic. A
+	// higher one counts only if the record ends with its checksum.
+	fsmMetaVersionMax = 31
 )
 
 var (
@@ -49,6 +53,9 @@ func metaFormatError(b []byte) error {
 		return nil
 	}
 	if _, err := decodeFSMMeta(append([]byte{fsmMetaVersion}, b[1:]...)); err == nil {
+		return nil
+	}
+	if body := len(b) - 4; b[0] > fsmMetaVersionMax && (body < 1 || crc32.Checksum(b[:body], castagnoli) != binary.BigEndian.Uint32(b[body:])) {
 		return nil
 	}
 	if b[0] == fsmMetaFormat1 {

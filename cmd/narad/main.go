@@ -94,7 +94,7 @@ func newRoot(io stdio) *cobra.Command {
 		topicCommand(rem), produceCommand(rem), consumeCommand(rem), subscribeCommand(rem), replayCommand(rem),
 		ackCommand(rem), nackCommand(rem), extendCommand(rem),
 		userCommand(rem), remoteCommand(rem), clusterCommand(rem), benchCommand(rem),
-		backupCommand(rem), restoreCommand(rem),
+		backupCommand(rem), restoreCommand(rem), migrateCommand(rem),
 	)
 	strict(root)
 	decimalFlags(root)

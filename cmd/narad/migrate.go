@@ -47,7 +47,7 @@ func migrateCommand(r *remote) *cobra.Command {
 	fl.StringVar(&to, "to", "", "the archive to create, or - for standard output")
 	fl.StringSliceVar(&o.Without, "without", nil, "members whose directory is lost: leave out their partitions and WALs")
 	fl.BoolVar(&o.SkipDamaged, "skip-damaged", false, "leave out messages that cannot be read, and report how many")
-	fl.BoolVar(&o.KeepDuplicates, "keep-duplicates", false, "keep a WAL message even if a partition has one with the same key and payload")
+	fl.BoolVar(&o.DropDuplicates, "drop-duplicates", false, "leave out a WAL message if a partition has one with the same key and payload; safe only if producers never send identical messages")
 	return c
 }
 

@@ -40,7 +40,7 @@ type Options struct {
 	Dirs           []string // the data directory of every member
 	Without        []string // ids of members whose directory is lost
 	SkipDamaged    bool     // leave out damaged messages instead of failing
-	KeepDuplicates bool     // keep WAL records even if they appear to be committed
+	DropDuplicates bool     // leave out WAL records that appear to be committed; this can lose one of two identical messages
 	Now            time.Time
 
 	// Progress is called with the bytes of partition logs that a pass has read so far.

@@ -202,7 +202,7 @@ func (m *migration) checkWAL(ctx context.Context, d *directory) (err error) {
 		}
 		read++
 		// A child also stores copies from its parent, which no WAL accounts for.
-		if r.Incarnation != "" && m.topics[r.topic].Parent == "" && !m.KeepDuplicates && candidates < candidatesMax/int64(len(m.dirs)) {
+		if r.Incarnation != "" && m.topics[r.topic].Parent == "" && m.DropDuplicates && candidates < candidatesMax/int64(len(m.dirs)) {
 			candidates++
 			m.repeats.watch(r)
 		}

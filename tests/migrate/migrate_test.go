@@ -106,7 +106,7 @@ func TestMIG1EverythingSurvivesMigrationAndRestore(t *testing.T) {
 			before := snapshot(t, f.Dirs)
 			archive := filepath.Join(t.TempDir(), "old.narad")
 			// The member whose metadata is behind comes first.
-			args := append([]string{"migrate", "--to", archive, f.Dirs[len(f.Dirs)-1]}, f.Dirs[:len(f.Dirs)-1]...)
+			args := append([]string{"migrate", "--drop-duplicates", "--to", archive, f.Dirs[len(f.Dirs)-1]}, f.Dirs[:len(f.Dirs)-1]...)
 			out, err := narad(t, nil, args...)
 			if err != nil || !strings.Contains(out, "writing: 100%") || strings.Contains(out, "damaged") {
 				t.Fatalf("migrate: %v\n%s", err, out)
@@ -136,9 +136,14 @@ func TestMIG3TheArchiveIsPrivateCompleteAndNew(t *testing.T) {
 	}
 
 	out, err := narad(t, nil, "migrate", old, "--to", archive, "--json")
-	var report struct{ Archive struct{ Bytes int64 } }
+	var report struct {
+		Archive struct{ Bytes, Accepted int64 }
+	}
 	if _, object, _ := strings.Cut(out, "{"); err != nil || json.Unmarshal([]byte("{"+object), &report) != nil {
 		t.Fatalf("migrate: %v\n%s", err, out)
+	}
+	if report.Archive.Accepted != pending+committedInWAL {
+		t.Errorf("by default the archive has %d WAL messages, want all %d", report.Archive.Accepted, pending+committedInWAL)
 	}
 	if info := must(os.Stat(archive)); info.Mode().Perm() != 0o600 || info.Size() != report.Archive.Bytes {
 		t.Errorf("the archive has mode %v and %d bytes, want 0600 and %d", info.Mode(), info.Size(), report.Archive.Bytes)

@@ -32,7 +32,7 @@ const (
 )
 
 func options(dirs ...string) migrate.Options {
-	return migrate.Options{Dirs: dirs, Now: time.Now(), Progress: func(string, int64, int64) {}}
+	return migrate.Options{DropDuplicates: true, Dirs: dirs, Now: time.Now(), Progress: func(string, int64, int64) {}}
 }
 
 func run(t *testing.T, o migrate.Options) (migrate.Report, error) {
@@ -228,8 +228,8 @@ func TestMIG8CommittedWALRecordsAreStoredOnce(t *testing.T) {
 	if r, err := run(t, o); err != nil || r.AlreadyCommitted != committedInWAL || r.Archive.Accepted != pending {
 		t.Errorf("got %+v, %v", r, err)
 	}
-	o.KeepDuplicates = true
+	o.DropDuplicates = false
 	if r, err := run(t, o); err != nil || r.AlreadyCommitted != 0 || r.Archive.Accepted != pending+committedInWAL {
-		t.Errorf("with KeepDuplicates: %+v, %v", r, err)
+		t.Errorf("without DropDuplicates: %+v, %v", r, err)
 	}
 }

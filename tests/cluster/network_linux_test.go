@@ -45,6 +45,8 @@ func isolate() (code int, done bool) {
 	if os.Getenv(testutil.BinaryVar) == "" {
 		defer os.RemoveAll(filepath.Dir(bin))
 	}
+	// Also outside, into the cache. If this fails, the test that needs the binary reports why.
+	_, _ = testutil.BuildRelease(testutil.ReleaseFormat2)
 	runtime.LockOSThread() // the child is to die with this thread
 	cmd := exec.Command("/proc/self/exe", os.Args[1:]...)
 	cmd.Env = append(os.Environ(), insideVar+"=1", testutil.BinaryVar+"="+bin)

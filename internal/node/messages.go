@@ -105,10 +105,11 @@ func (n *Node) openBroker(context.Context) error {
 		ColdWalk:       time.Duration(s.ColdRetentionWalkMS) * time.Millisecond,
 		OffsetInterval: time.Duration(s.OffsetCommitIntervalMS) * time.Millisecond,
 		OpenFiles:      openFiles(), CaughtUp: n.store.CaughtUp, PutBack: n.store.PutBack, Current: n.store.AppliedCaughtUp, Notifier: n.peers,
-		Cursors:   func(dir string) int64 { return fanout.Reached(disk.OS{}, dir) },
-		Needed:    fanout.Needed,
-		Rewind:    fanout.Rewind,
-		TakeSpace: func(bytes int64) (func(), error) { return n.ingress.TakeSpace(bytes) }, // copies come later than it
+		Cursors:      func(dir string) int64 { return fanout.Reached(disk.OS{}, dir) },
+		Needed:       fanout.Needed,
+		Rewind:       fanout.Rewind,
+		CheckCursors: fanout.CheckFormat,
+		TakeSpace:    func(bytes int64) (func(), error) { return n.ingress.TakeSpace(bytes) }, // copies come later than it
 	})
 	if err != nil {
 		return err

@@ -19,7 +19,7 @@ type collector struct {
 
 	lag, age, dropped, inflight, ahead *prometheus.Desc
 	size, segments                     *prometheus.Desc
-	openLogs, hung                     *prometheus.Desc
+	openLogs, hung, restarts           *prometheus.Desc
 }
 
 // topicGauges are over the partitions of a topic that this node leads.
@@ -52,13 +52,14 @@ func newCollector(b *Broker) *collector {
 		},
 		openLogs: one("narad_open_partition_logs", "Partition logs open now."),
 		hung:     one("narad_hung_partitions", "Partitions whose retention has waited for the disk for over a minute."),
+		restarts: one("narad_reaper_restarts", "Deprecated: use narad_hung_partitions."),
 	}
 }
 
 // Describe implements prometheus.Collector.
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
-		c.lag, c.age, c.dropped, c.inflight, c.ahead, c.size, c.segments, c.openLogs, c.hung,
+		c.lag, c.age, c.dropped, c.inflight, c.ahead, c.size, c.segments, c.openLogs, c.hung, c.restarts,
 		c.topic.bytes, c.topic.behind, c.topic.ready, c.topic.leased, c.topic.readyAge,
 	} {
 		ch <- d
@@ -76,7 +77,9 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, float64(v))
 	}
 	gauge(c.openLogs, c.b.openLogs.Load())
-	gauge(c.hung, int64(c.b.maintenance.hung(now)))
+	hung := int64(c.b.maintenance.hung(now))
+	gauge(c.hung, hung)
+	gauge(c.restarts, hung) // an alert on it is about the same fault
 }
 
 // Bytes is the size of the segments of every partition whose files were looked at. It

@@ -86,6 +86,7 @@ func (k *maintenance) visit(key model.PartitionKey, f func() error) bool {
 		defer func() {
 			if r := recover(); r != nil {
 				k.b.metrics.panics.Inc()
+				k.b.metrics.coldPanics.Inc()
 				k.b.logger.Error("retention panicked; partition left alone", "topic", key.Topic, "partition", key.Partition,
 					"rest", visitRest, "panic", r, "stack", string(debug.Stack()))
 				k.leaveAlone(key, k.b.opts.Clock.Now().Add(visitRest))

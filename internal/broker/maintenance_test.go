@@ -188,6 +188,9 @@ func TestPanicInOnePartitionIsContained(t *testing.T) {
 		r.clk.Advance(rest)
 		k.visit(key, func() error { panic("a bug") })
 		r.visited()
+		if old, now := promtest.ToFloat64(r.b.metrics.coldPanics), promtest.ToFloat64(r.b.metrics.panics); old != now {
+			t.Errorf("the deprecated counter is %v, its replacement %v", old, now)
+		}
 		if got, want := promtest.ToFloat64(r.b.metrics.panics), float64(1+i/2); got != want {
 			t.Errorf("after %v: %v panics, want %v", rest, got, want)
 		}

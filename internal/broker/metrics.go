@@ -28,6 +28,7 @@ type metrics struct {
 	handedOver prometheus.Counter
 	coldSwept  prometheus.Counter
 	panics     prometheus.Counter
+	coldPanics prometheus.Counter // deprecated name of panics
 	state      *collector
 }
 
@@ -53,13 +54,14 @@ func newMetrics(b *Broker) *metrics {
 		handedOver: counter("narad_handovers_total", "Partitions whose lead this node gave to another copy."),
 		coldSwept:  counter("narad_cold_retention_swept_total", "Closed partitions opened to delete expired data."),
 		panics:     counter("narad_retention_panics_total", "Contained panics of retention; their partitions are left alone for 30 minutes."),
+		coldPanics: counter("narad_cold_retention_panics_total", "Deprecated: use narad_retention_panics_total."),
 		state:      newCollector(b),
 	}
 	m.passedOver = telemetry.Errors(reg).WithLabelValues("storage", "partition_unusable")
 	m.rejected = telemetry.Register(reg, m.rejected) // the router feeds it too
 	m.noLease = m.rejected.WithLabelValues(RejectNoLease)
 	if reg != nil {
-		reg.MustRegister(m.waited, m.empty, m.evicted, m.handedOver, m.coldSwept, m.panics, m.state)
+		reg.MustRegister(m.waited, m.empty, m.evicted, m.handedOver, m.coldSwept, m.panics, m.coldPanics, m.state)
 	}
 	return m
 }

@@ -16,10 +16,7 @@ const recordVersion = 1
 // recordFormatError returns a *model.FormatError if b is a cursor record of a later version: it has
 // a higher "version", or a good checksum and a field that this release does not know.
 func recordFormatError(b []byte) error {
-	found := 0
-	if _, rest, ok := bytes.Cut(b, []byte(`"version":`)); ok {
-		_, _ = fmt.Sscanf(string(rest), "%d", &found) // stays 0 without a number
-	}
+	found := declaredVersion(b)
 	if found <= recordVersion && hasUnknownField(b) {
 		found = recordVersion + 1
 	}
@@ -27,6 +24,26 @@ func recordFormatError(b []byte) error {
 		return nil
 	}
 	return &model.FormatError{Kind: "cursor version", Found: found, Reads: recordVersion}
+}
+
+// declaredVersion returns the "version" field of the JSON object that b begins with, else 0. The
+// object may be cut off after that field. The same text anywhere else is damage.
+func declaredVersion(b []byte) (version int) {
+	dec := json.NewDecoder(bytes.NewReader(b))
+	if open, _ := dec.Token(); open != json.Delim('{') {
+		return 0
+	}
+	for {
+		var value json.RawMessage
+		name, err := dec.Token()
+		if _, isName := name.(string); err != nil || !isName || dec.Decode(&value) != nil {
+			return 0
+		}
+		if name == "version" {
+			_ = json.Unmarshal(value, &version) // stays 0 without a number
+			return version
+		}
+	}
 }
 
 func hasUnknownField(b []byte) bool {

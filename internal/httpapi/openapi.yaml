@@ -2445,6 +2445,7 @@ components:
             - too_many_in_flight
             - client_closed_request
             - internal
+            - format_version
             - disk_reserve
             - node_draining
             - overloaded

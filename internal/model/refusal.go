@@ -94,6 +94,8 @@ var refusals = [...]refusalRow{
 	{is: ErrOtherCluster, status: 409, code: "other_cluster", nodes: true},
 	{is: ErrMemberNotFound, status: 404, code: "member_not_found", own: true},
 	{is: ErrUnavailable, status: 503, code: "control_plane_unavailable"},
+	{is: ErrFormatVersion, status: 500, code: "format_version", text: "the stored data was written by another release",
+		advice: "; nothing is lost, and the log of the node that stores it names the file and what to do"},
 }
 
 // byStatus is what a status stands for when neither code nor text is known.

@@ -30,3 +30,14 @@ func TestOverloadedTellsTheClientItsCause(t *testing.T) {
 		t.Errorf("%+v, want %+v", r, want)
 	}
 }
+
+// The cause crosses from the node that stores the data to the one that was asked; the path does not.
+func TestFormatErrorIsNamedToNodesAndClients(t *testing.T) {
+	r, _ := RefuseNode(fmt.Errorf("read: %w", Format1Error("/data/0.log")))
+	if c, _ := RefuseClient(ErrFormatVersion); r != c || r.Status != 500 || Refused(r.Status, r.Code, r.Text) != ErrFormatVersion {
+		t.Errorf("a node gets %+v, a client %+v", r, c)
+	}
+	if err := Refused(500, "internal", "consume failed"); err != nil {
+		t.Errorf("another internal error stands for %v", err)
+	}
+}

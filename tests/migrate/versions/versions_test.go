@@ -354,6 +354,12 @@ func TestFMT1EveryKindOfFile(t *testing.T) {
 				request(t, n, "/v1/topics/orders/consume", "")
 				return n.Logged(want...)
 			}, fmt.Sprintf("a log line with %q", want))
+			if !strings.HasSuffix(file, ".offset") { // consumers do not need a child's cursor
+				status, response := request(t, n, "/v1/topics/orders/consume?partition=0", "")
+				if status != http.StatusInternalServerError || !strings.Contains(response, `"format_version"`) || strings.Contains(response, dir) {
+					t.Errorf("consume: %d %s", status, response)
+				}
+			}
 			if output, ok := narad(t, "backup", filepath.Join(t.TempDir(), "backup"), "--server", n.URL); ok {
 				t.Errorf("a backup succeeded: %s", output)
 			}

@@ -13,7 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // addr is the base URL of a node that all tests and examples share; each works on

@@ -13,7 +13,7 @@ import (
 	"net/http"
 	"os"
 
-	"github.com/narad-mq/narad/internal/disk"
+	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
 // group is the bodies waiting for one sync.

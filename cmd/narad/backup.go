@@ -16,11 +16,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/backup"
-	"github.com/narad-mq/narad/internal/disk"
-	"github.com/narad-mq/narad/internal/model"
-	"github.com/narad-mq/narad/internal/node"
-	"github.com/narad-mq/narad/internal/userfile"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/userfile"
+	"github.com/narad-mq/narad/internal/node/backup"
+	"github.com/narad-mq/narad/internal/node/node"
+	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
 // archiveLineEvery is the least time between two lines that say how far an archive is read.

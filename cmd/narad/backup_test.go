@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // failsWith runs a command that has to fail, and to say so with a text.

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/loadgen"
-	"github.com/narad-mq/narad/internal/userfile"
+	"github.com/narad-mq/narad/cmd/narad/internal/loadgen"
+	"github.com/narad-mq/narad/internal/base/userfile"
 )
 
 // benchFlags are the flags of narad bench, shared by its verbs.

@@ -15,8 +15,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/loadgen"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/cmd/narad/internal/loadgen"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // cli runs one command line in this process.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/narad-mq/narad/internal/devcluster"
+	"github.com/narad-mq/narad/cmd/narad/internal/devcluster"
 )
 
 func clusterDev(r *remote) *cobra.Command {

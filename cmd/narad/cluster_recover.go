@@ -11,9 +11,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/narad-mq/narad/internal/catalog"
-	"github.com/narad-mq/narad/internal/config"
-	"github.com/narad-mq/narad/internal/node"
+	"github.com/narad-mq/narad/internal/base/config"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/node/node"
 )
 
 // clusterRecover is the way back when most voters have lost their metadata for good.

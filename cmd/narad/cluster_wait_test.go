@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 func TestCLI20WhatClusterWaitWaitsFor(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/narad-mq/narad/internal/disk"
-	"github.com/narad-mq/narad/internal/userfile"
+	"github.com/narad-mq/narad/internal/base/userfile"
+	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
 // contexts is the file of saved logins (CLI-2).

@@ -3,9 +3,9 @@ package main
 import (
 	"os"
 
-	"github.com/narad-mq/narad/internal/config"
-	"github.com/narad-mq/narad/internal/node"
-	"github.com/narad-mq/narad/internal/userfile"
+	"github.com/narad-mq/narad/internal/base/config"
+	"github.com/narad-mq/narad/internal/base/userfile"
+	"github.com/narad-mq/narad/internal/node/node"
 )
 
 // Variables of secrets. They are no settings: nothing keeps them, and nothing shows them.

@@ -9,7 +9,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // Standard output and standard error share a pipe that nobody reads, as after 2>&1 | less.

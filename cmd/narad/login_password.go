@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/userfile"
+	"github.com/narad-mq/narad/internal/base/userfile"
 )
 
 // passwordProbeTimeout bounds the requests that find out which form of a password is right.

@@ -11,7 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/rawjson"
+	"github.com/narad-mq/narad/internal/base/rawjson"
 )
 
 // messageFormat is how consume, sub and replay print a message.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/narad-mq/narad/internal/migrate"
+	"github.com/narad-mq/narad/internal/node/migrate"
 )
 
 func migrateCommand(r *remote) *cobra.Command {

@@ -9,7 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/userfile"
+	"github.com/narad-mq/narad/internal/base/userfile"
 )
 
 // payloadBytesMax is the server's limit for one message.

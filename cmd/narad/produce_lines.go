@@ -12,7 +12,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/userfile"
+	"github.com/narad-mq/narad/internal/base/userfile"
 )
 
 // Bounds of producing lines.

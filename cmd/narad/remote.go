@@ -15,7 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/userfile"
+	"github.com/narad-mq/narad/internal/base/userfile"
 )
 
 const defaultServer = "127.0.0.1:7942"

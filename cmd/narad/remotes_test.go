@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // A remote through the command, and through kills and a change of the cluster secret (REM-11). Its

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // securedNode is the real binary with the settings a production start needs. env is

@@ -7,9 +7,9 @@ import (
 	"os/signal"
 	"syscall"
 
-	"github.com/narad-mq/narad/internal/config"
-	"github.com/narad-mq/narad/internal/node"
-	"github.com/narad-mq/narad/internal/telemetry"
+	"github.com/narad-mq/narad/internal/base/config"
+	"github.com/narad-mq/narad/internal/base/telemetry"
+	"github.com/narad-mq/narad/internal/node/node"
 )
 
 // serve runs a node until ctx ends (a graceful stop: nil), or until it cannot go on.

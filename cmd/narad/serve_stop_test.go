@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 func TestRUN8ANodeServesDuringTheShutdownDelay(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/narad-mq/narad/internal/config"
+	"github.com/narad-mq/narad/internal/base/config"
 )
 
 // serveFlag is a flag of narad serve and the key it sets.

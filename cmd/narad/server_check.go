@@ -6,9 +6,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/narad-mq/narad/internal/clock"
-	"github.com/narad-mq/narad/internal/disk"
-	"github.com/narad-mq/narad/internal/preflight"
+	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/node/preflight"
+	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
 func serverCheck(r *remote) *cobra.Command {

@@ -16,7 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/narad-mq/narad/internal/config"
+	"github.com/narad-mq/narad/internal/base/config"
 )
 
 // Bounds of narad server health.

@@ -8,7 +8,7 @@ import (
 	"os"
 	"time"
 
-	"github.com/narad-mq/narad/internal/userfile"
+	"github.com/narad-mq/narad/internal/base/userfile"
 )
 
 // interruptible reads a terminal or a pipe until ctx ends. The command catches Ctrl-C, so

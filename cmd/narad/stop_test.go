@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // A node that is told to stop while it still looks for its cluster, and has not come up,

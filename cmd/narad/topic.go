@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/userfile"
+	"github.com/narad-mq/narad/internal/base/userfile"
 )
 
 func topicCommand(r *remote) *cobra.Command {

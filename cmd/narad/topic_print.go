@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/schema"
+	"github.com/narad-mq/narad/internal/base/schema"
 )
 
 func printTopics(w io.Writer, topics []client.Topic) {

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 func TestINP1FileErrorsNameTheFile(t *testing.T) {

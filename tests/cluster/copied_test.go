@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // A metastore directory is put back from a copy of the time when its node was alone. The cluster

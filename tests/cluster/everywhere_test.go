@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // balanced sends every request to the next node, as a balancer in front of all would.

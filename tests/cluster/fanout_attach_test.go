@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // attachedAt is where a child's copy begins, by parent partition.

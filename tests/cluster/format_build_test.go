@@ -9,8 +9,8 @@ import (
 	"regexp"
 	"testing"
 
-	"github.com/narad-mq/narad/internal/catalog"
-	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
 )
 
 // In the rehearsal build, a produce to nextFormatTopic needs nextFormat.
@@ -25,8 +25,8 @@ const rehearsalTrigger = `package node
 import (
 	"context"
 
-	"github.com/narad-mq/narad/internal/ingress"
-	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/queue/ingress"
+	"github.com/narad-mq/narad/internal/base/model"
 )
 
 type rehearsal struct {
@@ -71,10 +71,10 @@ func rehearsalBuild(t *testing.T) string {
 		}
 		put(file, re.ReplaceAll(source, []byte(replacement)))
 	}
-	edit("internal/model/format.go", `NewestDataFormat = \w+`, fmt.Sprintf("NewestDataFormat = DataFormat(%d)", nextFormat))
-	edit("internal/catalog/entries.go", `var registry = .*\{\n`, fmt.Sprintf("${0}%d: formatEntry(%d),\n", catalog.NewestType+1, nextFormat))
-	edit("internal/node/api.go", `Produce: +n\.ingress`, "Produce: rehearsal{n.ingress, n}")
-	put("internal/node/rehearsal.go", []byte(rehearsalTrigger))
+	edit("internal/base/model/format.go", `NewestDataFormat = \w+`, fmt.Sprintf("NewestDataFormat = DataFormat(%d)", nextFormat))
+	edit("internal/cluster/catalog/entries.go", `var registry = .*\{\n`, fmt.Sprintf("${0}%d: formatEntry(%d),\n", catalog.NewestType+1, nextFormat))
+	edit("internal/node/node/api.go", `Produce: +n\.ingress`, "Produce: rehearsal{n.ingress, n}")
+	put("internal/node/node/rehearsal.go", []byte(rehearsalTrigger))
 
 	list, err := json.Marshal(map[string]any{"Replace": overlay})
 	must(err)

@@ -16,8 +16,8 @@ import (
 	"testing"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/model"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // The whole life of a new data format, with the last release, this tree and a rehearsal of the next.

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // The volume of the leader hangs: no write of its Raft log, or of its replica, ends. It can decide

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // notReady is how long nodes that must not serve are watched: elections take 1 to 2 s, and a

@@ -5,7 +5,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // sideBySide is how many clusters run at a time unless -parallel says otherwise: nodes wait

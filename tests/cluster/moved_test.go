@@ -3,7 +3,7 @@ package cluster
 import (
 	"testing"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // move gives a node that is down another address.

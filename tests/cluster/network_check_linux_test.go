@@ -11,7 +11,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // within opens a datagram socket in a node's namespace.

@@ -13,7 +13,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // insideVar is set in the process that runs in namespaces of its own.

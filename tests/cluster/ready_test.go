@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // A node misses messages that take seconds to copy at the allowed rate. It is ready only once it

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // The initial members lose what they have, and a member that joined later is what is left of the cluster. It is

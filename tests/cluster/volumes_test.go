@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // ledBy are the partitions of a topic that a node leads, alone.

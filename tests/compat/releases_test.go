@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // release is a commit whose programs must keep working.

@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 const (

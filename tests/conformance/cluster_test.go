@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // Every node of a cluster has an address of its own, so all use the same ports.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // BenchmarkDescribe asks for the depths of 108 partitions on three nodes, each with messages: while

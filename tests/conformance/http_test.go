@@ -23,7 +23,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // answerTimeout bounds one request; the longest wait a check asks for is below it.

@@ -7,7 +7,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // Texts about another node.

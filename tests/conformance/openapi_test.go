@@ -13,10 +13,10 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/narad-mq/narad/internal/topics"
+	"github.com/narad-mq/narad/internal/service/topics"
 )
 
-const httpapiDir = "../../internal/httpapi"
+const httpapiDir = "../../internal/api/httpapi"
 
 // document is openapi.yaml and what the requests of the suite have shown of it. Every
 // answer the suite reads is held to it.

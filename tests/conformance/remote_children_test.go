@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // mirror is a topic, one of the same name in the cluster that is the remote "west", and a name for a

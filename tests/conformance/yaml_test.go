@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// readYAML reads the subset that internal/httpapi/openapi.yaml keeps to: block mappings
+// readYAML reads the subset that internal/api/httpapi/openapi.yaml keeps to: block mappings
 // and sequences indented by two, whole-line comments, and on one line scalars, flow
 // sequences of scalars, and {}. Values are map[string]any, []any, string, int, bool.
 func readYAML(text string) (any, error) {

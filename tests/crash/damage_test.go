@@ -16,11 +16,11 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 	"github.com/narad-mq/narad/tests/ledger"
 )
 
-// Layout of a segment (internal/commitlog/DESIGN.md).
+// Layout of a segment (internal/storage/commitlog/DESIGN.md).
 const (
 	segmentHeader = 36
 	frameHeader   = 47

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/disk"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // The run that fills the disk with copies: five times what the parent holds is more than there

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 	"github.com/narad-mq/narad/tests/ledger"
 )
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // INV-6 with O1 O2 O3 O5: the node is stopped in good order under load, again and again.

@@ -17,7 +17,7 @@ import (
 	policy "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/labels"
 
-	"github.com/narad-mq/narad/internal/config"
+	"github.com/narad-mq/narad/internal/base/config"
 )
 
 // settings are those of the last pod, which a node has to know and accept.

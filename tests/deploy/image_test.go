@@ -16,7 +16,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // image is the last stage of the Dockerfile.

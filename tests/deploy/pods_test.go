@@ -17,7 +17,7 @@ import (
 	core "k8s.io/api/core/v1"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // scripts returns the shell blocks of a document that talk to a node; the two that

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // documented returns the series of docs/metrics.md: name to type and labels.

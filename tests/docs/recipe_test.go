@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // A JSON payload keeps its line breaks in a response, and the echo of some shells turns the \n of

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // The tour of remote replication and both ways to switch over are one session of a shell.

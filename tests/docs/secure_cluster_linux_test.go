@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // Both mostly wait, so they run side by side even where -parallel is 1.

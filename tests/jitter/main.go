@@ -2,7 +2,7 @@
 // they meet others, as a busy machine does once in a thousand runs. It makes rare races common,
 // in tests and in the product, the nodes that tests start included:
 //
-//	go run ./tests/jitter -count 10 ./internal/broker
+//	go run ./tests/jitter -count 10 ./internal/queue/broker
 //
 // Run it in the module's root; the arguments are those of go test. The sources are not touched,
 // and line numbers stay. NARAD_JITTER says how hard: see package hold.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // A parent with 100 children gets 45,000 keyed messages. Every child gets all of them, another topic is served

@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // Three million idempotency keys come to 24 partitions. The node takes those that fit its budget and rejects the

@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // A container of 512 MiB, and the GOMEMLIMIT that a node derives from it.

@@ -15,7 +15,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // The figures of TestParkedConsumersCostNothing.

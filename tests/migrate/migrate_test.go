@@ -14,7 +14,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 	"github.com/narad-mq/narad/tests/migrate/format1"
 )
 

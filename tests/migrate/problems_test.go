@@ -16,9 +16,9 @@ import (
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 
-	"github.com/narad-mq/narad/internal/disk"
-	"github.com/narad-mq/narad/internal/migrate"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/node/migrate"
+	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 	"github.com/narad-mq/narad/tests/migrate/format1"
 )
 

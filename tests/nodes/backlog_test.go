@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/catalog"
-	"github.com/narad-mq/narad/internal/model"
-	"github.com/narad-mq/narad/internal/replica"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/queue/replica"
 )
 
 // queue names partition 0 of t.

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/catalog"
-	"github.com/narad-mq/narad/internal/model"
-	"github.com/narad-mq/narad/internal/peer"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/cluster/peer"
 )
 
 func TestBAK2EndIsWhatIsCommittedWhileACommitStaysOpen(t *testing.T) {

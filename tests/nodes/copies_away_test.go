@@ -6,13 +6,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/broker"
-	"github.com/narad-mq/narad/internal/catalog"
-	"github.com/narad-mq/narad/internal/disk"
-	"github.com/narad-mq/narad/internal/disktest"
-	"github.com/narad-mq/narad/internal/model"
-	"github.com/narad-mq/narad/internal/position"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/queue/broker"
+	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/storage/position"
+	"github.com/narad-mq/narad/internal/testing/disktest"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // twoOfThree is t with copies on n0 and n1.

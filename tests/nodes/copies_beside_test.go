@@ -4,9 +4,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/disktest"
-	"github.com/narad-mq/narad/internal/model"
-	"github.com/narad-mq/narad/internal/position"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/storage/position"
+	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
 // skipped is five messages that a seek has settled, on every copy that is up.

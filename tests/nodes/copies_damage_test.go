@@ -10,10 +10,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/commitlog"
-	"github.com/narad-mq/narad/internal/disktest"
-	"github.com/narad-mq/narad/internal/model"
-	"github.com/narad-mq/narad/internal/peer"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/storage/commitlog"
+	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
 // ReadCopy implements replica.Sender.

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/base/model"
 )
 
 // forget deletes a topic with copies; nothing is purged yet.

@@ -5,12 +5,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/catalog"
-	"github.com/narad-mq/narad/internal/commitlog"
-	"github.com/narad-mq/narad/internal/disk"
-	"github.com/narad-mq/narad/internal/disktest"
-	"github.com/narad-mq/narad/internal/model"
-	"github.com/narad-mq/narad/internal/replica"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/queue/replica"
+	"github.com/narad-mq/narad/internal/storage/commitlog"
+	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
 // checkCopies is what a node does at its start, after its recovery.

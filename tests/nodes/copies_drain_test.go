@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/base/model"
 )
 
 // n1 is drained to n2, which needs ten minutes for the log, and is away for a moment meanwhile.

@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/catalog"
-	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
 )
 
 // The leader has lost its directory, and the only other copy its volume. After 10 minutes it is to go on (RS-4a).

@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/broker"
-	"github.com/narad-mq/narad/internal/catalog"
-	"github.com/narad-mq/narad/internal/disktest"
-	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/queue/broker"
+	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
 const logDir = "data/topics/t/p00000"

@@ -9,10 +9,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/narad-mq/narad/internal/broker"
-	"github.com/narad-mq/narad/internal/disktest"
-	"github.com/narad-mq/narad/internal/model"
-	narad "github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/queue/broker"
+	"github.com/narad-mq/narad/internal/testing/disktest"
+	narad "github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // leased stores so many messages at a node, and leases them all.

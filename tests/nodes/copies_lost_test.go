@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/broker"
-	"github.com/narad-mq/narad/internal/disk"
-	"github.com/narad-mq/narad/internal/model"
-	"github.com/narad-mq/narad/internal/peer"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/queue/broker"
+	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
 // harm does something to those files of partition 0 of t whose names end so.

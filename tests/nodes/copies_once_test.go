@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/ingress"
-	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/queue/ingress"
 )
 
 // No fault but that a commit takes 600 ms: the third producer gives up on the direct way while its commit is

@@ -5,10 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/broker"
-	"github.com/narad-mq/narad/internal/catalog"
-	"github.com/narad-mq/narad/internal/disktest"
-	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/queue/broker"
+	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
 // A copy that is half made must not have its leader's position, which is past its end.

@@ -12,9 +12,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/narad-mq/narad/internal/disktest"
-	"github.com/narad-mq/narad/internal/model"
-	"github.com/narad-mq/narad/internal/position"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/storage/position"
+	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
 // watchKills has others take over from nodes that do not run, until the answer is called.

@@ -7,10 +7,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/broker"
-	"github.com/narad-mq/narad/internal/catalog"
-	"github.com/narad-mq/narad/internal/model"
-	"github.com/narad-mq/narad/internal/replica"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/queue/broker"
+	"github.com/narad-mq/narad/internal/queue/replica"
 )
 
 func (n *node) setDeaf(is bool) {

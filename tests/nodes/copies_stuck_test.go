@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/disktest"
-	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
 func (n *node) stuck(topic string) []string {

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/ingress"
-	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/queue/ingress"
 )
 
 // accepted is what was answered 202, by topic.

@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/commitlog"
-	"github.com/narad-mq/narad/internal/fanout"
-	"github.com/narad-mq/narad/internal/model"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/queue/fanout"
+	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
 // attach links a child, from where the parent's owners say it ends.

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/clock"
-	"github.com/narad-mq/narad/internal/ingress"
-	"github.com/narad-mq/narad/internal/model"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/queue/ingress"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // insist produces a message with an idempotency key through one node after the other until one says

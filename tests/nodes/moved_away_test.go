@@ -11,10 +11,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/narad-mq/narad/internal/broker"
-	"github.com/narad-mq/narad/internal/clock"
-	"github.com/narad-mq/narad/internal/model"
-	"github.com/narad-mq/narad/internal/reclaim"
+	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/queue/broker"
+	"github.com/narad-mq/narad/internal/queue/reclaim"
 )
 
 // copiesOf are the copies on a node; the leader's word is what the metadata says.

@@ -15,15 +15,15 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/narad-mq/narad/internal/broker"
-	"github.com/narad-mq/narad/internal/catalog"
-	"github.com/narad-mq/narad/internal/clock"
-	"github.com/narad-mq/narad/internal/commitlog"
-	"github.com/narad-mq/narad/internal/disk"
-	"github.com/narad-mq/narad/internal/metastore"
-	"github.com/narad-mq/narad/internal/model"
-	"github.com/narad-mq/narad/internal/telemetry"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/telemetry"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/cluster/metastore"
+	"github.com/narad-mq/narad/internal/queue/broker"
+	"github.com/narad-mq/narad/internal/storage/commitlog"
+	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // settleMax bounds every wait of the staged tests.

@@ -7,15 +7,15 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/narad-mq/narad/internal/catalog"
-	"github.com/narad-mq/narad/internal/clock"
-	"github.com/narad-mq/narad/internal/metastore"
-	"github.com/narad-mq/narad/internal/model"
-	"github.com/narad-mq/narad/internal/noderpc"
-	"github.com/narad-mq/narad/internal/peer"
-	"github.com/narad-mq/narad/internal/reclaim"
-	"github.com/narad-mq/narad/internal/telemetry"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/telemetry"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/cluster/metastore"
+	"github.com/narad-mq/narad/internal/cluster/noderpc"
+	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/queue/reclaim"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // wired opens the subject's node-RPC server over QUIC on loopback, and a client of it.

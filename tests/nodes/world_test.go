@@ -16,17 +16,17 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/narad-mq/narad/internal/broker"
-	"github.com/narad-mq/narad/internal/catalog"
-	"github.com/narad-mq/narad/internal/clock"
-	"github.com/narad-mq/narad/internal/commitlog"
-	"github.com/narad-mq/narad/internal/disktest"
-	"github.com/narad-mq/narad/internal/fanout"
-	"github.com/narad-mq/narad/internal/ingress"
-	"github.com/narad-mq/narad/internal/metastore"
-	"github.com/narad-mq/narad/internal/model"
-	"github.com/narad-mq/narad/internal/peer"
-	"github.com/narad-mq/narad/internal/replica"
+	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/cluster/metastore"
+	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/queue/broker"
+	"github.com/narad-mq/narad/internal/queue/fanout"
+	"github.com/narad-mq/narad/internal/queue/ingress"
+	"github.com/narad-mq/narad/internal/queue/replica"
+	"github.com/narad-mq/narad/internal/storage/commitlog"
+	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

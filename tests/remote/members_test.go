@@ -8,11 +8,11 @@ import (
 	"testing"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/clock"
-	"github.com/narad-mq/narad/internal/noderpc"
-	"github.com/narad-mq/narad/internal/peer"
-	"github.com/narad-mq/narad/internal/telemetry"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/telemetry"
+	"github.com/narad-mq/narad/internal/cluster/noderpc"
+	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // setting is the value that a node is started with.

@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/datadir"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/storage/datadir"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // The target and its proxies give up on a slow body long before the sender does, each in its own way.

@@ -19,8 +19,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/disk"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 const (

@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 var generate = flag.String("generate", "", "write the fixtures of this commit to testdata")

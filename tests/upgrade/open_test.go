@@ -13,15 +13,15 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/clock"
-	"github.com/narad-mq/narad/internal/commitlog"
-	"github.com/narad-mq/narad/internal/disk"
-	"github.com/narad-mq/narad/internal/lease"
-	"github.com/narad-mq/narad/internal/model"
-	"github.com/narad-mq/narad/internal/partition"
-	"github.com/narad-mq/narad/internal/position"
-	"github.com/narad-mq/narad/internal/telemetry"
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/telemetry"
+	"github.com/narad-mq/narad/internal/queue/lease"
+	"github.com/narad-mq/narad/internal/queue/partition"
+	"github.com/narad-mq/narad/internal/storage/commitlog"
+	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/storage/position"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // eachRelease runs a test on a fresh copy of one fixture of every release in testdata.

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/narad-mq/narad/internal/testutil"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 func TestUPG4ABuildInACloneReportsItsCommit(t *testing.T) {

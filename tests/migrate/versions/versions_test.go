@@ -19,11 +19,11 @@ import (
 
 	"go.etcd.io/bbolt"
 
-	"github.com/narad-mq/narad/internal/clock"
-	"github.com/narad-mq/narad/internal/disk"
-	"github.com/narad-mq/narad/internal/identity"
-	"github.com/narad-mq/narad/internal/testutil"
-	"github.com/narad-mq/narad/internal/wal"
+	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/storage/identity"
+	"github.com/narad-mq/narad/internal/storage/wal"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 	"github.com/narad-mq/narad/tests/migrate/format1"
 )
 

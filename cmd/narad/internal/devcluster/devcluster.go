@@ -1,0 +1,137 @@
+// Package devcluster is the playground of narad cluster dev: it gives some nodes ports and
+// directories on this machine, and runs each as a child process of this very binary.
+package devcluster
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/narad-mq/narad/internal/base/config"
+	"github.com/narad-mq/narad/internal/storage/disk"
+)
+
+// Sizes of a playground cluster. Fewer than three nodes cannot lose one and go on.
+const (
+	NodesMin = 3
+	NodesMax = 9
+)
+
+// Options describe a playground cluster.
+type Options struct {
+	Nodes    int    // 0 = as many as Dir has, else NodesMin
+	Dir      string // "" = a scratch directory, which is removed at the end
+	BasePort int    // 0 = the default one, or free ones when that is taken
+	LogLevel string
+
+	Logs   io.Writer // what the nodes print, each line after the id of its node
+	Events io.Writer // which process has ended, and which is back
+}
+
+// MismatchError says that what was asked for does not fit the cluster that the directory holds.
+type MismatchError struct{ error }
+
+// Running is a node that was started.
+type Running struct {
+	ID   string `json:"id"`
+	Addr string `json:"addr"` // host:port of its API
+	PID  int    `json:"pid"`
+}
+
+// Run runs the cluster until ctx ends. It calls ready once every node is, with their directory.
+func Run(ctx context.Context, o Options, ready func(dir string, nodes []Running) error) (err error) {
+	if o.Dir == "" {
+		if o.Dir, err = os.MkdirTemp("", "narad-cluster-"); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, os.RemoveAll(o.Dir)) }()
+	}
+	if o.Dir, err = filepath.Abs(o.Dir); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(o.Dir, 0o700); err != nil {
+		return err
+	}
+	unlock, err := disk.Lock(filepath.Join(o.Dir, lockFile))
+	if err != nil {
+		return fmt.Errorf("run a cluster in %s: %w", o.Dir, err)
+	}
+	defer func() { err = errors.Join(err, unlock()) }()
+	l, err := openLayout(o)
+	if err != nil {
+		return err
+	}
+	binary, err := os.Executable()
+	if err != nil {
+		return fmt.Errorf("find this program: %w", err)
+	}
+	secret, err := newSecret()
+	if err != nil {
+		return err
+	}
+	s := newSupervisor(o.Logs, o.LogLevel == "warn" || o.LogLevel == "error")
+	defer s.stop(o.Events)
+	for _, n := range l.Nodes {
+		if err := s.start(n, binary, l.environment(n, o, secret)); err != nil {
+			return fmt.Errorf("start %s: %w", n.ID, err)
+		}
+	}
+	if err := s.awaitReady(ctx); err != nil || ctx.Err() != nil {
+		return err
+	}
+	var nodes []Running
+	for _, p := range s.processes {
+		nodes = append(nodes, Running{ID: p.node.ID, Addr: p.node.api(), PID: p.cmd.Process.Pid})
+	}
+	if err := ready(o.Dir, nodes); err != nil {
+		return err
+	}
+	return s.watch(ctx, o)
+}
+
+// newSecret is what the nodes of one run prove to each other. It is kept nowhere: one
+// process starts them all.
+func newSecret() (string, error) {
+	var b [32]byte
+	if _, err := rand.Read(b[:]); err != nil {
+		return "", fmt.Errorf("cluster secret: %w", err)
+	}
+	return base64.StdEncoding.EncodeToString(b[:]), nil
+}
+
+// environment is what the process of a node runs with: this one's, without any setting
+// of a node in it.
+func (l *layout) environment(n node, o Options, secret string) []string {
+	var env []string
+	for _, v := range os.Environ() {
+		if !strings.HasPrefix(v, "NARAD_") {
+			env = append(env, v)
+		}
+	}
+	var peers, initial []string
+	for _, p := range l.Nodes[:l.Initial] {
+		peers = append(peers, config.Peer{ID: p.ID, RaftAddr: p.raft(), APIAddr: p.api()}.String())
+		initial = append(initial, p.ID)
+	}
+	return append(env,
+		"NARAD_NODE_ID="+n.ID,
+		"NARAD_DATA_DIR="+filepath.Join(o.Dir, n.ID),
+		"NARAD_HTTP_ADDR="+n.api(),
+		"NARAD_CLUSTER_ADDR="+n.raft(),
+		"NARAD_CLUSTER_ADVERTISE_ADDR="+n.raft(),
+		"NARAD_CLUSTER_PEERS="+strings.Join(peers, ","),
+		"NARAD_CLUSTER_INITIAL_MEMBERS="+strings.Join(initial, ","),
+		"NARAD_CLUSTER_SECRET="+secret,
+		"NARAD_TOPIC_DEFAULT_REPLICAS=3", // there are as many nodes at least
+		"NARAD_SECURITY_ENABLED=false",
+		"NARAD_SECURITY_ALLOW_INSECURE_CLUSTER=true",
+		"NARAD_LOG_FORMAT=text",
+		"NARAD_LOG_LEVEL="+o.LogLevel,
+	)
+}

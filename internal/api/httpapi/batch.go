@@ -1,0 +1,246 @@
+package httpapi
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/base64"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/rawjson"
+	"github.com/narad-mq/narad/internal/queue/ingress"
+)
+
+// encoding is a payload_encoding or key_encoding as sent.
+type encoding uint8
+
+const (
+	encodingNone encoding = iota
+	encodingBase64
+	encodingUnknown
+)
+
+// batchElement is one element of "messages", decoded but not yet judged.
+type batchElement struct {
+	payload         []byte // the value as written; nil = absent
+	key             []byte
+	keyBad          bool // the key is not valid UTF-8
+	payloadEncoding encoding
+	keyEncoding     encoding
+	partition       int64
+	pinned          bool
+	idempotencyKey  []byte // nil = absent
+	source          ingress.SourcePosition
+}
+
+// noSource is the position of an element that names none.
+func noSource() ingress.SourcePosition { return ingress.SourcePosition{Offset: -1, TimeMS: -1} }
+
+// decodeBatch reads the body of a batch produce: first the whole text, element by
+// element, refusing the 1,001st; then the form of every message. Payloads and
+// keys alias body, which belongs to the messages from then on. Range and schema
+// are the next floor's pass. The stream is nil unless the batch has a field of one.
+func decodeBatch(body []byte) ([]ingress.Message, *ingress.Stream, error) {
+	elements, stream, err := scanBatch(body)
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(elements) == 0 {
+		return nil, nil, errMessages
+	}
+	messages := make([]ingress.Message, len(elements))
+	for i := range elements {
+		if messages[i], err = elements[i].message(); err != nil {
+			return nil, nil, inMessage(i, translate("produce", err))
+		}
+		if stream != nil {
+			stream.Positions = append(stream.Positions, elements[i].source)
+		} else if elements[i].source != noSource() {
+			return nil, nil, inMessage(i, invalid("source_offset and source_time_ms go with an origin"))
+		}
+	}
+	return messages, stream, nil
+}
+
+// elementsHint is where the list of elements starts; it doubles up to the bound.
+const elementsHint = 128
+
+func scanBatch(body []byte) ([]batchElement, *ingress.Stream, error) {
+	s := rawjson.NewScanner(body)
+	var elements []batchElement
+	var element batchElement
+	field := func(name []byte) error { return batchField(s, name, &element) }
+	elem := func() error {
+		if len(elements) == model.BatchMessagesMax {
+			return errTooMany
+		}
+		if elements == nil {
+			elements = make([]batchElement, 0, elementsHint)
+		}
+		element = batchElement{source: noSource()}
+		if err := s.Object("messages", field); err != nil {
+			return err
+		}
+		elements = append(elements, element)
+		return nil
+	}
+	var stream *ingress.Stream
+	err := s.Object("body", func(name []byte) error {
+		if string(name) != "messages" {
+			stream = cmp.Or(stream, &ingress.Stream{})
+			return streamField(s, name, stream)
+		}
+		if null, err := s.Null(); null {
+			return err
+		}
+		if elements != nil {
+			return invalidJSON(`json: field "messages" appears twice`)
+		}
+		return s.Array("messages", elem)
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	return elements, stream, s.End()
+}
+
+// streamField takes a member of the body other than its messages.
+func streamField(s *rawjson.Scanner, name []byte, stream *ingress.Stream) error {
+	into := &stream.Origin
+	if string(name) == "topic_id" {
+		into = &stream.TopicID
+	} else if string(name) != "origin" {
+		return rawjson.UnknownField(name)
+	}
+	text, ok, err := s.OptionalText(string(name))
+	if err == nil && !ok {
+		return invalid(string(name) + " is not valid UTF-8")
+	}
+	*into = string(text)
+	return err
+}
+
+// sourceField takes a part of a source position; null is -1.
+func sourceField(s *rawjson.Scanner, field string) (int64, error) {
+	v, set, err := s.OptionalInt(field)
+	if !set {
+		return -1, err
+	}
+	return v, nil
+}
+
+// batchField takes one member of an element. A repeated name overrides.
+func batchField(s *rawjson.Scanner, name []byte, e *batchElement) (err error) {
+	switch string(name) {
+	case "payload":
+		e.payload, err = s.Raw()
+	case "payload_encoding":
+		e.payloadEncoding, err = encodingField(s, "payload_encoding")
+	case "key_encoding":
+		e.keyEncoding, err = encodingField(s, "key_encoding")
+	case "key":
+		var ok bool
+		e.key, ok, err = s.OptionalText("key")
+		e.keyBad = !ok
+	case "partition":
+		e.partition, e.pinned, err = s.OptionalInt("partition")
+	case "source_offset":
+		e.source.Offset, err = sourceField(s, "source_offset")
+	case "source_time_ms":
+		e.source.TimeMS, err = sourceField(s, "source_time_ms")
+	case "idempotency_key":
+		e.idempotencyKey, _, err = s.OptionalText("idempotency_key")
+	default:
+		return rawjson.UnknownField(name)
+	}
+	return err
+}
+
+func encodingField(s *rawjson.Scanner, field string) (encoding, error) {
+	v, ok, err := s.OptionalText(field)
+	switch {
+	case err != nil:
+		return encodingNone, err
+	case v == nil && ok:
+		return encodingNone, nil
+	case string(v) == "base64":
+		return encodingBase64, nil
+	case string(v) == "json" && field == "payload_encoding":
+		return encodingNone, nil // as consumes mark a JSON string
+	}
+	return encodingUnknown, nil
+}
+
+// message judges the form of one element. Its errors do not name the
+// message.
+func (e *batchElement) message() (ingress.Message, error) {
+	m := ingress.Message{Payload: e.payload, Key: e.key, Partition: anyPartition}
+	if e.payload == nil {
+		return m, errMessage
+	}
+	switch e.payloadEncoding {
+	case encodingUnknown:
+		return m, &refusal{status: 400, code: "unknown_encoding", text: "unknown payload_encoding: want base64 or json"}
+	case encodingBase64:
+		s := rawjson.NewScanner(e.payload)
+		if s.Peek() != '"' {
+			return m, errPayloadBase64
+		}
+		text, _, err := s.Text()
+		if err != nil {
+			return m, errPayloadBase64
+		}
+		if m.Payload, err = decodeBase64(text); err != nil {
+			return m, errPayloadBase64
+		}
+	}
+	if len(m.Payload) == 0 {
+		return m, errMessage
+	}
+	if len(m.Payload) > model.PayloadBytesMax {
+		return m, errMessageTooBig
+	}
+	if err := e.judgeKey(&m); err != nil {
+		return m, err
+	}
+	if e.idempotencyKey != nil {
+		if n := len(e.idempotencyKey); n == 0 || n > idempotencyKeyMax {
+			return m, errIdempotencyKey
+		}
+		m.IdempotencyKey = string(e.idempotencyKey)
+	}
+	if e.pinned {
+		if e.partition < 0 || e.partition > 1<<31-1 {
+			return m, errPartitionRange
+		}
+		m.Partition = int(e.partition)
+	}
+	return m, nil
+}
+
+func (e *batchElement) judgeKey(m *ingress.Message) (err error) {
+	switch {
+	case e.keyBad:
+		return &refusal{status: 400, code: "invalid_key", text: "key is not valid UTF-8: send it with key_encoding base64"}
+	case e.keyEncoding == encodingUnknown:
+		return &refusal{status: 400, code: "unknown_encoding", text: "unknown key_encoding: want base64"}
+	case e.keyEncoding == encodingBase64:
+		if m.Key, err = decodeBase64(e.key); err != nil {
+			return errKeyBase64
+		}
+	}
+	if len(m.Key) == 0 {
+		m.Key = nil
+	}
+	return nil
+}
+
+// decodeBase64 decodes standard padded base64, without the line breaks that the
+// standard library lets through.
+func decodeBase64(src []byte) ([]byte, error) {
+	if i := max(bytes.IndexByte(src, '\r'), bytes.IndexByte(src, '\n')); i >= 0 {
+		return nil, base64.CorruptInputError(i)
+	}
+	dst := make([]byte, base64.StdEncoding.DecodedLen(len(src)))
+	n, err := base64.StdEncoding.Decode(dst, src)
+	return dst[:n:n], err
+}

@@ -1,0 +1,158 @@
+package catalog
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+
+	"github.com/narad-mq/narad/internal/base/model"
+)
+
+// EntryType numbers a Raft entry. Numbers are never reused and never change their
+// meaning: a log written by one release is replayed by the next.
+type EntryType uint8
+
+// EntryBytesMax bounds one encoded entry. The largest payload is a schema document
+// (256 KiB, LIM-14) with room to spare.
+const EntryBytesMax = 4 << 20
+
+var (
+	errUnknownType = errors.New("unknown raft entry type")
+	errUndecodable = fmt.Errorf("raft entry does not decode: %w", model.ErrCorrupt)
+)
+
+// Command is a change of the replicated state. The commands of this package are
+// its only implementations.
+type Command interface {
+	// apply performs the change inside t, or refuses it before writing anything.
+	apply(t *txn) error
+}
+
+// entryInfo is an entry type: the command it carries, and how log lines name it.
+type entryInfo struct {
+	name    string
+	command reflect.Type
+	decode  func(payload []byte) (Command, error)
+	format  model.DataFormat // that the entry type starts; zero unless its command is RaiseFormat
+}
+
+func entry[C Command](name string) entryInfo {
+	return entryInfo{name: name, command: reflect.TypeFor[C](), decode: func(payload []byte) (Command, error) {
+		var c C
+		if err := json.Unmarshal(payload, &c); err != nil {
+			return nil, err
+		}
+		return c, nil
+	}}
+}
+
+// registry lists the types this build applies by their numbers. Read-only. Each data format
+// above 2 has one row, made by formatEntry.
+var registry = [...]entryInfo{
+	// Every release applies these.
+	1:  entry[CreateTopic]("create topic"),
+	2:  entry[UpdateTopic]("update topic"),
+	3:  entry[DeleteTopic]("delete topic"),
+	4:  entry[PutSchema]("put schema version"),
+	5:  entry[DropSchemas]("delete topic schemas"),
+	6:  entry[AttachChild]("attach child"),
+	7:  entry[DetachChild]("detach child"),
+	8:  entry[AssignPartition]("assign partition"),
+	9:  entry[SetTarget]("set move target"),
+	10: entry[ClearTarget]("clear move target"),
+	11: entry[FlipPartition]("flip partition"),
+	12: entry[RegisterMember]("register member"),
+	13: entry[MarkDead]("mark member dead"),
+	14: entry[MarkDraining]("mark member draining"),
+	15: entry[CancelDraining]("cancel draining"),
+	16: entry[RemoveMember]("remove member"),
+	17: entry[ReadmitMember]("readmit member"),
+	18: entry[CreateUser]("create user"),
+	19: entry[SetPassword]("set password"),
+	20: entry[SetGrants]("set grants"),
+	21: entry[DeleteUser]("delete user"),
+	22: entry[PlacePartitions]("place partitions"),
+
+	// Since release 3.1; each carries what it was checked against.
+	23: entry[CreateLinkedTopic]("create topic with schema and link"),
+	24: entry[AlterTopic]("compare-and-set topic update"),
+	25: entry[RemoveTopic]("compare-and-set topic delete"),
+	26: entry[PutSchemaVersion]("compare-and-set schema version"),
+	27: entry[LinkChild]("compare-and-set fan-out attach"),
+	28: entry[UnlinkChild]("compare-and-set fan-out detach"),
+	29: entry[InsertPlacement]("insert-only partition placement"),
+	30: entry[PrunePlacement]("orphan assignment prune"),
+	31: entry[MarkSilent]("dead mark from an observed heartbeat"),
+	32: entry[RemoveUser]("user delete that releases its topics"),
+
+	// Since release 3.2. They have nothing to fall back to.
+	33: entry[AttachRemote]("remote child attach"),
+	34: entry[ChangeRemoteChild]("remote child state change"),
+	35: entry[CreateRemote]("remote create"),
+	36: entry[ChangeRemote]("remote change"),
+	37: entry[DeleteRemote]("remote delete"),
+
+	// Written by Recover alone, never proposed.
+	38: entry[RecoverCluster]("cluster recovery"),
+
+	39: entry[ChangeReplicas]("compare-and-set replica sets"),
+	40: entry[CreateReplicatedTopic]("create topic with copies"),
+	41: entry[AlterReplicas]("change number of copies"),
+	42: entry[GrowReplicatedTopic]("add partitions with copies"),
+	43: entry[AlterVisibility]("change visibility timeout"),
+}
+
+// NewestType is the highest type this build applies.
+const NewestType = EntryType(len(registry) - 1)
+
+// TypeOf is the type a command is logged as; 0 of none.
+func TypeOf(c Command) EntryType {
+	is := reflect.TypeOf(c)
+	raise, _ := c.(RaiseFormat)
+	return EntryType(max(slices.IndexFunc(registry[:], func(e entryInfo) bool { return e.command == is && e.format == raise.Format }), 0))
+}
+
+func (t EntryType) String() string {
+	if t > 0 && t <= NewestType {
+		return registry[t].name
+	}
+	return fmt.Sprintf("entry type %d", uint8(t))
+}
+
+// Encode builds the envelope of a command.
+func Encode(c Command) ([]byte, error) {
+	buf := bytes.NewBuffer([]byte{byte(TypeOf(c))})
+	enc := json.NewEncoder(buf)
+	enc.SetEscapeHTML(false) // a schema document is stored as it is, not six times as long
+	if err := enc.Encode(c); err != nil {
+		return nil, fmt.Errorf("encode %s: %w", TypeOf(c), err)
+	}
+	b := bytes.TrimSuffix(buf.Bytes(), []byte("\n"))
+	if len(b) > EntryBytesMax {
+		return nil, fmt.Errorf("%w: %s of %d bytes, at most %d", model.ErrInvalid, TypeOf(c), len(b), EntryBytesMax)
+	}
+	return b, nil
+}
+
+// Decode is the inverse of Encode. The error is errUndecodable, which
+// every node's log holds alike, or errUnknownType, which stops this node.
+func Decode(b []byte, newest EntryType) (Command, error) {
+	if len(b) == 0 || b[0] == 0 {
+		return nil, fmt.Errorf("%w: no entry type", errUndecodable)
+	}
+	if len(b) > EntryBytesMax {
+		return nil, fmt.Errorf("%w: %d bytes, at most %d", errUndecodable, len(b), EntryBytesMax)
+	}
+	t := EntryType(b[0])
+	if t > newest {
+		return nil, fmt.Errorf("%w %d, this build applies 1 to %d", errUnknownType, b[0], uint8(newest))
+	}
+	c, err := registry[t].decode(b[1:])
+	if err != nil {
+		return nil, fmt.Errorf("%w: %s: %w", errUndecodable, t, err)
+	}
+	return c, nil
+}

@@ -1,0 +1,60 @@
+package catalog
+
+import (
+	"encoding/binary"
+	"slices"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/narad-mq/narad/internal/base/model"
+)
+
+// Recovery is an operator's word that what one node held is the cluster, from which
+// everybody else starts anew.
+type Recovery struct {
+	Cluster model.ID `json:"cluster"`         // the cluster's id since
+	Former  model.ID `json:"former,omitzero"` // and before; set when it is applied
+	Node    string   `json:"node"`            // that survived
+	By      string   `json:"by"`              // the operator
+	At      int64    `json:"at"`              // Unix milliseconds
+	Index   uint64   `json:"index"`           // of the newest entry the node held
+	Lost    []string `json:"lost,omitempty"`  // servers that were in the configuration
+}
+
+// RecoverCluster (type 38) records a recovery, and gives the cluster another id: a member
+// of before may come back with entries that this history does not have.
+type RecoverCluster struct {
+	Recovery
+	Pause *PauseMark `json:"pause,omitempty"` // for the remote children that are not paused
+}
+
+// RecoveryPause is why a recovery pauses remote children (ORG-5).
+const RecoveryPause = "the cluster was recovered: resume only if this is no copy of one that still sends, or the target drops messages of that one as repeats"
+
+func (c RecoverCluster) apply(t *txn) error {
+	if c.Cluster.IsZero() {
+		return refusef(model.ErrInvalid, "a recovery without a cluster id")
+	}
+	if err := t.eachStub(func(stub *model.Topic) error {
+		if c.Pause == nil || stub.Remote.Paused {
+			return nil
+		}
+		c.Pause.put(stub.Remote)
+		return t.putTopic(*stub)
+	}); err != nil {
+		return err
+	}
+	c.Former, t.cluster = t.cluster, c.Cluster
+	return t.put(bucketRecoveries, binary.BigEndian.AppendUint64(nil, c.Index), c.Recovery)
+}
+
+// recoveries are those a database records, the oldest first.
+func recoveries(tx *bbolt.Tx) ([]Recovery, error) {
+	return readJSON[Recovery](tx, bucketRecoveries, "")
+}
+
+// SameCluster reports whether an id is, or was before one of its recoveries, that of a
+// cluster. Where either is unknown there is no difference.
+func SameCluster(cluster, id model.ID, past []Recovery) bool {
+	return !cluster.Differs(id) || slices.ContainsFunc(past, func(r Recovery) bool { return r.Former == id })
+}

@@ -1,0 +1,139 @@
+package controller
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/cluster/metastore"
+)
+
+// markSilent marks members dead that were silent for 30 s. Who looks silent is judged
+// again behind a barrier: a heartbeat that is committed counts, applied or not.
+func (c *Controller) markSilent(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, passTimeout)
+	defer cancel()
+	if len(c.silent(c.store.Members())) > 0 {
+		if err := c.store.Barrier(ctx); err != nil {
+			c.log.Debug("controller: barrier before dead marking", "err", err)
+			return
+		}
+	}
+	members := c.store.Members()
+	v := judge(c.silent(members), c.store.Servers(), members, c.self)
+	c.breaker(v)
+	for _, m := range v.dead {
+		err := c.store.Propose(ctx, catalog.MarkSilent{ID: m.ID, HeartbeatAt: m.HeartbeatAt})
+		switch {
+		case err == nil:
+			c.log.Info("controller: member marked dead", "member", m.ID,
+				"silent_for", c.term.ran-c.term.heartbeats[m.ID].since, "heartbeat_at", m.HeartbeatAt)
+		case errors.Is(err, model.ErrUnavailable):
+			c.log.Debug("controller: could not mark a member dead", "member", m.ID, "err", err)
+			return
+		default: // heard meanwhile, or removed
+			c.log.Debug("controller: a dead mark was refused", "member", m.ID, "err", err)
+		}
+	}
+}
+
+// breaker says once per streak that voters are spared, and when that is over.
+func (c *Controller) breaker(v verdict) {
+	refuses := len(v.refused) > 0
+	switch {
+	case refuses && !c.term.refusing:
+		c.metrics.refused.Set(1)
+		c.log.Error("controller: refusing to mark voters dead: fewer than a quorum would stay alive, so their heartbeats fail to reach this leader",
+			"refused", v.refused, "alive_voters_after", v.aliveAfter, "quorum", v.quorum, "voters", v.voters)
+	case !refuses && c.term.refusing:
+		c.metrics.refused.Set(0)
+		c.log.Info("controller: dead-marking breaker cleared", "voters", v.voters)
+	}
+	c.term.refusing = refuses
+}
+
+// silent are the members on record as alive whose heartbeat has not changed for 30 s of
+// this loop's time. One that changed since the last look is none of them.
+func (c *Controller) silent(members []model.Member) []model.Member {
+	var out []model.Member
+	for _, m := range members {
+		h, ok := c.term.heartbeats[m.ID]
+		if ok && m.ID != c.self && m.Status == model.MemberAlive && h.at == m.HeartbeatAt && c.term.ran-h.since >= deadAfter {
+			out = append(out, m)
+		}
+	}
+	return out
+}
+
+// registered tells how many of the voters have a member record, and how many are alive
+// by it.
+func registered(servers []metastore.Server, members []model.Member) (voters, recorded, alive int) {
+	for _, s := range servers {
+		if !s.Voter {
+			continue
+		}
+		voters++
+		i, ok := slices.BinarySearchFunc(members, s.ID, func(m model.Member, id string) int { return cmp.Compare(m.ID, id) })
+		if !ok {
+			continue
+		}
+		recorded++
+		if members[i].Status == model.MemberAlive {
+			alive++
+		}
+	}
+	return voters, recorded, alive
+}
+
+// verdict is what a pass decides about silent members.
+type verdict struct {
+	dead       []model.Member // to be marked
+	refused    []string       // voters the breaker spares
+	aliveAfter int            // voters that would stay alive, the leader among them
+	quorum     int
+	voters     int
+}
+
+// judge decides about the silent members, self, the leader, never among them. Where
+// marking all of them would leave fewer than a quorum of the voters alive, no voter is
+// marked; other members are.
+func judge(silent []model.Member, servers []metastore.Server, members []model.Member, self string) verdict {
+	var v verdict
+	isVoter := map[string]bool{}
+	for _, s := range servers {
+		if s.Voter {
+			isVoter[s.ID] = true
+		}
+	}
+	v.voters = len(isVoter)
+	v.quorum = v.voters/2 + 1
+	isSilent := map[string]bool{}
+	var voters []model.Member
+	for _, m := range silent {
+		isSilent[m.ID] = true
+		if isVoter[m.ID] {
+			voters = append(voters, m)
+		} else {
+			v.dead = append(v.dead, m)
+		}
+	}
+	if isVoter[self] {
+		v.aliveAfter++
+	}
+	for _, m := range members {
+		if isVoter[m.ID] && m.ID != self && m.Status == model.MemberAlive && !isSilent[m.ID] {
+			v.aliveAfter++
+		}
+	}
+	if v.aliveAfter >= v.quorum {
+		v.dead = append(v.dead, voters...)
+		return v
+	}
+	for _, m := range voters {
+		v.refused = append(v.refused, m.ID)
+	}
+	return v
+}

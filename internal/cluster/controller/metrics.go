@@ -1,0 +1,72 @@
+package controller
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/telemetry"
+)
+
+// metrics are the leader's series; 0 on every other node.
+type metrics struct {
+	refused   prometheus.Gauge // 1 while the breaker refuses to mark voters dead
+	colocated prometheus.Gauge
+	failovers prometheus.Counter // counts on, whoever leads
+
+	leaderless, underReplicated, moving prometheus.Gauge
+}
+
+// tally counts partitions by what they lack.
+type tally struct{ leaderless, underReplicated, moving int }
+
+func (t *tally) add(v *model.TopicView, s *model.ReplicaSet, leaderless bool) {
+	copies := 1
+	if s != nil {
+		copies = len(s.InSync)
+		t.moving += one(!s.Settled())
+	}
+	t.leaderless += one(leaderless)
+	t.underReplicated += one(copies < v.Copies())
+}
+
+func (m *metrics) set(t tally) {
+	m.leaderless.Set(float64(t.leaderless))
+	m.underReplicated.Set(float64(t.underReplicated))
+	m.moving.Set(float64(t.moving))
+}
+
+func newMetrics(reg prometheus.Registerer) *metrics {
+	return &metrics{
+		refused: telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "narad_dead_marking_refused",
+			Help: "1 while the leader refuses to mark voters dead, since fewer than a quorum would stay alive; 0 elsewhere.",
+		})),
+		colocated: telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "narad_colocated_child_partitions",
+			Help: "On the leader, child partitions on the node of their parent's partition of the same index; 0 elsewhere.",
+		})),
+		leaderless: telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "narad_partitions_without_leader",
+			Help: "On the leader, partitions whose own leader does not answer; 0 elsewhere.",
+		})),
+		underReplicated: telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "narad_partitions_under_replicated",
+			Help: "On the leader, partitions with fewer copies in sync than their topic wants; 0 elsewhere.",
+		})),
+		moving: telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
+			Name: "narad_moves_in_flight",
+			Help: "On the leader, partitions whose copies are not yet where they are meant to be; 0 elsewhere.",
+		})),
+		failovers: telemetry.Register(reg, prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "narad_failovers_total",
+			Help: "Partitions that this node, as the leader, gave another leader, since their own fell silent.",
+		})),
+	}
+}
+
+// reset is what a node that does not lead shows.
+func (m *metrics) reset() {
+	m.refused.Set(0)
+	m.colocated.Set(0)
+	m.set(tally{})
+}

@@ -1,0 +1,110 @@
+package controller
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
+)
+
+// What an operator decides about one partition, in the place of the takeover and the planner.
+
+// Recover makes the copy on a member the leader of a partition whose copies in sync are all
+// gone, and gives up what only they had (RS-15).
+func (c *Controller) Recover(ctx context.Context, key model.PartitionKey, from string) error {
+	err := c.override(ctx, key, func(s model.ReplicaSet) (model.ReplicaSet, error) {
+		now := c.volumesOf(ctx, func(id string) bool { return id == from || s.Names(id) })
+		for id, volume := range c.listen() { // who answered Raft a moment ago is not gone either
+			if _, said := now[id]; !said && id != from {
+				now[id] = volume
+			}
+		}
+		return recovered(s, from, now)
+	})
+	if err == nil {
+		c.log.Warn("controller: a partition goes on from a copy that was not in sync", "topic", key.Topic, "partition", key.Partition, "member", from)
+	}
+	return err
+}
+
+// recovered is a set that begins anew with whatever a member has.
+func recovered(s model.ReplicaSet, from string, now present) (model.ReplicaSet, error) {
+	for _, v := range slices.Concat(s.InSync, s.Eligible) {
+		if now.answers(v) {
+			return s, fmt.Errorf("%q has every committed message and answers, so nothing has to be given up", v.Node)
+		}
+	}
+	if _, ok := now[from]; !ok {
+		return s, fmt.Errorf("%q is no member that answers; copies were meant to be on %q", from, s.Replicas)
+	}
+	if !slices.Contains(s.Replicas, from) {
+		if now.count(s.Replicas) > 0 && s.Reason == "" { // else it may have been replaced by one that has less
+			return s, fmt.Errorf("%q has no copy: choose one of %q that answers", from, s.Replicas)
+		}
+		s.Replicas = slices.Concat([]string{from}, s.Replicas[1:])
+	}
+	s.Leader = from
+	return now.empty(s), nil
+}
+
+// AbortMove has a partition stay where it is, and has balance be sought with others (MV-4).
+func (c *Controller) AbortMove(ctx context.Context, key model.PartitionKey) error {
+	return c.override(ctx, key, aborted)
+}
+
+// abortedBy says what ends a move that the planner would begin again at once.
+var abortedBy = map[model.MoveReason]string{
+	model.MoveDrain:    "it moves off a member that leaves: abort the decommission instead",
+	model.MoveReplicas: "it gets the number of copies that its topic has: alter the topic's replicas instead",
+	model.MoveRepair:   "it gets back a copy that is missing: lower the topic's replicas to do without",
+}
+
+// aborted is a set whose wish is what it has.
+func aborted(s model.ReplicaSet) (model.ReplicaSet, error) {
+	moves := MovesOf("", 0, &s)
+	if len(moves) == 0 || moves[0].To == "" {
+		return s, fmt.Errorf("nothing is being copied or handed over; it is on %q", s.Replicas)
+	}
+	if why, ok := abortedBy[moves[0].Reason]; ok {
+		return s, errors.New(why)
+	}
+	wish := []string{s.Leader}
+	for _, v := range slices.Concat(s.InSync, s.Eligible) {
+		if !slices.Contains(wish, v.Node) {
+			wish = append(wish, v.Node)
+		}
+	}
+	if len(wish) < len(s.Replicas) {
+		return s, fmt.Errorf("only %q have every message, and it is to have %d copies: the move makes one that is missing", wish, len(s.Replicas))
+	}
+	s.Replicas, s.Pinned = wish[:len(s.Replicas)], true
+	return s, nil
+}
+
+// override changes the record of a partition as decide says; its error is a conflict.
+func (c *Controller) override(ctx context.Context, key model.PartitionKey, decide func(model.ReplicaSet) (model.ReplicaSet, error)) error {
+	release, err := c.takeTurn(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+	v, ok := c.store.Topic(key.Topic)
+	if !ok {
+		return fmt.Errorf("%w: %q", model.ErrTopicNotFound, key.Topic)
+	}
+	if key.Partition < 0 || v.OwnerOf(key.Partition) == "" {
+		return fmt.Errorf("%w: partition %d is on no member; topic %q has 0 to %d", model.ErrInvalid, key.Partition, key.Topic, v.Partitions-1)
+	}
+	set, err := decide(c.setOf(v, key.Partition))
+	if err == nil {
+		err = c.store.Applies(catalog.ChangeReplicas{})
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %s: %w", model.ErrConflict, key, err)
+	}
+	change := catalog.ReplicaChange{Topic: v.Name, ID: v.ID, Partition: key.Partition, Epoch: set.Epoch, Set: set}
+	return c.store.Propose(ctx, catalog.ChangeReplicas{Changes: []catalog.ReplicaChange{change}})
+}

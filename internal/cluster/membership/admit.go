@@ -1,0 +1,234 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/cluster/metastore"
+	"github.com/narad-mq/narad/internal/cluster/peer"
+)
+
+// The admissions of a 200 to a join. A leader of release 3.0 answers joined, and has
+// added the joiner as a voter.
+const (
+	admissionStaged   = "staged"   // added as a non-voter, or made one
+	admissionDeferred = "deferred" // a non-voter, or a voter to be made one, for a reason
+	admissionPromoted = "promoted" // made a voter by this request
+	admissionVoter    = "voter"    // a voter before it
+)
+
+// Join decides about a node that asks to be in the cluster. 200 with an admission; 412 when this node holds nothing of a cluster;
+// 421 when it does not lead; 409 for a decommissioned id that does not come with an empty
+// volume, for a release older than the cluster's, for a data directory of another cluster,
+// and for a second process of a node that runs; 400 for a request that makes no sense, 503
+// when the change could not be committed, or when this node has lost what it knew.
+func (m *Membership) Join(ctx context.Context, r peer.JoinRequest) peer.JoinAnswer {
+	// First: a removed volume has to learn that, whoever runs under its id. Of the leader, or of its successor.
+	if same, _ := m.store.SameCluster(r.Cluster); same && (r.ID == m.self.ID || m.store.Writable() == nil) {
+		if a, refused := refuseVolume(r.ID, m.checkVolume(r.ID, r.Instance)); refused {
+			return a
+		}
+	}
+	if err := m.isSelf(r.ID, r.APIAddr, r.Identity); err != nil {
+		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeMemberRuns, Reason: err.Error()}
+	}
+	if why := m.malformed(r); why != "" {
+		return peer.JoinAnswer{Status: http.StatusBadRequest, Reason: why}
+	}
+	switch same, err := m.store.SameCluster(r.Cluster); {
+	case err != nil || m.self.Topics && m.store.Unfounded():
+		return peer.JoinAnswer{Status: http.StatusServiceUnavailable, Reason: model.ErrUnavailable.Error()}
+	case m.store.Unfounded():
+		return peer.JoinAnswer{Status: http.StatusPreconditionFailed, Reason: "this node holds nothing of a cluster"}
+	case !same:
+		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeOtherCluster, Reason: fmt.Sprintf(
+			"%v: the data directory of node %q is of cluster %s, this is cluster %s; start the node with the peers of its own cluster, or with another data directory",
+			model.ErrOtherCluster, r.ID, r.Cluster, m.store.Cluster())}
+	case m.store.Writable() != nil:
+		return m.redirect()
+	}
+	if err := m.vacant(ctx, r.ID, r.APIAddr, r.Identity); err != nil {
+		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeMemberRuns, Reason: err.Error()}
+	}
+	var a peer.JoinAnswer
+	err := m.decide(ctx, func() (err error) {
+		a, err = m.admit(ctx, r)
+		return err
+	})
+	switch {
+	case errors.Is(err, model.ErrOlderRelease): // the store has logged it
+		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeOlderRelease, Reason: err.Error()}
+	case errors.Is(err, metastore.ErrNotLeader):
+		return m.redirect()
+	case err != nil:
+		m.log.Error("join cluster: admission failed", "id", r.ID, "raft_addr", r.RaftAddr, "err", err)
+		return peer.JoinAnswer{Status: http.StatusServiceUnavailable, Reason: model.ErrUnavailable.Error()}
+	case a.Admission == admissionDeferred:
+		m.log.Debug("join cluster: promotion deferred", "id", r.ID, "reason", a.Reason)
+	}
+	return a
+}
+
+// malformed is what is wrong with a request by itself, "" when nothing is.
+func (m *Membership) malformed(r peer.JoinRequest) string {
+	switch {
+	case r.ID == "" || len(r.ID) > idBytesMax:
+		return fmt.Sprintf("node id of %d bytes, want 1 to %d", len(r.ID), idBytesMax)
+	case !peer.Dialable(r.RaftAddr):
+		return fmt.Sprintf("raft address %q of node %q cannot be dialled", r.RaftAddr, r.ID)
+	case r.ID == m.self.ID:
+		return fmt.Sprintf("%q is the id of the node that was asked", r.ID)
+	}
+	return ""
+}
+
+// redirect is the answer of a configured node that does not decide.
+func (m *Membership) redirect() peer.JoinAnswer {
+	id, addr := m.Hint()
+	return peer.JoinAnswer{Status: http.StatusMisdirectedRequest, LeaderID: id, LeaderAddr: addr}
+}
+
+// refuseVolume is the answer to a joiner whose volume checkVolume has refused.
+func refuseVolume(id string, err error) (a peer.JoinAnswer, refused bool) {
+	if errors.Is(err, model.ErrVolumeReplaced) {
+		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeReplaced, Reason: err.Error()}, true
+	}
+	return refuseRemoved(id), errors.Is(err, model.ErrMemberRemoved)
+}
+
+func refuseRemoved(id string) peer.JoinAnswer {
+	return peer.JoinAnswer{Status: http.StatusConflict, Code: codeRemoved, Reason: fmt.Sprintf(
+		"node %q was decommissioned and removed; it may come back with an empty data directory", id)}
+}
+
+func admitted(admission, reason string) peer.JoinAnswer {
+	return peer.JoinAnswer{Status: http.StatusOK, Admission: admission, Reason: reason}
+}
+
+// admit is Join on a node that leads, under decide.
+func (m *Membership) admit(ctx context.Context, r peer.JoinRequest) (peer.JoinAnswer, error) {
+	if err := m.checkVolume(r.ID, r.Instance); err != nil { // it was removed just now
+		if a, refused := refuseVolume(r.ID, err); refused {
+			return a, nil
+		}
+		return peer.JoinAnswer{}, err
+	}
+	removed, err := m.store.Removed(r.ID)
+	if err != nil {
+		return peer.JoinAnswer{}, err
+	}
+	servers := m.store.Servers()
+	server := find(servers, r.ID)
+	record := m.record(r.ID)
+	switch {
+	case removed && (!r.Empty || !r.Cluster.IsZero()): // a directory that knows its cluster has only lost its metadata
+		return refuseRemoved(r.ID), nil
+	case server == nil && !removed && record != nil && record.Draining:
+		// Out of the configuration, and the tombstone follows: letting it in now would
+		// undo the decommission. Raft tells it nothing any more, and the tombstone waits until it knows.
+		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeRemoved, Reason: fmt.Sprintf("node %q is being decommissioned", r.ID)}, nil
+	}
+	for _, s := range servers {
+		if s.Addr != r.RaftAddr || s.ID == r.ID {
+			continue
+		}
+		if m.inTouch(s.ID) || m.store.AnswersAt(r.ID, r.RaftAddr) != nil {
+			return peer.JoinAnswer{Status: http.StatusBadRequest, Reason: fmt.Sprintf(
+				"raft address %q of node %q is that of node %q", r.RaftAddr, r.ID, s.ID)}, nil
+		}
+		m.log.Warn("join cluster: a raft server's address is another's now; it has none until it comes back", "id", s.ID, "addr", s.Addr, "now_of", r.ID)
+		if err := m.store.Displace(ctx, s); err != nil {
+			return peer.JoinAnswer{}, err
+		}
+	}
+	if removed {
+		if err := m.readmit(ctx, r); err != nil {
+			return peer.JoinAnswer{}, err
+		}
+	}
+	switch {
+	case server == nil:
+		return admitted(admissionStaged, ""), m.store.AddNonvoter(ctx, r.ID, r.RaftAddr, r.EntryTypes)
+	case server.Voter:
+		return admitted(admissionVoter, ""), m.move(ctx, r, *server)
+	}
+	return m.promote(ctx, r, *server, record)
+}
+
+// readmit lifts a tombstone: an empty directory is a deliberate re-add. A release that is
+// refused anyway lifts nothing.
+func (m *Membership) readmit(ctx context.Context, r peer.JoinRequest) error {
+	if err := m.store.CheckJoiner(r.ID, r.EntryTypes); err != nil {
+		return err
+	}
+	err := m.store.Propose(ctx, catalog.ReadmitMember{ID: r.ID})
+	if err != nil {
+		m.log.Error("join cluster: readmit member", "id", r.ID, "err", err)
+		return err
+	}
+	m.log.Info("join cluster: a decommissioned id comes back with an empty volume", "id", r.ID)
+	return nil
+}
+
+// move gives a server that is in the configuration its address, and changes nothing else
+// about it.
+func (m *Membership) move(ctx context.Context, r peer.JoinRequest, s metastore.Server) error {
+	if s.Addr == r.RaftAddr {
+		return nil
+	}
+	m.log.Info("join cluster: raft server moves", "id", r.ID, "from", s.Addr, "to", r.RaftAddr)
+	return m.store.AddNonvoter(ctx, r.ID, r.RaftAddr, r.EntryTypes) // a voter keeps its vote
+}
+
+// promote gives a non-voter its vote, or says why not yet.
+func (m *Membership) promote(ctx context.Context, r peer.JoinRequest, s metastore.Server, record *model.Member) (peer.JoinAnswer, error) {
+	switch {
+	case s.Addr != r.RaftAddr:
+		return admitted(admissionDeferred, "its raft address has just changed"), m.move(ctx, r, s)
+	case r.Empty:
+		return admitted(admissionDeferred, "its volume is empty"), nil
+	}
+	c := candidate{led: m.store.LedFor(), ledMin: m.pace.led, failing: m.store.HeartbeatFailing(r.ID), record: record}
+	if why := c.deferral(); why != "" {
+		return admitted(admissionDeferred, why), nil
+	}
+	if _, ok := m.awaitAnswers(ctx, func(answered answeredFunc) bool { return answered(s) }); !ok {
+		// One just staged, moved or gone, whose heartbeats have not failed yet.
+		return admitted(admissionDeferred, "it does not answer the leader's heartbeats"), nil
+	}
+	if err := m.store.AddVoter(ctx, r.ID, r.RaftAddr); err != nil {
+		return peer.JoinAnswer{}, err
+	}
+	m.log.Info("join cluster: raft non-voter promoted", "id", r.ID)
+	return admitted(admissionPromoted, ""), nil
+}
+
+// answeredFunc tells whether a server has answered a heartbeat.
+type answeredFunc func(metastore.Server) bool
+
+// awaitAnswers waits a little for answers to heartbeats that are sent from now on, and returns
+// who has answered. What was heard before says nothing: a change of who votes counts at
+// once, committed or not, so one that relies on a voter that has just gone leaves the
+// cluster without a leader until that voter is back.
+func (m *Membership) awaitAnswers(ctx context.Context, enough func(answered answeredFunc) bool) (answered answeredFunc, ok bool) {
+	since := m.clock.Now()
+	answered = func(s metastore.Server) bool { return m.store.Answered(s, since) }
+	timer := m.clock.NewTimer(answerPoll)
+	defer timer.Stop()
+	for !enough(answered) {
+		if m.clock.Now().Sub(since) >= answerWait {
+			return answered, false
+		}
+		timer.Reset(answerPoll)
+		select {
+		case <-timer.C():
+		case <-ctx.Done():
+			return answered, false
+		}
+	}
+	return answered, true
+}

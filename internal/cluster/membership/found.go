@@ -1,0 +1,85 @@
+package membership
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/narad-mq/narad/internal/base/config"
+)
+
+// beginCluster asks every peer whether there is a cluster. This node begins one only if every
+// initial member says that it holds nothing either: one that is silent may hold a cluster
+// that the others have lost, and nobody but an operator can know that it does not. Members that
+// joined later may be in nobody's list; but they have the initial ones on record, and call them.
+func (j *joining) beginCluster(ctx context.Context) {
+	c := j.client.askPeers(ctx, j.m.self.request(j.m.store.Blank(), j.m.store.Report().EntryTypes), j.m.peers)
+	var missing []string
+	for _, p := range j.m.peers {
+		if p.ID != j.m.self.ID && slices.Contains(j.m.founders, p.ID) && !(c.empty[p.ID] && j.answers(ctx, p)) {
+			missing = append(missing, p.ID)
+		}
+	}
+	caller, ago := j.m.store.Called()
+	switch {
+	case ctx.Err() != nil:
+	case c.refusal != nil && fatal(c.refusal):
+		j.m.refuse(c.refusal)
+	case c.configured != "":
+		j.ask(ctx, outside)
+	case len(missing) > 0:
+		j.once("missing "+strings.Join(missing, ","),
+			"a new cluster begins once every initial member says that its volume is empty; waiting for those that do not answer", "members", missing)
+	case ago < j.m.pace.foundSilence && caller != nil:
+		j.once("called by "+caller.ID+" "+caller.Addr, "no new cluster begins while a member of another one takes this node for its own: "+
+			"if that cluster is given up, stop that member for good", "member", caller.ID, "addr", caller.Addr, "cluster", caller.Cluster)
+	case ago < j.m.pace.foundSilence:
+	default:
+		if err := j.m.store.Found(); err != nil {
+			j.m.log.Error("cannot begin a cluster", "err", err)
+			return
+		}
+		j.once("founded", "every initial member has an empty volume; they begin a new cluster", "members", j.m.founders)
+	}
+}
+
+// answers reports whether it is this peer that answers at its address: the word of another
+// node, which an old address or a wrong list leads to, says nothing about the peer's volume.
+func (j *joining) answers(ctx context.Context, p config.Peer) bool {
+	s, err := j.m.nodes.NodeStatus(ctx, p.APIAddr)
+	return err == nil && s.Node == p.ID
+}
+
+// once writes a line about what has changed since the last one.
+func (j *joining) once(key, line string, args ...any) {
+	if j.logged != key {
+		j.logged = key
+		j.m.log.Info(line, args...)
+	}
+}
+
+// reportLostQuorum says so when this node cannot have a leader again by itself: most voters are silent,
+// or have lost what they knew, and those without metadata elect nobody who has some. Which of
+// them are gone for good only an operator knows.
+func (j *joining) reportLostQuorum(ctx context.Context) {
+	if !j.m.store.Votes() {
+		return
+	}
+	var voters []config.Peer
+	for _, s := range j.m.store.Servers() {
+		if s.Voter {
+			voters = append(voters, config.Peer{ID: s.ID, APIAddr: j.m.apiAddr(s.ID)})
+		}
+	}
+	c := j.client.askPeers(ctx, j.m.self.request(false, j.m.store.Report().EntryTypes), voters)
+	var without []string
+	for _, v := range voters {
+		if v.ID != j.m.self.ID && !c.holds[v.ID] {
+			without = append(without, v.ID)
+		}
+	}
+	if slices.Sort(without); ctx.Err() == nil && 2*len(without) >= len(voters) && j.client.lines.Allow("lost") {
+		j.m.log.Error("most voters do not answer or have lost their metadata, so nobody can be elected: start them with the volumes that have it; "+
+			"only if those are lost for good, stop this node and run 'narad cluster recover'", "without", without, "voters", len(voters))
+	}
+}

@@ -1,0 +1,39 @@
+package peer
+
+import (
+	"context"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/noderpc"
+	"github.com/narad-mq/narad/internal/storage/commitlog"
+)
+
+// CopyRead asks a copy for committed records that its leader cannot read from its own disk.
+type CopyRead struct {
+	Epoch, Recovered uint64 // as in a CopyStep
+	Volume           model.ID
+	LogRange
+}
+
+func (r CopyRead) encode() (e noderpc.Encoder) {
+	e.AppendU64(r.Epoch)
+	e.AppendU64(r.Recovered)
+	e.AppendID(r.Volume)
+	return append(e, r.LogRange.encode()...)
+}
+
+func decodeCopyRead(d *noderpc.Decoder) (r CopyRead, err error) {
+	r.Epoch, r.Recovered, r.Volume = d.U64(), d.U64(), d.ID()
+	r.LogRange, err = decodeLogRange(d)
+	return r, err
+}
+
+// ReadCopy is commitlog.Log.Lend of the copy that a node holds.
+func (c *Client) ReadCopy(ctx context.Context, addr string, r CopyRead) (commitlog.Chunk, error) {
+	res, err := c.call(ctx, addr, noderpc.OpReadCopy, copyBudget, r.encode())
+	if err != nil {
+		return commitlog.Chunk{}, err
+	}
+	f, err := DecodeFrames(noderpc.NewDecoder(res.Body))
+	return f.Chunk, err
+}

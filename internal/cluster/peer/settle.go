@@ -1,0 +1,216 @@
+package peer
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/noderpc"
+)
+
+// settleOps are the operations of one settlement, by model.SettleOp; in an AckBatch its
+// kind is one more.
+var settleOps = [...]noderpc.Op{model.Ack: noderpc.OpAck, model.Extend: noderpc.OpExtendAck, model.Nack: noderpc.OpNack}
+
+// settlement is one entry of an AckBatch, and the whole of a single op.
+type settlement struct {
+	op     model.SettleOp
+	topic  string
+	handle model.Handle
+}
+
+// settlementBytesMin is what an entry takes at least: kind and the lengths of two strings.
+const settlementBytesMin = 1 + 4 + 4
+
+// appendTarget appends what a single op says: topic and handle.
+func (s *settlement) appendTarget(e *noderpc.Encoder) {
+	e.AppendStr(s.topic)
+	var text [model.HandleTextMax]byte
+	e.AppendBytes(s.handle.AppendTo(text[:0]))
+}
+
+func appendSettlements(e *noderpc.Encoder, list []settlement) {
+	e.AppendU32(uint32(len(list)))
+	for i := range list {
+		e.AppendU8(uint8(list[i].op) + 1)
+		list[i].appendTarget(e)
+	}
+}
+
+// decodeSettle reads ops 3, 18 and 19.
+func decodeSettle(d *noderpc.Decoder, op model.SettleOp) (s settlement, err error) {
+	s.op, s.topic = op, d.Str()
+	handle := d.Bytes()
+	if err := d.Done(); err != nil {
+		return s, err
+	}
+	if err := topicName(s.topic); err != nil {
+		return s, err
+	}
+	s.handle, err = model.ParseHandle(string(handle))
+	return s, err
+}
+
+// entry is a decoded entry of an AckBatch: a settlement, or why it is none.
+type entry struct {
+	settlement
+	err error
+}
+
+// decodeSettlements reads op 32. An entry that names no settlement fails alone.
+func decodeSettlements(d *noderpc.Decoder) ([]entry, error) {
+	n := d.Count(settlementBytesMin)
+	list := make([]entry, 0, min(n, repliesMax))
+	for range n {
+		kind, topic, handle := d.U8(), d.Bytes(), d.Bytes()
+		if len(list) == repliesMax || d.Err() != nil {
+			continue // to the end: trailing data comes before the rest
+		}
+		list = append(list, newEntry(kind, string(topic), string(handle)))
+	}
+	if err := d.Done(); err != nil {
+		return nil, err
+	}
+	if n > repliesMax {
+		return nil, fmt.Errorf("%w: %d settlements, at most %d", model.ErrInvalid, n, repliesMax)
+	}
+	return list, nil
+}
+
+func newEntry(kind uint8, topic, handle string) (e entry) {
+	if kind < 1 || int(kind) > len(settleOps) {
+		return entry{err: fmt.Errorf("%w: settlement of kind %d", model.ErrInvalid, kind)}
+	}
+	e.op, e.topic, e.err = model.SettleOp(kind-1), topic, topicName(topic)
+	if e.err == nil {
+		e.handle, e.err = model.ParseHandle(handle)
+	}
+	return e
+}
+
+// resultBytesMin is what a result takes at least: status and the length of its message.
+const resultBytesMin = 2 + 4
+
+func appendResults(e *noderpc.Encoder, errs []error) {
+	e.AppendU32(uint32(len(errs)))
+	for _, err := range errs {
+		if err == nil {
+			e.AppendU16(http.StatusNoContent)
+			e.AppendStr("")
+			continue
+		}
+		r := refuse(noderpc.OpAckBatch, err)
+		e.AppendU16(uint16(r.Status))
+		e.AppendStr(r.Text[:min(len(r.Text), refusalTextMax)])
+	}
+}
+
+// decodeResults reads the answer to op 32 into one error, or nil, for each settlement.
+func decodeResults(d *noderpc.Decoder, want int) ([]error, error) {
+	n := d.Count(resultBytesMin)
+	if d.Err() == nil && n != want {
+		return nil, fmt.Errorf("%d results for %d settlements", n, want)
+	}
+	errs := make([]error, n)
+	for i := range errs {
+		status, text := int(d.U16()), d.Bytes()
+		if status < 200 || status > 299 {
+			e := &StatusError{Status: status, Text: string(text[:min(len(text), refusalTextMax)]), received: true}
+			r, _ := model.RefuseNode(e)
+			e.Code = r.Code // its text tells which
+			errs[i] = e
+		}
+	}
+	return errs, d.Err()
+}
+
+// releaseMessage is op 37: leases of one topic whose messages reached nobody.
+type releaseMessage struct {
+	topic   string
+	handles []model.Handle
+}
+
+// handleBytesMin is what a handle takes at least: the length of its text.
+const handleBytesMin = 4
+
+func (m *releaseMessage) encode(e *noderpc.Encoder) {
+	e.AppendStr(m.topic)
+	e.AppendU32(uint32(len(m.handles)))
+	for _, h := range m.handles {
+		var text [model.HandleTextMax]byte
+		e.AppendBytes(h.AppendTo(text[:0]))
+	}
+}
+
+func decodeRelease(d *noderpc.Decoder) (m releaseMessage, err error) {
+	m.topic = d.Str()
+	n := d.Count(handleBytesMin)
+	for range n {
+		text := d.Bytes()
+		if err != nil || d.Err() != nil || len(m.handles) == repliesMax {
+			continue // to the end: trailing data comes before the rest
+		}
+		var h model.Handle
+		h, err = model.ParseHandle(string(text))
+		m.handles = append(m.handles, h)
+	}
+	if end := d.Done(); end != nil {
+		return m, end
+	}
+	if err == nil && n > repliesMax {
+		err = fmt.Errorf("%w: %d handles, at most %d", model.ErrInvalid, n, repliesMax)
+	}
+	if err == nil {
+		err = topicName(m.topic)
+	}
+	return m, err
+}
+
+// Release gives up to 100 deliveries that reached nobody back to their owner: they are handed
+// out again as if nobody had taken them. An owner of an older release gets nacks.
+func (c *Client) Release(ctx context.Context, addr, topic string, hs []model.Handle) error {
+	ctx, cancel := context.WithTimeout(ctx, releaseBudget)
+	defer cancel()
+	if c.may(addr, featureRelease) {
+		e := c.encoder()
+		defer c.recycle(e)
+		(&releaseMessage{topic, hs}).encode(e)
+		res, err := c.send(ctx, addr, noderpc.OpRelease, *e)
+		if err != nil || !unsupported(res) {
+			_, err = accepted(res, err)
+			return err
+		}
+		c.older.remember(addr, featureRelease)
+	}
+	_, err := c.SettleMany(ctx, addr, topic, hs, model.Nack)
+	return err
+}
+
+func (s Server) serveSettles(q Queue) {
+	gate := always(noderpc.GateSettle)
+	for op, number := range settleOps {
+		decode := func(d *noderpc.Decoder) (settlement, error) { return decodeSettle(d, model.SettleOp(op)) }
+		handle(s, number, gate, decode, func(ctx context.Context, one settlement) (any, error) {
+			return nil, q.Settle(ctx, one.topic, one.handle, one.op)
+		})
+	}
+	handle(s, noderpc.OpRelease, gate, decodeRelease, func(_ context.Context, m releaseMessage) (any, error) {
+		q.Release(m.topic, m.handles)
+		return nil, nil
+	})
+	handle(s, noderpc.OpAckBatch, gate, decodeSettlements, func(ctx context.Context, list []entry) (any, error) {
+		if err := ctx.Err(); err != nil {
+			return nil, err // nothing was applied
+		}
+		errs := make([]error, len(list))
+		for i := range list {
+			if errs[i] = list[i].err; errs[i] == nil {
+				errs[i] = withheld(ctx, q.Settle(ctx, list[i].topic, list[i].handle, list[i].op))
+			}
+		}
+		e := make(noderpc.Encoder, 0, lengthBytes+len(errs)*resultBytesMin)
+		appendResults(&e, errs)
+		return e, nil
+	})
+}

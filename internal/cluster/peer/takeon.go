@@ -1,0 +1,59 @@
+package peer
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/noderpc"
+)
+
+// Heir takes on what another node accepted and cannot deliver; see ingress.Ingress.TakeOn.
+type Heir interface {
+	TakeOn(ctx context.Context, records [][]byte) error
+}
+
+func encodeRecords(e *noderpc.Encoder, records [][]byte) {
+	e.AppendU32(uint32(len(records)))
+	for _, r := range records {
+		e.AppendBytes(r)
+	}
+}
+
+func decodeRecords(d *noderpc.Decoder) ([][]byte, error) {
+	n := d.Count(lengthBytes)
+	if n > commitRecordsMax {
+		return nil, fmt.Errorf("%w: %d records, at most %d", model.ErrInvalid, n, commitRecordsMax)
+	}
+	records := make([][]byte, n)
+	for i := range records {
+		records[i] = d.Bytes()
+	}
+	return records, d.Done()
+}
+
+// TakeOn has a node store records of this one's WAL in its own. After an error some may be there:
+// they are told apart by their sources.
+func (c *Client) TakeOn(ctx context.Context, addr string, records [][]byte) error {
+	for len(records) > 0 {
+		n, size := 0, 0
+		for n < len(records) && n < commitRecordsMax && (n == 0 || size+len(records[n]) <= CommitBytesMax) {
+			size += len(records[n])
+			n++
+		}
+		var e noderpc.Encoder
+		encodeRecords(&e, records[:n])
+		if _, err := c.call(ctx, addr, noderpc.OpTakeOn, commitBudget, e); err != nil {
+			return err
+		}
+		records = records[n:]
+	}
+	return nil
+}
+
+// ServeHeir serves op 43.
+func (s Server) ServeHeir(h Heir) {
+	handle(s, noderpc.OpTakeOn, always(noderpc.GateCommit), decodeRecords, func(ctx context.Context, records [][]byte) (any, error) {
+		return nil, h.TakeOn(ctx, records)
+	})
+}

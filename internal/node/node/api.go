@@ -1,0 +1,114 @@
+package node
+
+import (
+	"context"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/narad-mq/narad/internal/api/httpapi"
+	"github.com/narad-mq/narad/internal/api/httpserver"
+	"github.com/narad-mq/narad/internal/base/access"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/telemetry"
+	"github.com/narad-mq/narad/internal/cluster/controller"
+	"github.com/narad-mq/narad/internal/queue/reclaim"
+	"github.com/narad-mq/narad/internal/service/topics"
+	"github.com/narad-mq/narad/internal/service/users"
+	"github.com/narad-mq/narad/internal/storage/disk"
+)
+
+func (n *Node) listen(context.Context) error {
+	registerProcess(n.reg, n.build)
+	n.memory.Register(n.reg)
+	n.api = httpapi.New(httpapi.Options{
+		Config: n.cfg.HTTP, Secured: n.cfg.Security.Enabled, Clock: n.clk, Logger: n.log, Registry: n.reg,
+		Metrics: telemetry.NewBudget(n.reg, n.cfg.Metrics.MaxBytes), Starting: n.starting, Memory: n.memory.Requests,
+	})
+	if err := n.setClusterSecret(); err != nil {
+		return err
+	}
+	cert, err := n.loadCertificate()
+	if err != nil {
+		return err
+	}
+	n.listeners = &listeners{log: n.log, clock: n.clk, fail: n.fail, cert: cert}
+	return n.listeners.open(n.api, n.cfg.HTTP, n.listenRPC)
+}
+
+// loadCertificate returns that of the API port, nil where it has no TLS.
+func (n *Node) loadCertificate() (*httpserver.Certificate, error) {
+	if n.cfg.PasswordsInTheClear() {
+		n.log.Warn("the API has no TLS, so passwords and messages cross the network in the clear: "+
+			"set http.tls_cert_file and http.tls_key_file, or end TLS in front of the node", "addr", n.cfg.HTTP.Addr)
+	}
+	if !n.cfg.HTTP.TLS() {
+		return nil, nil
+	}
+	cert, err := httpserver.LoadCertificate(n.cfg.HTTP, n.clk, n.log)
+	if err != nil {
+		return nil, err
+	}
+	return cert, n.reg.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "narad_http_tls_cert_not_after_seconds", Help: "Unix time at which the certificate of the API port expires.",
+	}, func() float64 { return float64(cert.NotAfter().Unix()) }))
+}
+
+// openAccess opens the check of credentials. On a secured node it also makes the first user,
+// in the background where the leader is not known yet.
+func (n *Node) openAccess(context.Context) error {
+	n.auth = access.New(access.Options{Users: n.store, Clock: n.clk, Logger: n.log, Registry: n.reg})
+	if !n.cfg.Security.Enabled {
+		return nil
+	}
+	n.seeder = users.NewSeeder(users.SeederOptions{
+		Store: n.store, Hash: n.auth.Hash, FS: disk.OS{}, DataDir: n.dataDir(),
+		Node: n.cfg.Cluster.NodeID, Password: n.secrets.AdminPassword, Clock: n.clk, Logger: n.log,
+	})
+	n.seeder.Start()
+	return nil
+}
+
+// callers is whom the topic manager asks who a caller is; nobody with security off.
+func (n *Node) callers() access.Reader {
+	if !n.cfg.Security.Enabled {
+		return nil
+	}
+	return n.store
+}
+
+func (n *Node) openRoutes(context.Context) error {
+	n.controller = controller.New(controller.Options{
+		Store: n.store, Self: n.cfg.Cluster.NodeID, Clock: n.clk, Logger: n.log, Registry: n.reg, ManualBalance: !n.cfg.Cluster.AutoRebalance,
+		VolumeOf: func(ctx context.Context, addr string) (model.ID, error) {
+			s, err := n.peers.NodeStatus(ctx, addr)
+			return s.Instance, err
+		},
+		StuckOf: n.stuckOf,
+	})
+	n.controller.Start()
+	n.purges = reclaim.NewBroadcast(reclaim.BroadcastOptions{
+		Self: n.cfg.Cluster.NodeID, Members: n.store.Members, Peers: n.peers, Clock: n.clk, Logger: n.log,
+	})
+	manager := topics.New(topics.Options{
+		Store: n.store, Placer: n.controller, Users: n.callers(), Tails: n.router, Node: n.cfg.Cluster.NodeID, Clock: n.clk, Logger: n.log,
+		OnDeleted: func(name string, id model.Incarnation) {
+			n.reclaimer.Deleted(name, id)
+			n.purges.Deleted(name, id)
+		},
+		Defaults: n.cfg.Topic,
+		Remote:   topics.RemoteOptions{Registry: n.remotes, Store: n.store, Nodes: everyNode{n}},
+	})
+	n.poller = n.startPoller()
+	n.backups = n.newBackups()
+	authority := users.NewAuthority(n.store, n.cfg.Security.Enabled, n.clk)
+	n.api.Begin(httpapi.Backends{
+		Auth: n.auth, Directory: n.store, Topics: manager, Schemas: n.store, Remotes: n.remotes,
+		Users: users.NewManager(n.store, n.auth, httpapi.NewUserLeader(authority, n.members)), Authority: authority,
+		Links: manager, Children: n.fanout, Router: n.router, Backlog: n.router, Produce: n.ingress, Health: n,
+		Members: roster{n.store}, Nodes: n, Duties: duties{n.members, n.controller}, Forward: downgradeGate{n.members, n},
+	})
+	n.servePeers()
+	registerBoot(n.reg, n.clk.Now().Sub(n.began), n.Ready)
+	n.log.Info("http listening", "addr", n.listeners.api.Addr().String(), "tls", n.cfg.HTTP.TLS())
+	return nil
+}

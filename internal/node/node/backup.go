@@ -1,0 +1,115 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"path/filepath"
+	"time"
+
+	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/config"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/cluster/metastore"
+	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/node/backup"
+	"github.com/narad-mq/narad/internal/queue/broker"
+	"github.com/narad-mq/narad/internal/storage/datadir"
+	"github.com/narad-mq/narad/internal/storage/disk"
+)
+
+// peerDialMax is how long a restore waits to learn that a peer does not run.
+const peerDialMax = 2 * time.Second
+
+// backupSource is what backups read of this node: peer.BackupSource.
+type backupSource struct {
+	*broker.Broker
+	n *Node
+}
+
+// Backlog implements peer.BackupSource.
+func (s backupSource) Backlog(_ context.Context, from uint64) (peer.Backlog, error) {
+	page, err := s.n.ingress.ReadBacklog(from)
+	page.Index, page.Volume = s.n.store.Index(), s.n.dir.Instance
+	return page, err
+}
+
+// Backup implements httpapi.Nodes.
+func (n *Node) Backup(ctx context.Context, to io.Writer, without []string) (digest string, err error) {
+	return n.backups.Take(ctx, to, without)
+}
+
+func (n *Node) newBackups() *backup.Service {
+	return backup.New(backup.Options{
+		Metadata: n.store, Clock: n.clk, Logger: n.log, Registry: n.reg,
+		Cluster: func() (model.ID, error) {
+			if leader, _ := n.store.Leader(); leader == "" || !n.store.CaughtUp() {
+				return model.ID{}, fmt.Errorf("%w: a backup needs a node that follows a leader", model.ErrUnavailable)
+			}
+			return n.store.Cluster(), nil
+		},
+		Source: func(m model.Member) peer.BackupSource {
+			if m.ID == n.cfg.Cluster.NodeID {
+				return backupSource{n.broker, n}
+			}
+			return n.peers.BackupSource(m.Addr)
+		},
+	})
+}
+
+// checkRestored refuses a data directory that is half restored, and says where a whole one is from.
+func (n *Node) checkRestored() error {
+	r, err := backup.ReadReceipt(disk.OS{}, n.dataDir())
+	if r != nil {
+		n.log.Info("this data directory began as the restore of a backup", "component", "audit", "event", "cluster.restore",
+			"actor", r.By, "at", r.At, "digest", r.Digest, "original", r.Original, "cluster", r.Cluster)
+	}
+	return err
+}
+
+// RestoreTarget completes what an operator has said of a restore by the settings of a node, and
+// refuses one that cannot be right. It writes nothing.
+func RestoreTarget(ctx context.Context, cfg *config.Config, t backup.Target) (backup.Target, error) {
+	cl, o := &cfg.Cluster, metastoreOptions(cfg)
+	o.Logger = t.Logger
+	t.FS, t.Dir, t.Node, t.Peers, t.Clock = disk.OS{}, filepath.ToSlash(cfg.Storage.DataDir), cl.NodeID, cl.InitialPeers(), clock.Real()
+	t.Seed = func(s *catalog.Seed) error { return metastore.Seed(o, s) }
+	switch {
+	case !cl.MayBootstrap():
+		return t, fmt.Errorf("node %q is no initial member of its cluster: restore on those, then start this one empty", cl.NodeID)
+	case len(t.Peers) > 0 && t.Token == "":
+		return t, errors.New("a cluster needs --token: any word that is the same on all its nodes, and was used for no restore before")
+	}
+	if err := backup.CheckEmpty(t.FS, t.Dir); err != nil {
+		return t, err
+	}
+	// A node that is restored among others that run would vote, and count as in sync, with what it
+	// had at their beginning.
+	for _, p := range cl.Peers {
+		if conn, err := (&net.Dialer{Timeout: peerDialMax}).DialContext(ctx, "tcp", p.RaftAddr); err == nil {
+			return t, errors.Join(fmt.Errorf("peer %s runs at %s, and a restore makes a new cluster: restore on all its nodes before you start one. "+
+				"To replace one node of a cluster, start it with an empty data directory", p.ID, p.RaftAddr), conn.Close())
+		}
+	}
+	return t, nil
+}
+
+// Restore makes the data directory of a RestoreTarget.
+func Restore(ctx context.Context, archive io.Reader, t backup.Target) (s backup.Summary, r backup.Receipt, err error) {
+	if err := disk.MkdirDurable(t.FS, t.Dir); err != nil {
+		return s, r, fmt.Errorf("data directory: %w", err)
+	}
+	unlock, err := disk.Lock(filepath.Join(t.Dir, datadir.Lock))
+	if err != nil {
+		return s, r, fmt.Errorf("data directory %s: %w", t.Dir, err)
+	}
+	s, r, err = backup.Restore(ctx, archive, t)
+	if err == nil {
+		mark := formatMark{fs: t.FS, dir: t.Dir, node: t.Node, log: t.Logger}
+		err = mark.raise(s.EntryTypes.Format())
+	}
+	return s, r, errors.Join(err, unlock())
+}

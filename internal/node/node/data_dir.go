@@ -1,0 +1,137 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"path/filepath"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/membership"
+	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/node/preflight"
+	"github.com/narad-mq/narad/internal/storage/datadir"
+	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/storage/identity"
+	"github.com/narad-mq/narad/internal/storage/wal"
+)
+
+// dataDir is the data directory as the packages want it: with slashes.
+func (n *Node) dataDir() string { return filepath.ToSlash(n.cfg.Storage.DataDir) }
+
+func (n *Node) takeDataDir(context.Context) (err error) {
+	if n.dir, err = identity.Open(disk.OS{}, n.dataDir(), n.cfg.Cluster.NodeID); err != nil {
+		return err
+	}
+	n.log.Info("narad serve starting", "version", n.build.Version, "commit", n.build.Commit, "node", n.cfg.Cluster.NodeID)
+	if err := n.checkRestored(); err != nil {
+		return err
+	}
+	return n.checkMetadata()
+}
+
+// checkMetadata makes a data directory another one whose metadata is gone, as of one that was put
+// back from a backup: others may rely on messages that it does not have any more.
+func (n *Node) checkMetadata() error {
+	if n.dir.Cluster.IsZero() {
+		return nil // it never had any
+	}
+	found, err := disk.OS{}.List(path.Join(n.dataDir(), datadir.Metastore))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) || len(found) > 0 {
+		return err
+	}
+	old := n.dir.Instance
+	n.dir.Instance = model.NewID()
+	n.log.Warn("this data directory has lost its metadata, and counts as another one from now on: partitions with other copies are brought up to date from those",
+		"instance", n.dir.Instance, "before", old)
+	return n.dir.Save(disk.OS{}, n.dataDir())
+}
+
+// Lock makes a data directory if need be, and keeps other processes off it for as long as this one lives:
+// whichever part of a node has left a call to a hung disk behind, that may write until then.
+// It rejects a directory of another data format before anything is written to it.
+func Lock(dir string) error {
+	if err := disk.MkdirDurable(disk.OS{}, filepath.ToSlash(dir)); err != nil {
+		return fmt.Errorf("data directory: %w", err)
+	}
+	if _, err := disk.Lock(filepath.Join(dir, datadir.Lock)); err != nil {
+		return fmt.Errorf("data directory %s: %w", dir, err)
+	}
+	return preflight.CheckStart(disk.OS{}, filepath.ToSlash(dir))
+}
+
+// introduce makes this process known, and refuses to start it as a second one of a node that
+// runs: with a copy of its data directory, it would vote, lead and answer in its name.
+func (n *Node) introduce(ctx context.Context) error {
+	cl := &n.cfg.Cluster
+	n.self = membership.Self{
+		ID: cl.NodeID, APIAddr: n.cfg.AdvertiseAPI(n.listeners.api.Addr().String()), RaftAddr: cl.Advertise(),
+		Identity: peer.Identity{Cluster: n.dir.Cluster, Instance: n.dir.Instance, Process: model.NewID()},
+	}
+	who := peer.NodeStatus{Node: n.self.ID, Instance: n.self.Identity.Instance, Process: n.self.Identity.Process, SecurityEnabled: n.cfg.Security.Enabled}
+	peer.Server{RPC: n.rpcServer}.ServeStatus(func() peer.NodeStatus { return who }) // until there is more to tell
+	if len(cl.Peers) == 0 {
+		return nil
+	}
+	return n.checkVacant(ctx)
+}
+
+// checkVacant asks who answers at the address this node says it has, and at the one that the
+// last process on this data directory had. It should be this process, and nobody.
+func (n *Node) checkVacant(ctx context.Context) (err error) {
+	rpc, peers, err := n.newClient("introduction", nil) // its connection to this very process ends with it
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, rpc.Close()) }()
+	err = membership.CheckVacant(ctx, peers, n.self.ID, n.self.APIAddr, n.self.APIAddr, n.self.Identity)
+	if err == nil && n.dir.Addr != "" && n.dir.Addr != n.self.APIAddr {
+		err = membership.CheckVacant(ctx, peers, n.self.ID, n.dir.Addr, n.self.APIAddr, n.self.Identity)
+	}
+	return err
+}
+
+// saveAddr has the data directory know where it is served, once nothing speaks against it.
+func (n *Node) saveAddr() error {
+	if len(n.cfg.Cluster.Peers) == 0 || n.dir.Addr == n.self.APIAddr {
+		return nil
+	}
+	n.dir.Addr = n.self.APIAddr
+	return n.dir.Save(disk.OS{}, n.dataDir())
+}
+
+// saveCluster has the data directory know its cluster. The metastore calls it once, before
+// anything is served or removed by what the replica says.
+func (n *Node) saveCluster(cluster model.ID) error {
+	dir := n.dir
+	dir.Cluster = cluster
+	return dir.Save(disk.OS{}, n.dataDir())
+}
+
+// checkNoMessages is an error if the data directory holds messages. It is asked when there is
+// no metadata at all: a replica that begins with nothing would know none of the topics, and a
+// cluster that begins with nothing would take all of them for deleted, and remove them.
+func checkNoMessages(fsys disk.FS, dataDir string) error {
+	found := ""
+	entries, err := fsys.List(datadir.TopicsDir(dataDir))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	for _, e := range entries {
+		if e.IsDir {
+			found = "topics/" + e.Name
+		}
+	}
+	if unused, err := wal.Unused(fsys, path.Join(dataDir, datadir.WAL)); err != nil {
+		return err
+	} else if !unused {
+		found = datadir.WAL
+	}
+	if found == "" {
+		return nil
+	}
+	return fmt.Errorf("%s holds topic data (%s), but there is no metadata beside it: start the node among the members of its cluster, "+
+		"restore the metastore directory from a backup, or move topics and ingress away to start empty", dataDir, found)
+}

@@ -1,0 +1,99 @@
+package node
+
+import (
+	"math"
+	"path/filepath"
+	"runtime"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/telemetry"
+	"github.com/narad-mq/narad/internal/storage/datadir"
+	"github.com/narad-mq/narad/internal/storage/disk"
+)
+
+// registerProcess adds what every Go service exports, and which build it is.
+func registerProcess(reg *prometheus.Registry, b Build) {
+	build := prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "narad_build_info", Help: "Constant 1, labelled by the build.",
+	}, []string{"version", "commit", "goversion"})
+	build.WithLabelValues(b.Version, b.Commit, runtime.Version()).Set(1)
+	reg.MustRegister(build, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+}
+
+// registerBoot adds the series that exist once the node has come up.
+func registerBoot(reg prometheus.Registerer, took interface{ Seconds() float64 }, ready func() error) {
+	boot := prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "narad_boot_duration_seconds", Help: "Process start to \"http listening\", set once.",
+	})
+	boot.Set(took.Seconds())
+	reg.MustRegister(boot, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "narad_ready", Help: "1 while /readyz would answer 200.",
+	}, func() float64 {
+		if ready() != nil {
+			return 0
+		}
+		return 1
+	}))
+}
+
+// registerRenamed exports a gauge under its name and, for existing dashboards, its deprecated name.
+func registerRenamed(reg prometheus.Registerer, name, deprecated, help string, value func() float64) {
+	reg.MustRegister(
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value),
+		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: deprecated, Help: "Deprecated: use " + name + ". " + help}, value),
+	)
+}
+
+// startPoller reads what may hang on a sick volume, so that a scrape never does.
+func (n *Node) startPoller() *telemetry.Poller {
+	gauge := func(name, help string) prometheus.Gauge {
+		g := prometheus.NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
+		g.Set(math.NaN())
+		n.reg.MustRegister(g)
+		return g
+	}
+	registerRenamed(n.reg, "narad_topics", "narad_topics_total", "Topics in the cluster.", func() float64 {
+		count := 0
+		n.store.Range(func(*model.TopicView) bool { count++; return true })
+		return float64(count)
+	})
+	registerRenamed(n.reg, "narad_partitions_led", "narad_partitions_total", "Partitions led by this node.", func() float64 {
+		return float64(n.store.OwnedPartitions(n.cfg.Cluster.NodeID))
+	})
+	dir := n.cfg.Storage.DataDir
+	return telemetry.NewPoller("vitals", n.clk, n.log, n.reg, telemetry.Source{
+		Name: "data_dir", Into: gauge("narad_data_dir_available_bytes", "Free bytes on the data directory's file system."),
+		Read: func() (float64, error) {
+			s, err := disk.OS{}.Space(dir)
+			return float64(s.Available), err
+		},
+	}, telemetry.Source{
+		Name: "data_dir_size", Into: gauge("narad_data_dir_size_bytes", "Bytes of data: topics, copies set aside, ingress WAL and metastore."),
+		Read: func() (float64, error) {
+			files, err := treeBytes(filepath.Join(dir, datadir.WAL), filepath.Join(dir, datadir.Metastore))
+			return float64(files + n.broker.Bytes() + n.reclaimer.Bytes()), err
+		},
+	})
+}
+
+// treeBytes adds up the files below some directories that hold only a handful.
+func treeBytes(dirs ...string) (n int64, err error) {
+	for len(dirs) > 0 {
+		entries, err := disk.OS{}.List(dirs[0])
+		if err != nil {
+			return 0, err
+		}
+		for _, e := range entries {
+			if e.IsDir {
+				dirs = append(dirs, filepath.Join(dirs[0], e.Name))
+			} else {
+				n += e.Size
+			}
+		}
+		dirs = dirs[1:]
+	}
+	return n, nil
+}

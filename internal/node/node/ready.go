@@ -1,0 +1,162 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/model"
+)
+
+// What /readyz says of a node that is not ready. Whoever asks there need not have signed in.
+var (
+	// Its startup work is unfinished (H-5).
+	errStarting = errors.New("not ready: this node is recovering the partitions it owns")
+	// It may follow the leader's log and still be unknown to everybody: what it accepts would
+	// reach nobody.
+	errUnregistered = errors.New("not ready: the leader has not taken this node's registration since its start")
+	errWALFailed    = errors.New("the ingress WAL has failed: produces are refused until a restart; see the log, mend the volume, restart")
+	errLeaving      = errors.New("this node is being decommissioned: it takes no messages")
+	errRemoved      = errors.New("this node was decommissioned and removed: it takes no messages, and may come back with an empty data directory")
+	// Whoever came now would be refused, with the right password too.
+	errNoUser = errors.New("no user can sign in yet: the leader has not made the first one, or this node has not heard of it. " +
+		"In a new cluster this passes by itself. Only if other nodes still run with security off, this node waits for a leader with security on: restart them with it, without waiting for readiness")
+)
+
+// Ready returns nil, or why this node cannot do its part: its startup work first, then whether
+// it can accept messages, follows its cluster, is known to it, has anybody to let in, and has
+// brought its replicas in sync since it started.
+func (n *Node) Ready() error {
+	if n.members.Removed() { // first: its startup work would wait for ever
+		return errRemoved
+	}
+	if !n.recovered.Load() {
+		return n.lastLogs.explain(cmp.Or(n.store.Ready(), errStarting))
+	}
+	if n.ingress.Failed() != nil {
+		return errWALFailed
+	}
+	if n.members.Draining() {
+		return errLeaving
+	}
+	if err := n.store.Ready(); err != nil {
+		return err
+	}
+	noUser := n.seeder != nil && !n.seeder.Known()
+	if len(n.cfg.Cluster.Peers) > 0 && !n.members.Registered() {
+		if noUser { // a leader with security off may have no secret, and takes no registration then
+			return n.lastLogs.explain(fmt.Errorf("%w; %w", errUnregistered, errNoUser))
+		}
+		return n.lastLogs.explain(errUnregistered)
+	}
+	if noUser {
+		return errNoUser
+	}
+	return n.catchUp.err()
+}
+
+// starting is why the metastore holds up a start, if it does: a node without peers opens its
+// routes only once it leads. It runs beside Start, so it may not read n.store.
+func (n *Node) starting() error {
+	if s := n.replica.store.Load(); s != nil {
+		return s.Ready()
+	}
+	return nil
+}
+
+// Degraded names what is wrong and does not make the node not ready.
+func (n *Node) Degraded() []string { return n.store.Degraded() }
+
+// recoveryStopMax is how long a stop waits for the partition that is being recovered.
+const recoveryStopMax = 5 * time.Second
+
+// recoverOwned recovers the partitions this node owns. It may take as long as there is no
+// leader, so it runs behind the open routes: produces are accepted meanwhile, and the node is
+// not ready. A node without peers waits for it.
+func (n *Node) recoverOwned(ctx context.Context) error {
+	work, cancel := context.WithCancel(context.Background())
+	done := make(chan struct{})
+	var watch sync.WaitGroup
+	watch.Go(func() { n.watchSecurity(work) })
+	n.stopRecovery = func() {
+		cancel()
+		if !clock.Within(n.clk, recoveryStopMax, func() { <-done; watch.Wait() }) {
+			n.log.Error("startup recovery waits for a disk that does not answer; it is left behind")
+		}
+	}
+	go func() {
+		defer close(done)
+		err := n.store.WaitReady(work)
+		if err == nil {
+			err = n.checkDowngrade()
+		}
+		if err == nil {
+			err = n.broker.Recover(work, n.store.Range)
+		}
+		if err == nil { // before it is ready: whoever waits for that trusts its copies
+			checked, cancel := context.WithTimeout(work, checkCopiesMax)
+			watch.Go(func() { defer cancel(); n.checkCopies(work) })
+			<-checked.Done()
+		}
+		switch err = cmp.Or(err, work.Err()); {
+		case err == nil:
+			n.catchUp = n.newCatchUp()
+			n.recovered.Store(true)
+			// Nobody waits for this: a removal goes by incarnation, so it cannot meet what a
+			// create has just made.
+			n.reclaimer.SweepSoon()
+			n.log.Info("startup reconciled: this node serves its partitions")
+			n.warnOfLoss()
+			watch.Go(func() { n.catchUp.wait(work) })
+		case work.Err() == nil: // else it was told to stop
+			n.fail(fmt.Errorf("startup recovery: %w", err))
+		}
+	}()
+	if len(n.cfg.Cluster.Peers) > 0 {
+		return nil
+	}
+	select {
+	case <-done:
+	case <-n.store.Done(): // Wait says why
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}
+
+// checkCopiesMax is how long readiness waits for checkCopies, which may wait for another node.
+const checkCopiesMax = 10 * time.Second
+
+// checkCopies has the copies looked at that may have lost files while this node was down (RS-3c).
+func (n *Node) checkCopies(ctx context.Context) {
+	if n.broker.CheckCopies(ctx, n.store.Range) != nil {
+		return
+	}
+	if err := n.store.MessagesChecked(); err != nil {
+		n.log.Warn("the copies on this volume are checked again at the next start", "err", err)
+	}
+}
+
+// warnOfLoss tells of partitions that this node had before its start, when it began with an
+// empty volume. One that is not mounted looks the same.
+func (n *Node) warnOfLoss() {
+	if !n.self.Empty || n.self.Topics {
+		return
+	}
+	lost := 0
+	n.store.Range(func(v *model.TopicView) bool {
+		for _, owner := range v.Owners {
+			if owner == n.self.ID && v.CreatedAt < n.began.Unix() {
+				lost++
+			}
+		}
+		return true
+	})
+	if lost > 0 {
+		n.log.Warn("this node started with an empty data directory and owns partitions that are older: "+
+			"their messages are gone, unless another volume has them", "partitions", lost, "data_dir", n.dataDir())
+	}
+}

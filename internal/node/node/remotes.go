@@ -1,0 +1,20 @@
+package node
+
+import (
+	"context"
+
+	"github.com/narad-mq/narad/internal/api/httpapi"
+	"github.com/narad-mq/narad/internal/remote/remote"
+)
+
+func (n *Node) openRemotes(context.Context) (err error) {
+	o := remote.Options{
+		Config: n.cfg.Remotes, Security: n.cfg.Security, Previous: n.secrets.PreviousCluster, Node: n.cfg.Cluster.NodeID, Version: n.build.Version,
+		Store: n.store, Peers: n.peers, Forward: httpapi.ForwardRemoteWrite(n.members), Clock: n.clk, Logger: n.log, Registry: n.reg,
+	}
+	if !n.secrets.madeUp { // what it sealed the next process could not open
+		o.Secret = n.secrets.Cluster
+	}
+	n.remotes, err = remote.Open(o)
+	return err
+}

@@ -1,0 +1,39 @@
+package node
+
+import (
+	"github.com/narad-mq/narad/internal/cluster/peer"
+)
+
+// status is what this node tells of itself.
+func (n *Node) status() peer.NodeStatus {
+	who := n.self.Identity
+	draining := n.members.Draining() // first: after it no message is taken that the numbers lack
+	taking := n.ingress.InFlight()   // and these before those they become
+	s := peer.NodeStatus{
+		Node: n.self.ID, Instance: who.Instance, Process: who.Process, Cluster: n.store.Cluster(), Time: n.clk.Now().UTC(),
+		SecurityEnabled: n.cfg.Security.Enabled, RaftTLS: n.cfg.RaftTLS(),
+		Draining: draining, ProduceInFlight: taking, DispatchBacklog: int64(n.ingress.Backlog()),
+		Quarantine: peer.Quarantine{List: []peer.QuarantineCopy{}},
+	}
+	past, err := n.store.Recoveries()
+	if err != nil {
+		n.log.Warn("node status: cannot read the cluster's recoveries", "err", err)
+	}
+	for _, r := range past {
+		s.FormerClusters = append(s.FormerClusters, r.Former)
+	}
+	list, err := n.reclaimer.Quarantined()
+	if err != nil {
+		n.log.Warn("node status: cannot list what is set aside", "err", err)
+	}
+	for _, c := range list {
+		s.Quarantine.Copies++
+		s.Quarantine.Bytes += c.Bytes
+		if len(s.Quarantine.List) < peer.QuarantineListMax {
+			s.Quarantine.List = append(s.Quarantine.List, peer.QuarantineCopy{
+				Kind: "topic_incarnation", Topic: c.Topic, Partition: -1, Dir: c.Dir, Bytes: c.Bytes, ModTime: c.ModTime,
+			})
+		}
+	}
+	return s
+}

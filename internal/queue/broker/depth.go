@@ -1,0 +1,158 @@
+package broker
+
+import (
+	"strconv"
+	"sync/atomic"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/queue/partition"
+	"github.com/narad-mq/narad/internal/storage/commitlog"
+	"github.com/narad-mq/narad/internal/storage/datadir"
+	"github.com/narad-mq/narad/internal/storage/position"
+)
+
+// ageReadMax is how long a description waits for the disk to say when a record was committed.
+const ageReadMax = time.Second
+
+// ages remembers when the oldest ready and the oldest unsettled record of a partition were
+// committed, so that a queue that stands still is read once.
+type ages struct {
+	ready, unsettled atomic.Pointer[stamp]
+	reads            singleflight.Group // by offset: a disk that hangs keeps one goroutine
+}
+
+// stamp is the commit time of a record, and when that was last the oldest; Unix milliseconds.
+type stamp struct{ offset, at, seen int64 }
+
+// age is that of the record at offset in milliseconds, from memory. Where the queue has moved on
+// since the stamp, it is the age that its oldest record had then; without one, an estimate.
+func (s *stamp) age(g *partition.Gauges, offset int64, now time.Time) int64 {
+	switch {
+	case offset >= g.HighWatermark || g.OldestSegmentAt.IsZero():
+		return 0
+	case s == nil:
+		return max(0, now.Sub(g.OldestSegmentAt).Milliseconds())
+	case s.offset != offset:
+		return max(0, s.seen-s.at)
+	}
+	return max(0, now.UnixMilli()-s.at)
+}
+
+// depth is that of a partition in the state g. It does no I/O; see readAges.
+func (a *ages) depth(g *partition.Gauges, now time.Time) model.Depth {
+	return model.Depth{
+		Ready: g.Ready, Leased: g.Leased,
+		OldestReadyAgeMS:     a.ready.Load().age(g, g.FirstReady, now),
+		OldestUnsettledAgeMS: a.unsettled.Load().age(g, g.FirstUnsettled, now),
+	}
+}
+
+// readAges brings the ages of a partition up to the state g.
+func (b *Broker) readAges(t *topic, p int, g *partition.Gauges) {
+	a := &t.slot(p).ages
+	read := func(offset int64) *stamp {
+		if offset >= g.HighWatermark {
+			return &stamp{offset: -1}
+		}
+		at, ok := b.committedAt(t, p, offset)
+		if !ok {
+			return nil
+		}
+		return &stamp{offset, at, b.opts.Clock.Now().UnixMilli()}
+	}
+	s := read(g.FirstUnsettled)
+	a.unsettled.Store(s)
+	if g.FirstReady != g.FirstUnsettled {
+		s = read(g.FirstReady)
+	}
+	a.ready.Store(s)
+}
+
+// committedAt is the commit time of a record. It opens no log, and is no use of one that is open.
+func (b *Broker) committedAt(t *topic, p int, offset int64) (at int64, ok bool) {
+	a := &t.slot(p).ages
+	for _, s := range []*stamp{a.unsettled.Load(), a.ready.Load()} {
+		if s != nil && s.offset == offset {
+			return s.at, true
+		}
+	}
+	read := a.reads.DoChan(strconv.FormatInt(offset, 10), func() (any, error) {
+		if pt := t.open(p); pt != nil {
+			return pt.Log().CommittedAt(offset)
+		}
+		dir, err := datadir.PartitionDir(b.opts.DataDir, t.name, p)
+		if err != nil {
+			return nil, err
+		}
+		return commitlog.CommittedAt(b.logOptions(t, p, dir), offset)
+	})
+	timer := b.opts.Clock.NewTimer(ageReadMax)
+	defer timer.Stop()
+	select {
+	case r := <-read:
+		at, _ = r.Val.(int64)
+		return at, r.Err == nil
+	case <-timer.C():
+		return 0, false
+	}
+}
+
+// gauges is the state of an owned partition: from memory when it is open, else from its files. It is
+// not Loaded where those do not say where the log ends, or what was settled. Only a copy that this
+// node has come to lead is opened for it: its files may lack both.
+func (b *Broker) gauges(v *model.TopicView, p int) (partition.Gauges, error) {
+	t := b.entry(v.Name)
+	if t != nil && t.id == v.ID {
+		if pt := t.open(p); pt != nil {
+			return pt.Gauges(), nil
+		}
+	}
+	st, clean, err := b.logStats(v, p)
+	switch {
+	case err != nil:
+		return partition.Gauges{}, err
+	case v.SetOf(p) != nil && (!clean || t != nil && t.handed(p)):
+		id := model.PartitionID{Topic: v.Name, Incarnation: v.ID, Partition: p}
+		return withPartition(b, id, func(pt *partition.Partition) (partition.Gauges, error) { return pt.Gauges(), nil })
+	case !clean:
+		return partition.Gauges{Stats: st}, nil
+	case st.HighWatermark == 0:
+		return partition.GaugesAt(st, model.NoPosition()), nil
+	}
+	dir, err := datadir.PartitionDir(b.opts.DataDir, v.Name, p)
+	if err != nil {
+		return partition.Gauges{}, err
+	}
+	if pos, err := position.Load(b.opts.FS, dir, v.ID); err == nil {
+		return partition.GaugesAt(st, pos), nil
+	}
+	return partition.Gauges{Stats: st}, nil
+}
+
+// depth is that of a partition in the state g, with exact ages; nil = not known.
+func (b *Broker) depth(v *model.TopicView, p int, g *partition.Gauges) *model.Depth {
+	if !g.Loaded || g.EndOpen {
+		return nil
+	}
+	if g.Ready+g.Leased == 0 {
+		return &model.Depth{}
+	}
+	t, _, err := b.lookupLife(v.Name, v.ID)
+	if err != nil {
+		return nil
+	}
+	b.readAges(t, p, g)
+	d := t.slot(p).ages.depth(g, b.opts.Clock.Now())
+	return &d
+}
+
+// forget drops what is known of a partition that another node changes from now on.
+func (s *slot) forget() {
+	s.led.Store(false)
+	s.snapshot.Store(nil)
+	s.ages.ready.Store(nil)
+	s.ages.unsettled.Store(nil)
+}

@@ -1,0 +1,80 @@
+package broker
+
+import (
+	"time"
+
+	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/model"
+)
+
+// inventoryEvery is the shortest time between two inventory passes.
+const inventoryEvery = 5 * time.Second
+
+// inventory reads from disk what the gauges need and memory does not have: the stored
+// frontier of partitions whose queue nobody touched, and the commit time of the oldest
+// unacked record. It runs only after a scrape asked for it, so a node that nobody
+// scrapes does no work, and a scrape never waits for a disk.
+type inventory struct {
+	b   *Broker
+	ask chan struct{} // one slot
+}
+
+func newInventory(b *Broker) *inventory {
+	return &inventory{b: b, ask: make(chan struct{}, 1)}
+}
+
+func (i *inventory) poke() {
+	select {
+	case i.ask <- struct{}{}:
+	default:
+	}
+}
+
+func (i *inventory) run() {
+	for {
+		select {
+		case <-i.ask:
+		case <-i.b.ctx.Done():
+			return
+		}
+		i.pass()
+		if !clock.Sleep(i.b.ctx, i.b.opts.Clock, inventoryEvery) {
+			return
+		}
+	}
+}
+
+func (i *inventory) pass() {
+	for _, e := range i.b.names.Range {
+		t := e.(*topic)
+		v := t.view.Load()
+		if v == nil {
+			continue
+		}
+		for p, s := range t.all() {
+			if i.b.ctx.Err() != nil {
+				return
+			}
+			if v.OwnerOf(p) == i.b.opts.Node {
+				i.look(t, v, p, s)
+			}
+		}
+	}
+}
+
+// look refreshes what is known of one partition. Its result is dropped when the
+// partition was opened or closed meanwhile; the next pass looks again.
+func (i *inventory) look(t *topic, v *model.TopicView, p int, s *slot) {
+	known, pt := s.snapshot.Load(), s.part.Load()
+	if pt != nil || known == nil || !known.Loaded {
+		g, err := i.b.gauges(v, p)
+		if err != nil || !g.Loaded {
+			return
+		}
+		if pt == nil && s.part.Load() == nil {
+			s.snapshot.CompareAndSwap(known, &g)
+		}
+		known = &g
+	}
+	i.b.readAges(t, p, known)
+}

@@ -1,0 +1,143 @@
+package broker
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/narad-mq/narad/internal/base/telemetry"
+	"github.com/narad-mq/narad/internal/queue/partition"
+	"github.com/narad-mq/narad/internal/storage/commitlog"
+)
+
+// metrics are the broker's series.
+type metrics struct {
+	reg     prometheus.Registerer // nil = unregistered
+	log     *commitlog.Metrics
+	traffic *partition.Metrics
+
+	waited     *prometheus.HistogramVec
+	empty      *prometheus.CounterVec
+	rejected   *prometheus.CounterVec
+	noLease    prometheus.Counter
+	passedOver prometheus.Counter
+	evicted    prometheus.Counter
+	handedOver prometheus.Counter
+	coldSwept  prometheus.Counter
+	panics     prometheus.Counter
+	coldPanics prometheus.Counter // deprecated name of panics
+	state      *collector
+}
+
+func newMetrics(b *Broker) *metrics {
+	counter := func(name, help string) prometheus.Counter {
+		return prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
+	}
+	reg := b.opts.Registry
+	m := &metrics{
+		reg:     reg,
+		log:     commitlog.NewMetrics(reg),
+		traffic: partition.NewMetrics(reg),
+		waited: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name: "narad_consume_wait_seconds", Help: "How long a queue consume took, by outcome.",
+			Buckets:                     telemetry.BucketsWait,
+			NativeHistogramBucketFactor: 1.1, NativeHistogramMaxBucketNumber: 100, NativeHistogramMinResetDuration: time.Hour,
+		}, []string{"topic", "outcome"}),
+		empty: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "narad_consume_empty_total", Help: "Consumes that returned nothing."}, []string{"topic"}),
+		rejected: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "narad_ack_rejected_total", Help: "Acks, extends and nacks answered other than success."}, []string{"reason"}),
+		evicted:    counter("narad_idle_logs_evicted_total", "Partition logs closed for idleness."),
+		handedOver: counter("narad_handovers_total", "Partitions whose lead this node gave to another copy."),
+		coldSwept:  counter("narad_cold_retention_swept_total", "Closed partitions opened to delete expired data."),
+		panics:     counter("narad_retention_panics_total", "Contained panics of retention; their partitions are left alone for 30 minutes."),
+		coldPanics: counter("narad_cold_retention_panics_total", "Deprecated: use narad_retention_panics_total."),
+		state:      newCollector(b),
+	}
+	m.passedOver = telemetry.Errors(reg).WithLabelValues("storage", "partition_unusable")
+	m.rejected = telemetry.Register(reg, m.rejected) // the router feeds it too
+	m.noLease = m.rejected.WithLabelValues(RejectNoLease)
+	if reg != nil {
+		reg.MustRegister(m.waited, m.empty, m.evicted, m.handedOver, m.coldSwept, m.panics, m.coldPanics, m.state)
+	}
+	return m
+}
+
+// unregister takes out what reads the broker at scrape time.
+func (m *metrics) unregister() {
+	if m.reg != nil {
+		m.reg.Unregister(m.state)
+	}
+}
+
+// forget removes every series of a topic.
+func (m *metrics) forget(topic string) {
+	match := prometheus.Labels{"topic": topic}
+	m.waited.DeletePartialMatch(match)
+	m.empty.DeletePartialMatch(match)
+	m.traffic.Forget(topic)
+	m.log.Forget(topic)
+}
+
+// The outcomes of a consume.
+const (
+	outcomeHit = iota
+	outcomeTimeout
+	outcomeCancelled
+	outcomeNoWait
+	outcomes
+)
+
+var outcomeNames = [outcomes]string{"hit", "timeout", "cancelled", "no_wait"}
+
+// waitMetrics are one topic's consume series. A series is made at its first
+// observation, and then kept at hand.
+type waitMetrics struct {
+	m      *metrics
+	topic  string
+	waited [outcomes]atomic.Pointer[prometheus.Observer]
+	empty  atomic.Pointer[prometheus.Counter]
+}
+
+// CountConsume counts a consume of a client of this node, whoever served it.
+func (b *Broker) CountConsume(topic string, took time.Duration, records int, wait time.Duration, err error) {
+	if t, _, found := b.lookup(topic); found == nil {
+		t.waits.observe(took, records, wait, err)
+	}
+}
+
+// observe records one consume. A failed one counts only if its caller left.
+func (w *waitMetrics) observe(took time.Duration, records int, wait time.Duration, err error) {
+	outcome := outcomeHit
+	switch {
+	case records > 0:
+	case err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded):
+		return
+	case err != nil:
+		outcome = outcomeCancelled
+	case wait <= 0:
+		outcome = outcomeNoWait
+	default:
+		outcome = outcomeTimeout
+	}
+	o := w.waited[outcome].Load()
+	if o == nil {
+		made := w.m.waited.WithLabelValues(w.topic, outcomeNames[outcome])
+		o = &made
+		w.waited[outcome].Store(o)
+	}
+	(*o).Observe(took.Seconds())
+	if records > 0 {
+		return
+	}
+	c := w.empty.Load()
+	if c == nil {
+		made := w.m.empty.WithLabelValues(w.topic)
+		c = &made
+		w.empty.Store(c)
+	}
+	(*c).Inc()
+}

@@ -1,0 +1,129 @@
+package broker
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/narad-mq/narad/internal/base/clock"
+)
+
+// notifier tells other nodes of records, outside the pump, and ends what is kept back for them
+// when its time is over. Each node has a queue and a few workers of its own, so that one that
+// hangs delays no other; a node that is told nothing costs nothing.
+type notifier struct {
+	b    *Broker
+	poke chan struct{} // one slot: due is no longer empty
+
+	mu      sync.Mutex // guards all below
+	outputs map[string]*output
+	due     []*announcement // by end: all last equally long
+}
+
+// output is what is to be told to one node; it exists while something is.
+type output struct {
+	queue   []*announcement // oldest first
+	workers int
+}
+
+func newNotifier(b *Broker) *notifier {
+	return &notifier{b: b, poke: make(chan struct{}, 1), outputs: make(map[string]*output)}
+}
+
+// announce has the node of a token told of a record, and answers what is kept back for it. nil
+// when too many wait to be told: the token is spent, and its node comes back with the next.
+func (n *notifier) announce(t *topic, tk *token) *announcement {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	o := n.outputs[tk.node]
+	if o == nil {
+		o = new(output)
+		n.outputs[tk.node] = o
+	}
+	if len(o.queue) >= announceQueueMax || n.b.ctx.Err() != nil {
+		return nil
+	}
+	a := &announcement{topic: t, node: tk.node, addr: tk.addr, until: n.b.now() + int64(announcementTime)}
+	o.queue = append(o.queue, a)
+	n.due = append(n.due, a)
+	if o.workers < announceMax {
+		o.workers++
+		n.b.workers.Go(func() { n.send(tk.node, o) })
+	}
+	if len(n.due) == 1 {
+		select {
+		case n.poke <- struct{}{}:
+		default:
+		}
+	}
+	return a
+}
+
+// send tells a node until nothing is left to be told.
+func (n *notifier) send(node string, o *output) {
+	for a := n.next(node, o); a != nil; a = n.next(node, o) {
+		left := time.Duration(a.until - n.b.now())
+		if left <= 0 {
+			continue // waited too long: it has ended or is about to
+		}
+		ctx, cancel := context.WithTimeout(n.b.ctx, left)
+		claim, err := n.b.opts.Notifier.NotifyToken(ctx, a.addr, a.topic.name)
+		cancel()
+		if err != nil || !claim {
+			n.end(a)
+		}
+	}
+}
+
+func (n *notifier) next(node string, o *output) *announcement {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if len(o.queue) == 0 || n.b.ctx.Err() != nil {
+		if o.workers--; o.workers == 0 {
+			delete(n.outputs, node)
+		}
+		return nil
+	}
+	a := o.queue[0]
+	o.queue = o.queue[1:]
+	return a
+}
+
+// end ends exactly this announcement, if it has not ended.
+func (n *notifier) end(a *announcement) {
+	if a.topic.waiters.endAnnouncement(func(x *announcement) bool { return x == a }) {
+		n.b.pump.kick(a.topic)
+	}
+}
+
+// run ends the announcements whose time is over.
+func (n *notifier) run() {
+	for {
+		a := n.first()
+		if a == nil {
+			select {
+			case <-n.poke:
+				continue
+			case <-n.b.ctx.Done():
+				return
+			}
+		}
+		if a.until > n.b.now() && !clock.SleepUntil(n.b.ctx, n.b.opts.Clock, n.b.epoch.Add(time.Duration(a.until))) {
+			return
+		}
+		n.mu.Lock()
+		n.due = n.due[1:]
+		n.mu.Unlock()
+		n.end(a)
+	}
+}
+
+func (n *notifier) first() *announcement {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if len(n.due) == 0 {
+		n.due = nil
+		return nil
+	}
+	return n.due[0]
+}

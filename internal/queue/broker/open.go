@@ -1,0 +1,285 @@
+package broker
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/queue/partition"
+	"github.com/narad-mq/narad/internal/queue/replica"
+	"github.com/narad-mq/narad/internal/storage/datadir"
+)
+
+// errNotOpened says that a partition has no files and the caller wanted none made.
+var errNotOpened = errors.New("partition has no files")
+
+// get returns an owned partition, opened if need be. With create false a partition
+// whose directory does not exist is errNotOpened: it holds nothing, and looking at it
+// must not make directories. Unless it has other copies: only they can tell that it was not lost (RS-4c).
+func (b *Broker) get(t *topic, v *model.TopicView, p int, create bool) (*partition.Partition, error) {
+	s := t.slot(p)
+	if s == nil || p >= v.Partitions {
+		return nil, errPartitionRange
+	}
+	if err := b.owns(v, p); err != nil {
+		return nil, err
+	}
+	if b.opts.CaughtUp != nil && !b.opts.CaughtUp() {
+		// A view from before a restart may show partitions that went elsewhere since.
+		return nil, fmt.Errorf("%w: ownership of %s/%d is not known yet", model.ErrUnavailable, t.name, p)
+	}
+	s.touch(b.now())
+	if pt := s.part.Load(); pt != nil {
+		return pt, nil
+	}
+	if hasSuccessors(v.SetOf(p)) {
+		return b.openOrGiveAway(t, s, p)
+	}
+	if !create && s.absent.Load() {
+		return nil, errNotOpened
+	}
+	return b.open(t, s, p, create)
+}
+
+// openOrGiveAway opens a partition that another copy can lead if this disk does not let it (RS-7b).
+func (b *Broker) openOrGiveAway(t *topic, s *slot, p int) (*partition.Partition, error) {
+	key := model.PartitionKey{Topic: t.name, Partition: p}
+	s.unopened.Watch(b.opts.Replicas, key, t.id, &s.seen)
+	pt, err := b.open(t, s, p, true)
+	if err == nil || elsewhere(err) {
+		s.unopened.End(b.opts.Replicas, key, err == nil)
+	} else {
+		s.unopened.Failed()
+	}
+	return pt, err
+}
+
+// elsewhere reports whether an error says that a partition is not this node's to serve any more.
+func elsewhere(err error) bool {
+	return errors.Is(err, model.ErrLogClosed) || errors.Is(err, model.ErrShuttingDown) || errors.Is(err, model.ErrNotOwner)
+}
+
+// hasSuccessors reports whether another volume than the leader's has all that is committed.
+func hasSuccessors(set *model.ReplicaSet) bool {
+	return set != nil && len(set.InSync)+len(set.Eligible) > 1
+}
+
+// lock keeps a slot from being opened or closed, and its topic's directory from being renamed,
+// until the answer is called. Other slots go their own ways: a disk may take long over one.
+func (t *topic) lock(s *slot) (unlock func()) {
+	t.closeEarlier()
+	t.guard.RLock()
+	s.opening.Lock()
+	return func() {
+		s.opening.Unlock()
+		t.guard.RUnlock()
+	}
+}
+
+// tryLock is lock where nobody has to be waited for.
+func (t *topic) tryLock(s *slot) (unlock func(), ok bool) {
+	if e := t.earlier.Load(); e != nil && e.guard.TryLock() {
+		t.closeLocked(e)
+	}
+	if t.earlier.Load() != nil || !t.guard.TryRLock() {
+		return nil, false
+	}
+	if !s.opening.TryLock() {
+		t.guard.RUnlock()
+		return nil, false
+	}
+	return func() {
+		s.opening.Unlock()
+		t.guard.RUnlock()
+	}, true
+}
+
+// open opens one partition.
+func (b *Broker) open(t *topic, s *slot, p int, create bool) (*partition.Partition, error) {
+	defer t.lock(s)()
+	if pt := s.part.Load(); pt != nil {
+		return pt, nil
+	}
+	if b.closed.Load() {
+		return nil, model.ErrShuttingDown
+	}
+	v, ok := b.opts.Topics.Topic(t.name)
+	if !ok || v.ID != t.id || b.entry(t.name) != t {
+		return nil, fmt.Errorf("%w: topic %s changed", model.ErrLogClosed, t.name)
+	}
+	if err := b.owns(v, p); err != nil {
+		return nil, err
+	}
+	dir, err := datadir.PartitionDir(b.opts.DataDir, t.name, p)
+	if err != nil {
+		return nil, err
+	}
+	if err := b.claim(t, create); err != nil {
+		return nil, err
+	}
+	if !create {
+		if _, err := b.opts.FS.Stat(dir); errors.Is(err, fs.ErrNotExist) {
+			s.absent.Store(true)
+			return nil, errNotOpened
+		} else if err != nil {
+			return nil, err
+		}
+	}
+	s.heir.Store(t.handed(p))
+	if err := b.closeCopy(t, s); err != nil {
+		return nil, err
+	}
+	o := b.partitionOptions(t, v, p, dir)
+	taken := func() error { return nil }
+	if set := v.SetOf(p); set != nil {
+		if o.Resume, taken, err = replica.Left(b.opts.FS, dir, set.Epoch); err != nil {
+			return nil, err
+		}
+	}
+	pt, err := partition.Open(o)
+	if err != nil {
+		return nil, err
+	}
+	if err = b.rewindChildren(v, pt); err == nil && b.closed.Load() {
+		err = model.ErrShuttingDown // no position is written any more, so what was handed over has to stay
+	}
+	if err == nil {
+		err = taken()
+	}
+	if set := v.SetOf(p); err == nil && set != nil {
+		err = b.beginLead(t, s, pt, set)
+	}
+	if err != nil {
+		return nil, errors.Join(err, pt.Close())
+	}
+	b.install(t, s, v, pt)
+	return pt, nil
+}
+
+// rewindChildren comes before the first commit: later nothing tells that a log was lost (FO-16).
+func (b *Broker) rewindChildren(v *model.TopicView, pt *partition.Partition) (err error) {
+	p := pt.Key().Partition
+	for _, name := range v.Children {
+		if child, ok := b.opts.Topics.Topic(name); ok && child.Parent == v.Name && b.opts.Rewind != nil {
+			err = errors.Join(err, b.opts.Rewind(b.opts.FS, pt.Dir(), p, &child.Topic, pt.Log().End(), v.SetOf(p) != nil))
+		}
+	}
+	return err
+}
+
+// install publishes an opened partition and catches up with a view that changed while
+// it was being opened.
+func (b *Broker) install(t *topic, s *slot, v *model.TopicView, pt *partition.Partition) {
+	s.touch(b.now())
+	s.part.Store(pt)
+	s.absent.Store(false)
+	s.led.Store(true)
+	s.heir.Store(false)
+	b.openLogs.Add(1)
+	s.tail.announce() // recovery may have found a commit behind the end that the files vouched for
+	t.vmu.Lock()
+	defer t.vmu.Unlock()
+	if now := t.view.Load(); now != nil && now != v {
+		pt.SetCaps(caps(now))
+		if now.Sets != nil {
+			b.roles.look(t.name)
+		}
+	}
+}
+
+func (b *Broker) partitionOptions(t *topic, v *model.TopicView, p int, dir string) partition.Options {
+	log := b.logOptions(t, p, dir)
+	log.Copied = v.SetOf(p) != nil
+	log.Changed = func() { // also without a commit: copies may confirm what was inherited, or given up on
+		b.wake(t)
+		t.slot(p).tail.announce()
+	}
+	return partition.Options{
+		Log:       log,
+		Caps:      caps(v),
+		Committer: b.committer,
+		Counters:  b.metrics.traffic.For(t.name, p),
+		Buffers:   b.buffers,
+		Dedup:     b.dedup,
+		Limiter:   b.pump.warn,
+		Cursors:   b.opts.Cursors,
+		Gate:      func() (model.Incarnation, error) { return b.gate(t, p) },
+		Wake:      func() { b.wake(t) },
+		Due:       b.expirer.schedule,
+		Closing:   b.draining.Load,
+		Now:       b.now,
+	}
+}
+
+// gate is the check under the produce lock (COM-2).
+func (b *Broker) gate(t *topic, p int) (model.Incarnation, error) {
+	v, ok := b.opts.Topics.Topic(t.name)
+	switch {
+	case !ok:
+		return "", fmt.Errorf("%w: %s", model.ErrTopicNotFound, t.name)
+	case v.ID != t.id || t.gone.Load():
+		return "", fmt.Errorf("%w: %s was recreated", model.ErrLogClosed, t.name)
+	}
+	return v.ID, b.owns(v, p)
+}
+
+// owns is nil when this node leads a partition, with the volume that its record means (RS-3b).
+func (b *Broker) owns(v *model.TopicView, p int) error {
+	if v.OwnerOf(p) != b.opts.Node {
+		return fmt.Errorf("%w: %s/%d", model.ErrNotOwner, v.Name, p)
+	}
+	if set := v.SetOf(p); set != nil && !set.LedBy(b.self()) {
+		return fmt.Errorf("%w: the record of %s/%d names another volume of this node than the one it has now", model.ErrNotOwner, v.Name, p)
+	}
+	return nil
+}
+
+// claim makes sure that the topic's directory belongs to t's life before anything in it
+// is opened: a directory of another life is set aside, one without a marker is adopted
+// (FILE-5). With create false a missing directory stays missing. Caller holds a share of the guard.
+func (b *Broker) claim(t *topic, create bool) error {
+	t.marking.Lock()
+	defer t.marking.Unlock()
+	if t.marked || t.id == "" {
+		return nil
+	}
+	dir, err := datadir.TopicDir(b.opts.DataDir, t.name)
+	if err != nil {
+		return err
+	}
+	marker, err := b.marker(t.name, dir)
+	switch {
+	case err != nil:
+		return err
+	case marker == t.id:
+		t.marked = true
+		return nil
+	case marker != "":
+		if err := b.setAside(t, dir, marker); err != nil {
+			return err
+		}
+	}
+	if !create {
+		if _, err := b.opts.FS.Stat(dir); errors.Is(err, fs.ErrNotExist) {
+			return nil
+		} else if err != nil {
+			return err
+		}
+	}
+	if err := datadir.WriteMarker(b.opts.FS, dir, t.id); err != nil {
+		return fmt.Errorf("marker of %s: %w", t.name, err)
+	}
+	t.marked = true
+	return nil
+}
+
+func (b *Broker) setAside(t *topic, dir string, old model.Incarnation) error {
+	stale, err := b.renameStale(dir, old)
+	if err != nil {
+		return fmt.Errorf("set aside %s of %s: %w", t.name, old, err)
+	}
+	b.logger.Error("topic directory belongs to another incarnation; set aside",
+		"topic", t.name, "topic_id", t.id, "directory_id", old, "path", stale)
+	return nil
+}

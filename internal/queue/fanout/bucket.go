@@ -1,0 +1,88 @@
+package fanout
+
+import "github.com/narad-mq/narad/internal/base/model"
+
+// buckets is a slab in the order of child partitions. It is reused from slab to slab.
+type buckets struct {
+	place   []int32        // partition of each record
+	starts  []int          // by partition: its first record in sorted that is not committed
+	ends    []int          // by partition: end of its records in sorted
+	sorted  []model.Record // by partition, each in slab order
+	offsets []int64        // of the records in sorted, in the parent
+}
+
+// sort distributes recs over count partitions, place telling each record's: a counting
+// sort, stable, so that each bucket keeps slab order and with it the order of a key.
+// offsets are those of recs in the parent.
+func (b *buckets) sort(recs []model.Record, offsets []int64, count int, place func(r *model.Record, offset int64) int) {
+	b.place, b.ends = b.place[:0], append(b.ends[:0], make([]int, count)...)
+	for i := range recs {
+		p := place(&recs[i], offsets[i])
+		b.place = append(b.place, int32(p))
+		b.ends[p]++
+	}
+	sum := 0
+	for p, n := range b.ends { // counts become starts ...
+		b.ends[p] = sum
+		sum += n
+	}
+	b.starts = append(b.starts[:0], b.ends...)
+	if cap(b.sorted) < len(recs) {
+		b.sorted, b.offsets = make([]model.Record, len(recs)), make([]int64, len(recs))
+	}
+	b.sorted, b.offsets = b.sorted[:len(recs)], b.offsets[:len(recs)]
+	for i, p := range b.place { // ... and starts become ends
+		b.sorted[b.ends[p]], b.offsets[b.ends[p]] = recs[i], offsets[i]
+		b.ends[p]++
+	}
+}
+
+// of is the records of one partition that are not committed.
+func (b *buckets) of(p int) []model.Record { return b.sorted[b.starts[p]:b.ends[p]:b.ends[p]] }
+
+// filled returns the partitions that have records.
+func (b *buckets) filled() (partitions []int) {
+	for p := range b.ends {
+		if len(b.of(p)) > 0 {
+			partitions = append(partitions, p)
+		}
+	}
+	return partitions
+}
+
+// committed takes all but the last left records off a partition's. Each partition may have a
+// goroutine of its own that calls it.
+func (b *buckets) committed(p, left int) { b.starts[p] = b.ends[p] - left }
+
+// drop takes the records off a partition's for which in is true; the others keep their order.
+func (b *buckets) drop(p int, in func(i int) bool) {
+	to := b.ends[p]
+	for from := to - 1; from >= b.starts[p]; from-- {
+		if !in(from - b.starts[p]) {
+			to--
+			b.sorted[to], b.offsets[to] = b.sorted[from], b.offsets[from]
+		}
+	}
+	b.starts[p] = to
+}
+
+// clear drops what the buckets refer to.
+func (b *buckets) clear() { clear(b.sorted[:cap(b.sorted)]) }
+
+// placement is the rule for one pass over a slab (FO-4).
+type placement struct {
+	count      int  // partitions of the child
+	keepsIndex bool // keyless records keep the parent partition's index
+	parent     int  // that index
+}
+
+// of is the child partition of a record, the same whoever asks.
+func (p *placement) of(r *model.Record, offset int64) int {
+	switch {
+	case len(r.Key) > 0:
+		return model.KeyPartition(r.Key, p.count)
+	case p.keepsIndex:
+		return p.parent
+	}
+	return int((offset + int64(p.parent)) % int64(p.count)) // in turn
+}

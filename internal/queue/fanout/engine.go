@@ -1,0 +1,170 @@
+package fanout
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/memory"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/telemetry"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/cluster/metastore"
+	"github.com/narad-mq/narad/internal/queue/ingress"
+	"github.com/narad-mq/narad/internal/storage/commitlog"
+	"github.com/narad-mq/narad/internal/storage/disk"
+)
+
+// Replica is the local replica of the metadata.
+type Replica interface {
+	Topic(name string) (*model.TopicView, bool)
+	Range(f func(*model.TopicView) bool)
+	// Version moves after every change of a domain is visible.
+	Version(d catalog.Domain) uint64
+	// AppliedCaughtUp is nil while the replica is provably current.
+	AppliedCaughtUp() error
+}
+
+// Leader confirms what a cursor may destroy: the file of another epoch.
+type Leader interface {
+	ConfirmLink(ctx context.Context, parent, child, epoch string) (metastore.Confirmation, error)
+}
+
+// Parents are the partition logs of this node: package broker.
+type Parents interface {
+	Slab(name string, id model.Incarnation, p int, dst []commitlog.Stored, from int64, lim commitlog.SlabLimit) (commitlog.Slab, error)
+	Tail(name string, id model.Incarnation, p int) (high int64, exact bool, err error)
+	HighWatermark(name string, id model.Incarnation, p int) (int64, error)
+	Changed(name string, id model.Incarnation, p int) (<-chan struct{}, error)
+}
+
+// Options configure an Engine. All but the peers, the registry and the last three are
+// required.
+type Options struct {
+	FS        disk.FS
+	DataDir   string
+	Node      string // this node's member id
+	Replica   Replica
+	Leader    Leader
+	Parents   Parents
+	Placement ingress.Placement // of the children
+	Peers     Peers             // nil = this node has none
+	Remote    Remote            // may be zero while there is no remote child
+	Clock     clock.Clock
+	Logger    *slog.Logger
+	Registry  prometheus.Registerer // nil = unregistered
+	Memory    *memory.Pool          // for batches that were read and not yet committed; nil = unlimited
+
+	MaxBatchRecords int           // of a slab, at most slabRecordsMax; 0 = DefaultMaxBatchRecords
+	MaxBatchBytes   int           // keys and payloads of a slab; 0 = DefaultMaxBatchBytes
+	Linger          time.Duration // to fill a slab read at the end of the log; 0 = none
+}
+
+// Engine runs this node's cursors. Its methods are safe for concurrent use.
+type Engine struct {
+	opts    Options
+	log     *slog.Logger
+	limiter *telemetry.Limiter
+	metrics *metrics
+
+	local, remote *admission // for the batches of local and of remote children
+
+	slabs  sync.Pool     // of *slabBuffer
+	starts chan struct{} // one slot for each cursor that reads its file
+
+	soft, hard context.Context // the first ends waits, the second commits
+	stopSoft   context.CancelFunc
+	stopHard   context.CancelFunc
+	cursors    sync.WaitGroup
+	loop       sync.WaitGroup
+	exited     atomic.Bool // some cursor has ended since the last pass
+
+	set     runningSet
+	closing sync.Once
+}
+
+// runningSet is the cursors that were started and not yet seen to have ended.
+type runningSet struct {
+	mu        sync.RWMutex // guards the rest; the reconciler alone writes by and unstarted
+	by        map[cursorKey]*cursor
+	halted    map[partitionKey]int    // how often, see Halt
+	unstarted map[cursorKey]unstarted // replaced, never changed
+}
+
+func (r *runningSet) get(k cursorKey) *cursor {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	return r.by[k]
+}
+
+// each calls f with every cursor; f must not block.
+func (r *runningSet) each(f func(*cursor)) {
+	r.mu.RLock()
+	defer r.mu.RUnlock()
+	for _, c := range r.by {
+		f(c)
+	}
+}
+
+// Open starts the engine. The first cursors start at once.
+func Open(o Options) (*Engine, error) {
+	e, err := build(o)
+	if err != nil {
+		return nil, err
+	}
+	e.loop.Go(newReconciler(e).run)
+	return e, nil
+}
+
+// build is Open without the reconciler.
+func build(o Options) (*Engine, error) {
+	if o.FS == nil || o.Replica == nil || o.Leader == nil || o.Parents == nil || o.Placement == nil || o.Clock == nil || o.Logger == nil || o.Node == "" {
+		return nil, fmt.Errorf("%w: fan-out needs a file system, replica, leader, parents, placement, clock, logger and node id", model.ErrInvalid)
+	}
+	if o.MaxBatchRecords == 0 {
+		o.MaxBatchRecords = DefaultMaxBatchRecords
+	}
+	o.MaxBatchRecords = min(o.MaxBatchRecords, slabRecordsMax)
+	if o.MaxBatchBytes == 0 {
+		o.MaxBatchBytes = DefaultMaxBatchBytes
+	}
+	e := &Engine{
+		opts: o, log: o.Logger, limiter: telemetry.NewLimiter(o.Clock, warnEvery),
+		starts: make(chan struct{}, startsAtOnce),
+		set:    runningSet{by: map[cursorKey]*cursor{}, halted: map[partitionKey]int{}},
+	}
+	e.local, e.remote = newAdmissions(o.Memory, o.Clock)
+	e.slabs.New = func() any { return new(slabBuffer) }
+	e.metrics = newMetrics(o.Registry, e)
+	e.soft, e.stopSoft = context.WithCancel(context.Background())
+	e.hard, e.stopHard = context.WithCancel(context.Background())
+	return e, nil
+}
+
+// Close stops every cursor and waits for it. Commits in flight get stopGrace to end; what is
+// not committed of a slab by then is copied after the next start, the rest not again. A commit
+// whose disk hangs is left behind after stopAbandonAfter: nothing new follows it. Idempotent.
+func (e *Engine) Close() error {
+	e.closing.Do(func() {
+		e.stopSoft()
+		ended := func() {
+			e.loop.Wait() // starts no cursor any more
+			e.cursors.Wait()
+		}
+		inTime := clock.Within(e.opts.Clock, stopGrace, ended)
+		e.stopHard()
+		if !inTime && !clock.Within(e.opts.Clock, stopAbandonAfter, ended) {
+			e.log.Warn("fanout: copies under way do not end; they are made again after the next start")
+		}
+		e.metrics.unregister()
+	})
+	return nil
+}
+
+func (e *Engine) nowMS() int64 { return e.opts.Clock.Now().UnixMilli() }

@@ -1,0 +1,42 @@
+package fanout
+
+import "github.com/narad-mq/narad/internal/base/clock"
+
+// partitionKey is a parent partition.
+type partitionKey struct {
+	parent    string
+	partition int
+}
+
+// Halt ends the cursors of a parent partition that another node is about to lead, and waits for
+// what they have under way: their files say then what is in the children, and the cursors over
+// there repeat nothing. None begins until resume is called.
+func (e *Engine) Halt(parent string, p int) (resume func()) {
+	at := partitionKey{parent, p}
+	var ending []*cursor
+	e.set.mu.Lock()
+	e.set.halted[at]++
+	for k, c := range e.set.by {
+		if k.parent == parent && k.partition == p {
+			c.stop()
+			ending = append(ending, c)
+		}
+	}
+	e.set.mu.Unlock()
+	ended := func() {
+		for _, c := range ending {
+			<-c.done
+		}
+	}
+	if len(ending) > 0 && !clock.Within(e.opts.Clock, haltMax, ended) {
+		e.log.Warn("fanout: copies of a partition that goes to another node do not end; it may make them again", "parent", parent, "partition", p)
+	}
+	return func() {
+		e.set.mu.Lock()
+		defer e.set.mu.Unlock()
+		if e.set.halted[at]--; e.set.halted[at] == 0 {
+			delete(e.set.halted, at)
+		}
+		e.exited.Store(true) // the next tick looks what is to run
+	}
+}

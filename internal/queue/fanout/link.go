@@ -1,0 +1,71 @@
+package fanout
+
+import (
+	"hash/fnv"
+	"path"
+	"slices"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/storage/datadir"
+)
+
+// cursorKey is where a cursor runs: one parent partition, one child.
+type cursorKey struct {
+	parent    string
+	partition int
+	child     string
+}
+
+// link is one attachment of a child to a parent, shared by its cursors. It never
+// changes: another epoch is another link.
+type link struct {
+	parent, child     string
+	parentID, childID model.Incarnation
+	epoch             string
+	origin            uint64 // of its copies, with the parent's partition
+	delayMS           int64
+	offsets           []int64      // attach point by parent partition; nil = not recorded
+	stub              *model.Topic // of a remote child; nil = a local one
+	counts            *linkCounts
+}
+
+// linkOf reads a link from both ends; false when they do not agree, as views of one
+// change may for a moment.
+func linkOf(parent, child *model.TopicView) (*link, bool) {
+	if child.Parent != parent.Name || child.AttachEpoch == "" || !slices.Contains(parent.Children, child.Name) {
+		return nil, false
+	}
+	epoch := fnv.New64a()
+	_, _ = epoch.Write([]byte(child.AttachEpoch)) // it never fails
+	var stub *model.Topic
+	if child.Remote != nil {
+		stub = &child.Topic
+	}
+	return &link{
+		parent: parent.Name, child: child.Name, parentID: parent.ID, childID: child.ID, stub: stub,
+		epoch: child.AttachEpoch, origin: epoch.Sum64(), delayMS: child.FanoutDelayMS, offsets: child.AttachOffsets,
+	}, true
+}
+
+// source is that of the copy of a record of the parent, whoever makes it. The time of its commit is
+// part of it, for a partition that lost its volumes gives offsets out again.
+func (l *link) source(partition int, offset, committedAt int64) model.Source {
+	return model.NumberSource(l.origin+uint64(committedAt)<<16+uint64(partition), uint64(offset))
+}
+
+// same reports whether a link is still the one in the views.
+func (l *link) same(parent, child *model.TopicView) bool {
+	return parent.ID == l.parentID && child.ID == l.childID && child.Parent == l.parent && child.AttachEpoch == l.epoch
+}
+
+// cursorPath is the file of a cursor.
+func cursorPath(dataDir string, k cursorKey) (string, error) {
+	if err := model.PathElement(k.child); err != nil {
+		return "", err
+	}
+	dir, err := datadir.PartitionDir(dataDir, k.parent, k.partition)
+	if err != nil {
+		return "", err
+	}
+	return path.Join(dir, fileName(k.child)), nil
+}

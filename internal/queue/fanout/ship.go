@@ -1,0 +1,210 @@
+package fanout
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/queue/ingress"
+)
+
+// retry is what a cursor remembers of a batch that the child did not take in full. It keeps none of the records:
+// the next try reads them again, so a stalled child holds no memory.
+type retry struct {
+	end      int64 // offset behind the batch; the child may have any record before it
+	failures int   // tries in a row at this position
+	partial  bool  // cursor.copied has offsets that the file lacks; they are saved when the cursor ends
+}
+
+// backoff is the wait before the next try.
+func (r *retry) backoff() time.Duration {
+	if r.failures < quickTries {
+		return quickRetryFirst << (r.failures - 1)
+	}
+	return retryBackoff
+}
+
+// localDemand is the batch that a cursor of a local child wants to read at next.
+func (c *cursor) localDemand(next int64) demand {
+	d := demand{records: c.e.opts.MaxBatchRecords, bytes: c.e.opts.MaxBatchBytes, commits: 1, retry: c.retry.failures > 0}
+	if next < c.retry.end {
+		d.records = min(d.records, int(c.retry.end-next))
+	}
+	if child, ok := c.e.opts.Replica.Topic(c.at.child); ok {
+		d.commits = min(child.Partitions, commitsInFlight)
+	}
+	return d
+}
+
+// ship makes one try to commit the records of a batch that the child lacks, and reports whether it has all of
+// them now. No record goes to a sibling of the partition it belongs to. An error ends the cursor.
+func (c *cursor) ship(b *batch) (committed bool, err error) {
+	buf, stored, next := b.buf, b.slab.Records, c.next.Load()
+	if len(stored) == 0 {
+		return true, nil
+	}
+	if c.link.delayMS > 0 {
+		c.head.Store(stored[0].CommittedAt) // overdue until it is shipped
+	}
+	rule, err := c.target()
+	if err != nil {
+		return false, err
+	}
+	buf.recs, buf.offsets = slices.Grow(buf.recs[:0], len(stored)), slices.Grow(buf.offsets[:0], len(stored))
+	size := 0
+	for i := range stored {
+		s := &stored[i]
+		if c.copied.has(s.Offset - next) {
+			continue
+		}
+		size += len(s.Payload)
+		// No AcceptedAt: nobody was promised a copy, so its owner may refuse it for want of room.
+		buf.recs = append(buf.recs, model.Record{Key: s.Key, Payload: s.Payload, Incarnation: c.link.childID, Source: c.link.source(c.at.partition, s.Offset, s.CommittedAt)})
+		buf.offsets = append(buf.offsets, s.Offset)
+	}
+	if len(buf.recs) > 0 {
+		again := next < c.retry.end
+		if !again {
+			c.e.metrics.batchRecords.Observe(float64(len(buf.recs)))
+			c.e.metrics.batchBytes.Observe(float64(size))
+		}
+		buf.buckets.sort(buf.recs, buf.offsets, rule.count, rule.of)
+		t := try{stored[0].CommittedAt + c.link.delayMS, again || c.unsure.of(next, stored, c.e.opts.Clock.Now())}
+		filled := buf.buckets.filled()
+		b.grant.limitCommits(len(filled))
+		if failed, err := c.commitAll(&buf.buckets, filled, t); len(failed) > 0 {
+			c.noteFailure(&buf.buckets, failed, b.slab.Next, err)
+			return false, nil
+		}
+	}
+	c.unsure.copied(b.slab.Next)
+	return true, nil
+}
+
+// target checks that the link of this cursor's epoch and the ownership still stand, and
+// how the child's partitions are dealt now.
+func (c *cursor) target() (*placement, error) {
+	parent, ok := c.e.opts.Replica.Topic(c.at.parent)
+	if !ok || parent.OwnerOf(c.at.partition) != c.e.opts.Node {
+		return nil, errGone
+	}
+	child, ok := c.e.opts.Replica.Topic(c.at.child)
+	if !ok || !c.link.same(parent, child) || child.Partitions < 1 && child.Remote == nil {
+		return nil, errGone
+	}
+	return &placement{
+		count: child.Partitions, keepsIndex: child.Partitions == parent.Partitions,
+		parent: c.at.partition,
+	}, nil
+}
+
+// try is one of several to commit a slab.
+type try struct {
+	since int64 // nothing of the slab was committed before (Unix ms)
+	again bool  // an earlier try may have committed some of it
+}
+
+// commitAll commits the filled buckets, commitsInFlight at once, and returns the partitions
+// that failed, ascending, and one of the reasons.
+func (c *cursor) commitAll(b *buckets, filled []int, t try) (failed []int, why error) {
+	var mu sync.Mutex // guards failed and why
+	one := func(p int) {
+		if err := c.commit(b, p, t); err != nil {
+			mu.Lock()
+			defer mu.Unlock()
+			failed, why = append(failed, p), err
+		}
+	}
+	var group sync.WaitGroup
+	slots := make(chan struct{}, commitsInFlight)
+	for _, p := range filled[:len(filled)-1] {
+		slots <- struct{}{}
+		group.Go(func() { one(p); <-slots })
+	}
+	one(filled[len(filled)-1]) // a slab for one partition needs no goroutine
+	group.Wait()
+	slices.Sort(failed)
+	return failed, why
+}
+
+// commit stores one bucket, and leaves in it what is not committed. A stop does not end a commit that was
+// begun: its outcome decides whether the records are copied again.
+func (c *cursor) commit(b *buckets, p int, t try) error {
+	owner, err := c.owner(p)
+	if err == nil && t.again {
+		err = c.dropStored(owner, b, p, t.since)
+	}
+	if err == nil {
+		recs := b.of(p)
+		var left []model.Record
+		left, err = c.commitRuns(owner, p, recs)
+		b.committed(p, len(left))
+		c.link.counts.committed.Add(float64(len(recs) - len(left)))
+	}
+	if err != nil {
+		return fmt.Errorf("commit to %s/%d: %w", c.at.child, p, err)
+	}
+	return nil
+}
+
+// owner is who takes copies for a partition of the child.
+func (c *cursor) owner(p int) (ingress.Owner, error) {
+	owner, node, alive, err := c.e.opts.Placement.Owner(c.at.child, p)
+	if err == nil && !alive {
+		err = fmt.Errorf("%w: %q", model.ErrOwnerDown, node)
+	}
+	return owner, err
+}
+
+// commitRuns commits as much at a time as one request to another node carries, and
+// returns what is left after a failure.
+func (c *cursor) commitRuns(owner ingress.Owner, p int, recs []model.Record) (left []model.Record, err error) {
+	for len(recs) > 0 {
+		n := runLength(recs)
+		if err := c.commitOnce(owner, p, recs[:n]); err != nil {
+			return recs, err
+		}
+		recs = recs[n:]
+	}
+	return nil, nil
+}
+
+// runLength is how many of the records fit into one commit; at least one.
+func runLength(recs []model.Record) int {
+	size := 0
+	for i := range recs {
+		size += peer.CommitSize(&recs[i])
+		if i > 0 && (size > peer.CommitBytesMax || i == commitRecordsMax) {
+			return i
+		}
+	}
+	return len(recs)
+}
+
+func (c *cursor) commitOnce(owner ingress.Owner, p int, recs []model.Record) error {
+	ctx, cancel := context.WithTimeout(c.e.hard, commitTimeout)
+	defer cancel()
+	_, err := owner.Commit(ctx, c.at.child, p, recs)
+	return err
+}
+
+// noteFailure remembers what the child has of a batch that ends at end: all but what is left in the buckets of
+// the failed partitions.
+func (c *cursor) noteFailure(b *buckets, failed []int, end int64, why error) {
+	next, had := c.next.Load(), c.copied
+	var left []int64
+	for _, p := range failed {
+		for _, offset := range b.offsets[b.starts[p]:b.ends[p]] {
+			left = append(left, offset-next)
+		}
+	}
+	c.copied = had.except(left, end-next)
+	c.retry = retry{end: max(c.retry.end, end), failures: c.retry.failures + 1, partial: c.retry.partial || c.copied != had}
+	if c.retry.failures >= quickTries {
+		c.warn("fanout: child batch commit failed", why, "partitions", failed)
+	}
+}

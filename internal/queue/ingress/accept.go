@@ -1,0 +1,211 @@
+package ingress
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/storage/wal"
+)
+
+// AnyPartition as a Message's partition leaves the choice to the key, or to the
+// topic's rotation when there is no key.
+const AnyPartition = -1
+
+// Message is one message to accept. Key and Payload belong to the ingress from
+// the call on: the caller must not write to them again, whatever the outcome.
+type Message struct {
+	Key, Payload []byte
+	Partition    int // AnyPartition, or the partition that wins over the key
+
+	// IdempotencyKey names the message for those who produce it: one that comes again is not stored
+	// again. "" = it has none.
+	IdempotencyKey string
+}
+
+// MessageError says which message of a batch was refused. It matches what the
+// message was refused for.
+type MessageError struct {
+	Index int // from 0
+	Err   error
+}
+
+func (e *MessageError) Error() string { return fmt.Sprintf("message %d: %v", e.Index, e.Err) }
+
+// Unwrap returns the reason.
+func (e *MessageError) Unwrap() error { return e.Err }
+
+// Accept makes one message durable in this node's WAL and returns. After a nil
+// return the message is committed to its partition at least once, whatever
+// happens to this process. If the topic's partitions have copies that is done before
+// it returns, whatever happens to this node's disk; errors are those of Commit then.
+//
+// Refusals, nothing stored: model.ErrTopicNotFound, ErrDelayedChild, ErrInvalid
+// (`partition out of range`, a payload the topic's schema refuses), ErrTooLarge,
+// ErrSchemaBusy, ErrDiskReserve, ErrOverloaded, ErrNodeDraining, ErrUnavailable, and the context's
+// error while the message was not staged. model.ErrWALFailed leaves the outcome
+// open: the record may be delivered after a restart.
+func (in *Ingress) Accept(ctx context.Context, topic string, m Message) error {
+	in.accepting.Add(1)
+	defer in.accepting.Add(-1)
+	view, err := in.open(topic)
+	if err != nil {
+		return err
+	}
+	if view.Copies() > 1 || m.IdempotencyKey != "" {
+		_, err := in.commitOne(ctx, view, m)
+		return err
+	}
+	r := &record{topic: view.Name}
+	if err := in.fill(r, view, m, in.clock.Now().UnixMilli()); err != nil {
+		return err
+	}
+	if view.SchemaVersion != 0 {
+		if err := in.check(ctx, view, m.Payload); err != nil {
+			return err
+		}
+	}
+	t, err := in.admit(ctx, view, amount{1, int64(r.Size())}, false)
+	if err != nil {
+		return err
+	}
+	defer in.admission.release(t)
+	return in.log.Append(ctx, r)
+}
+
+// AcceptMany makes a batch durable: all of it or nothing, with one accept time,
+// one topic id and consecutive places in the WAL. A message that is refused is named by a *MessageError; the
+// errors of the topic and of the WAL are as for Accept.
+func (in *Ingress) AcceptMany(ctx context.Context, topic string, ms []Message) error {
+	in.accepting.Add(1)
+	defer in.accepting.Add(-1)
+	view, err := in.open(topic)
+	if err != nil || len(ms) == 0 {
+		return err
+	}
+	if view.Copies() > 1 || slices.ContainsFunc(ms, func(m Message) bool { return m.IdempotencyKey != "" }) {
+		_, err := in.commit(ctx, view, ms)
+		return err
+	}
+	records, err := in.records(ctx, view, ms)
+	if err != nil {
+		return err
+	}
+	t, err := in.admit(ctx, view, amountOf(records), false)
+	if err != nil {
+		return err
+	}
+	defer in.admission.release(t)
+	return in.log.AppendMany(ctx, byPartition(records, view.Partitions))
+}
+
+// byPartition returns the records grouped by partition, each group in its original order. If
+// they have to wait in the WAL, the dispatcher then remembers one run per partition instead of
+// one per record.
+func byPartition(records []record, partitions int) []wal.Entry {
+	next := make([]int, partitions+1) // where each partition's next record goes
+	for i := range records {
+		next[records[i].partition+1]++
+	}
+	for p := range partitions {
+		next[p+1] += next[p]
+	}
+	entries := make([]wal.Entry, len(records))
+	for i := range records {
+		p := records[i].partition
+		entries[next[p]] = &records[i]
+		next[p]++
+	}
+	return entries
+}
+
+func amountOf(records []record) (n amount) {
+	for i := range records {
+		n.add(amount{1, int64(records[i].Size())})
+	}
+	return n
+}
+
+// admit waits for the topic's turn to store n more, and reports a produce that is rejected.
+func (in *Ingress) admit(ctx context.Context, view *model.TopicView, n amount, commits bool) (*ticket, error) {
+	t, err := in.admission.admit(ctx, identity{view.Name, view.ID}, n, commits)
+	if errors.Is(err, model.ErrOverloaded) {
+		in.metrics.rejections.WithLabelValues(view.Name, rejectOverloaded).Inc()
+	}
+	return t, err
+}
+
+// records makes the records of a batch, if none of its messages is refused.
+func (in *Ingress) records(ctx context.Context, view *model.TopicView, ms []Message) ([]record, error) {
+	now := in.clock.Now().UnixMilli()
+	records := make([]record, len(ms))
+	for i := range ms {
+		records[i].topic = view.Name
+		err := in.fill(&records[i], view, ms[i], now)
+		if err == nil && view.SchemaVersion != 0 {
+			err = in.check(ctx, view, ms[i].Payload)
+		}
+		if err != nil {
+			return nil, &MessageError{Index: i, Err: err}
+		}
+	}
+	return records, nil
+}
+
+// open returns the topic a produce names if it takes produces.
+func (in *Ingress) open(topic string) (*model.TopicView, error) {
+	if in.leaves != nil && in.leaves() {
+		return nil, model.ErrNodeDraining
+	}
+	view, ok := in.dir.Topic(topic)
+	if !ok {
+		if in.caughtUp != nil && !in.caughtUp() {
+			return nil, fmt.Errorf("%w: this node has not caught up since its start, and does not know topic %q yet", model.ErrUnavailable, topic)
+		}
+		view, ok = in.dir.Topic(topic) // it may have caught up just now
+	}
+	if !ok {
+		return nil, model.ErrTopicNotFound
+	}
+	if _, err := model.ParseIncarnation(string(view.ID)); err != nil {
+		return nil, fmt.Errorf("topic %q: %w", view.Name, err) // would not decode again
+	}
+	if err := view.CheckLocal(); err != nil {
+		in.metrics.rejections.WithLabelValues(view.Name, rejectRemoteChild).Inc()
+		return nil, err
+	}
+	if view.Parent != "" && view.FanoutDelayMS > 0 {
+		in.metrics.rejections.WithLabelValues(view.Name, rejectDelayedChild).Inc()
+		return nil, model.ErrDelayedChild
+	}
+	return view, nil
+}
+
+// check holds a payload against the topic's schema. Every refusal counts, also for
+// want of capacity.
+func (in *Ingress) check(ctx context.Context, view *model.TopicView, payload []byte) error {
+	err := in.schemas.Check(ctx, view, payload)
+	if err != nil {
+		in.metrics.rejections.WithLabelValues(view.Name, rejectSchema).Inc()
+	}
+	return err
+}
+
+// fill completes a record.
+func (in *Ingress) fill(r *record, view *model.TopicView, m Message, now int64) error {
+	p, err := in.choosePartition(view, m)
+	if err != nil {
+		return err
+	}
+	r.partition = int32(p)
+	r.Key, r.Payload, r.AcceptedAt, r.Incarnation, r.Source = m.Key, m.Payload, now, view.ID, in.numbers.next()
+	if m.IdempotencyKey != "" {
+		r.Source = model.KeySource(m.IdempotencyKey, m.Key, m.Payload)
+	}
+	if n := r.Size(); n > wal.BodyMax {
+		return fmt.Errorf("%w: record of %d bytes, at most %d", model.ErrTooLarge, n, wal.BodyMax)
+	}
+	return nil
+}

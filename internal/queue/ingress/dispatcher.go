@@ -1,0 +1,232 @@
+package ingress
+
+import (
+	"context"
+	"log/slog"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/memory"
+	"github.com/narad-mq/narad/internal/cluster/metastore"
+	"github.com/narad-mq/narad/internal/storage/wal"
+)
+
+// dispatcher empties the WAL to the partition owners. Its loop is the only
+// goroutine that touches the scheduler; each commit, each turn at the WAL's files and
+// each question to the leader runs on a goroutine of its own and answers over a channel.
+type dispatcher struct {
+	log       *wal.Log
+	clock     clock.Clock
+	logger    *slog.Logger
+	confirmer Confirmer
+	handOn    func(ctx context.Context, records [][]byte) error
+	sched     *scheduler
+	fresh     *handover
+	admission *admission
+	memory    *memory.Pool
+	reported  int64 // bytes that memory was told of
+	group     group // being placed, from memory
+
+	results chan result
+	answers chan answer
+
+	stop    chan struct{}   // closed by StopDispatch
+	done    chan struct{}   // closed when the loop has ended
+	workers sync.WaitGroup  // flights and questions
+	ctx     context.Context // of the workers; cancelled when stopping takes too long
+	cancel  context.CancelFunc
+
+	oldestAt atomic.Int64 // accept time of the oldest record not done, Unix ms; 0 = none
+	unread   atomic.Int64 // records that could not be read from the WAL
+}
+
+// answer is what the leader said about an identity.
+type answer struct {
+	about identity
+	gone  bool
+	err   error
+}
+
+// resultsBuffer lets flights end without waiting for the loop.
+const resultsBuffer = 4 * slotsMax
+
+func newDispatcher(o Options, log *wal.Log, h *handover, sched *scheduler, adm *admission) *dispatcher {
+	ctx, cancel := context.WithCancel(context.Background())
+	return &dispatcher{
+		log: log, clock: o.Clock, logger: o.Logger, confirmer: o.Confirmer, handOn: o.HandOn,
+		sched: sched, fresh: h, admission: adm, memory: o.Memory,
+		results: make(chan result, resultsBuffer), answers: make(chan answer, confirmsMax),
+		stop: make(chan struct{}), done: make(chan struct{}), ctx: ctx, cancel: cancel,
+	}
+}
+
+// run is the loop: take what came back, take on what is new, let go what is due,
+// store the checkpoint, sleep until something happens.
+func (d *dispatcher) run() {
+	defer close(d.done)
+	defer d.account(0)
+	timer := d.clock.NewTimer(0)
+	defer timer.Stop()
+	for more := true; more || d.sleep(timer); {
+		select {
+		case <-d.stop:
+			d.wind(timer)
+			return
+		default:
+		}
+		now := d.clock.Now()
+		d.sched.load.throttled = d.admission.throttled() > 0
+		d.collect(now)
+		d.sched.tick(now)
+		more = d.feed(now)
+		for f := d.sched.launch(now); f != nil; f = d.sched.launch(now) {
+			d.start(f)
+		}
+		if f := d.sched.retry(now); f != nil {
+			d.start(f)
+		}
+		d.ask()
+		d.settle(now)
+	}
+	d.wind(timer)
+}
+
+// sleep waits for the next thing to do; false means stop.
+func (d *dispatcher) sleep(timer clock.Timer) bool {
+	var fire <-chan time.Time
+	now := d.clock.Now()
+	if at := d.sched.wakeAt(now); !at.IsZero() {
+		timer.ResetAt(at)
+		fire = timer.C()
+	}
+	select {
+	case <-d.stop:
+		return false
+	case r := <-d.results:
+		d.sched.landed(&r, d.clock.Now())
+	case a := <-d.answers:
+		d.answered(a)
+	case <-d.fresh.wake:
+	case <-fire:
+	}
+	return true
+}
+
+// collect takes everything that came back meanwhile.
+func (d *dispatcher) collect(now time.Time) {
+	for {
+		select {
+		case r := <-d.results:
+			d.sched.landed(&r, now)
+		case a := <-d.answers:
+			d.answered(a)
+		default:
+			return
+		}
+	}
+}
+
+// feed places records from memory, or has them read from the file if memory does not
+// have them, and reports whether there may be more at once.
+func (d *dispatcher) feed(now time.Time) (more bool) {
+	s := d.sched
+	for range takeChunk {
+		if s.load.ahead || !s.room() {
+			return false
+		}
+		seq := s.track.frontier
+		if i := seq - d.group.first; seq >= d.group.first && i < uint64(len(d.group.entries)) {
+			s.enqueue(s.track.take(), d.group.entries[i].(*record), now)
+			continue
+		}
+		g, file := d.fresh.take(seq)
+		if d.group = g; len(g.entries) == 0 {
+			if file > seq && s.roomAhead() {
+				d.start(s.readOn(file, now))
+			}
+			return false
+		}
+	}
+	return true
+}
+
+// start runs a flight on a goroutine of its own.
+func (d *dispatcher) start(f *flight) {
+	d.workers.Go(func() {
+		r := result{flight: f}
+		if f.at == nil {
+			d.read(&r)
+		} else {
+			ctx, cancel := context.WithTimeout(d.ctx, f.budget)
+			defer cancel()
+			f.commit(ctx, &r)
+			r.ended = d.clock.Now()
+		}
+		select {
+		case d.results <- r:
+		case <-d.done:
+		}
+	})
+}
+
+// ask puts the queued questions to the leader, a few at a time.
+func (d *dispatcher) ask() {
+	for {
+		k, ok := d.sched.confirm.next()
+		if !ok {
+			return
+		}
+		d.workers.Go(func() {
+			ctx, cancel := context.WithTimeout(d.ctx, confirmBudget)
+			defer cancel()
+			word, err := d.confirmer.ConfirmGone(ctx, k.topic, k.id)
+			select {
+			case d.answers <- answer{k, word == metastore.Gone, err}:
+			case <-d.done:
+			}
+		})
+	}
+}
+
+func (d *dispatcher) answered(a answer) {
+	now := d.clock.Now()
+	d.sched.answered(a.about, a.gone, now)
+	if a.err != nil {
+		d.sched.report.warn("leader confirm: produce records of an unknown topic are kept",
+			a.about.topic, "topic_id", string(a.about.id), "err", a.err)
+	}
+}
+
+// settle stores the checkpoint and tells how things stand.
+func (d *dispatcher) settle(now time.Time) {
+	s := d.sched
+	if err := d.log.Advance(s.track.base); err != nil {
+		s.report.warn("produce dispatcher: storing the checkpoint", "", "checkpoint", s.track.base, "err", err)
+	}
+	s.look(now)
+	if s.load.throttled {
+		s.report.warn("slowing producers down: messages arrive faster than their partitions can store them", "")
+	}
+	s.progress.noteOutages(s.topics)
+	d.admission.advance(&s.progress, s.track.base, s.track.frontier < s.ownFrom)
+	d.account(s.load.bytes + s.load.reread + d.fresh.held() + int64(s.survey.runs)*runBytes)
+	d.oldestAt.Store(s.survey.oldest)
+	unread := uint64(0)
+	for _, it := range s.unread {
+		unread += it.n
+	}
+	d.unread.Store(int64(unread))
+}
+
+// account tells the memory pool what the dispatcher holds. The dispatcher never waits for the
+// pool: its bounds are derived from the pool's size.
+func (d *dispatcher) account(bytes int64) {
+	if bytes > d.reported {
+		d.memory.Force(bytes - d.reported)
+	} else {
+		d.memory.Release(d.reported - bytes)
+	}
+	d.reported = bytes
+}

@@ -1,0 +1,77 @@
+package ingress
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/narad-mq/narad/internal/base/telemetry"
+)
+
+// metrics are the series that accepting and dispatching feed.
+type metrics struct {
+	rejections *prometheus.CounterVec // topic, reason
+	rerouted   *prometheus.CounterVec // topic
+	discarded  *prometheus.CounterVec // reason
+	deleted    prometheus.Counter
+	recreated  prometheus.Counter
+	damaged    prometheus.Counter
+	committed  prometheus.Histogram
+}
+
+// Reasons of narad_produce_rejections_total.
+const (
+	rejectDelayedChild = "delayed_child"
+	rejectRemoteChild  = "remote_child"
+	rejectOverloaded   = "overloaded"
+	rejectSchema       = "schema"
+)
+
+func newMetrics() *metrics {
+	m := &metrics{
+		rejections: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "narad_produce_rejections_total",
+			Help: "Produce requests refused before storing, by topic and reason.",
+		}, []string{"topic", "reason"}),
+		rerouted: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "narad_produce_rerouted_records_total",
+			Help: "Records placed at another partition because the owner of their own is unavailable.",
+		}, []string{"topic"}),
+		discarded: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "narad_produce_discarded_records_total",
+			Help: "Accepted records dropped because the leader confirmed their topic gone.",
+		}, []string{"reason"}),
+		damaged: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "narad_ingress_damaged_records_total",
+			Help: "Accepted records that could not be read from the ingress WAL in two tries; what is left of them is in *.damaged files beside it.",
+		}),
+		committed: prometheus.NewHistogram(prometheus.HistogramOpts{
+			Name: "narad_produce_commit_wait_seconds",
+			Help: "Time that produces waited for the commit of their messages.", Buckets: telemetry.BucketsWait,
+		}),
+	}
+	m.deleted = m.discarded.WithLabelValues("deleted")
+	m.recreated = m.discarded.WithLabelValues("recreated")
+	return m
+}
+
+// collectors are the series and the gauges, which are read at collection.
+func (in *Ingress) collectors() []prometheus.Collector {
+	gauge := func(name, help string, f func() float64) prometheus.Collector {
+		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, f)
+	}
+	return []prometheus.Collector{
+		in.metrics.rejections, in.metrics.rerouted, in.metrics.discarded, in.metrics.damaged, in.metrics.committed,
+		gauge("narad_ingress_dispatch_backlog_records", "Durable next sequence minus stored checkpoint: what a restart would replay.",
+			func() float64 { return float64(in.Backlog()) }),
+		gauge("narad_ingress_dispatch_oldest_age_seconds", "Age of the oldest accepted record that is not done, 0 when there is none.", in.oldestAge),
+		gauge("narad_ingress_throttled_produces", "Produce requests that wait because their topic's messages arrive faster than they are committed.",
+			func() float64 { return float64(in.admission.throttled()) }),
+		gauge("narad_ingress_unreadable_records", "Accepted records that cannot be read from the ingress WAL; they are kept and tried again.",
+			func() float64 { return float64(in.disp.unread.Load()) }),
+	}
+}
+
+// forget drops the series of a deleted topic.
+func (m *metrics) forget(topic string) {
+	m.rerouted.DeleteLabelValues(topic)
+	m.rejections.DeletePartialMatch(prometheus.Labels{"topic": topic})
+}

@@ -1,0 +1,263 @@
+package lease
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/narad-mq/narad/internal/base/model"
+)
+
+// keptEntries is how many entries a structure of a table with no lease may keep
+// room for.
+const keptEntries = 64
+
+// Settle applies op to the lease that (offset, nonce) names; false means no live
+// lease has that pair, and nothing was settled. Expiry is judged first, so a lease
+// that is due at now no longer settles; the event holds either way, because what
+// expired here may be what somebody waits for (LSE-5).
+func (t *Table) Settle(now int64, op model.SettleOp, offset, nonce int64) (Event, bool) {
+	was := t.blocked()
+	expired := t.expire(now)
+	l, ok := t.find(offset, nonce)
+	if !ok {
+		return Event{Wake: expired}, false
+	}
+	switch op {
+	case model.Ack:
+		t.drop(offset)
+		t.resolve(&t.ahead, offset)
+		return Event{Dirty: true, Wake: expired || was && !t.blocked()}, true
+	case model.Extend:
+		t.start(now, offset, l)
+		t.compact()
+		return Event{Wake: expired}, true
+	case model.Nack:
+		t.drop(offset)
+		t.waiting.pushBack(single(offset, l.count, t.hwm))
+		return Event{Wake: true}, true
+	}
+	return Event{Wake: expired}, false
+}
+
+// Release gives reservations back as if they had never been made: the deliveries are not
+// counted, and the records keep their turn. For reservations that reached no consumer. It
+// says how many still held: above zero, wake the waiters.
+func (t *Table) Release(leases []Lease) (n int) {
+	for _, r := range slices.Backward(leases) {
+		if l, ok := t.find(r.Offset, r.Nonce); ok {
+			t.drop(r.Offset)
+			t.waiting.pushFront(single(r.Offset, l.count-1, 0))
+			n++
+		}
+	}
+	return n
+}
+
+// Corrupt resolves leases whose records can never be read, and whatever is neither
+// resolved nor leased behind the first of them and below to: a whole stretch of the log may
+// be damaged. It says how many offsets that were, and takes time by the number of runs, not
+// of offsets. The caller counts and logs it.
+func (t *Table) Corrupt(leases []Lease, to int64) (n int64, ev Event) {
+	was, committed := t.blocked(), t.committed
+	t.take(leases, to, func(s stretch) {
+		t.corrupt.addRun(s.Run)
+		n += s.End - s.Start
+	})
+	t.advance()
+	return n, Event{Dirty: t.committed != committed, Wake: was && !t.blocked()}
+}
+
+// SetAside is Corrupt for records that cannot be read now: nobody is handed them for the
+// time of rest, which is the same in every call. These deliveries are not counted. It says
+// how many offsets that were.
+func (t *Table) SetAside(now int64, leases []Lease, to int64, rest time.Duration) (n int64, ev Event) {
+	was := t.blocked()
+	t.take(leases, to, func(s stretch) {
+		s.after = 0
+		n += s.End - s.Start
+		if k := len(t.unread) - 1; k >= 0 && t.unread[k].until == now+int64(rest) && t.unread[k].joins(s) {
+			t.unread[k].End = s.End
+			return
+		}
+		t.unread = append(t.unread, aside{s, now + int64(rest)})
+	})
+	t.next = max(t.next, to)
+	return n, Event{Wake: was && !t.blocked()}
+}
+
+// take ends the leases that still hold and calls f with every stretch of free offsets from
+// the first of them to to.
+func (t *Table) take(leases []Lease, to int64, f func(stretch)) {
+	t.Release(leases)
+	from := leases[0].Offset
+	if t.waiting.size > 0 {
+		t.waiting.cut(from, to, f)
+	}
+	for s := range t.untouched(from, to) {
+		f(s)
+	}
+}
+
+// Jump moves the frontier to oldest, the log's oldest retained offset, when it is
+// behind: everything below is gone, leases included. from is the frontier it
+// left; moved is false when there was no gap. The caller counts and logs it.
+func (t *Table) Jump(oldest int64) (from int64, moved bool, ev Event) {
+	from = t.Frontier()
+	if oldest <= from {
+		return from, false, Event{}
+	}
+	for offset := range t.leases {
+		if offset < oldest {
+			delete(t.leases, offset)
+		}
+	}
+	t.waiting.cut(0, oldest, nil)
+	t.unread = slices.DeleteFunc(t.unread, func(a aside) bool { return a.End <= oldest })
+	for i := range t.unread {
+		t.unread[i].Start = max(t.unread[i].Start, oldest)
+	}
+	t.ahead.trim(oldest)
+	t.corrupt.trim(oldest)
+	t.committed = oldest - 1
+	t.advance()
+	t.compact()
+	return from, true, Event{Dirty: true, Wake: true}
+}
+
+// Expire ends every lease that is due and reports how many leases and rests have
+// ended by time since the last call, whichever call noticed them: above zero,
+// wake the waiters. On a table with nothing out it also gives back the memory that
+// a burst left behind.
+func (t *Table) Expire(now int64) int {
+	t.expire(now)
+	n := t.lapsed.n
+	t.lapsed = lapses{}
+	if len(t.leases) == 0 {
+		t.shrink()
+	}
+	return n
+}
+
+// NextExpiry is when Expire next has something to report; false means never, as
+// things stand. The instant lies in the past when another call noticed it first.
+func (t *Table) NextExpiry() (at int64, ok bool) {
+	if t.lapsed.n > 0 {
+		return t.lapsed.at, true
+	}
+	for len(t.due) > 0 && !t.live(t.due[0]) {
+		t.due.pop()
+	}
+	at = math.MaxInt64
+	if len(t.due) > 0 {
+		at, ok = t.due[0].expires, true
+	}
+	if len(t.unread) > 0 {
+		at, ok = min(at, t.unread[0].until), true
+	}
+	return at, ok
+}
+
+// expire ends what is due at now and reports whether anything was.
+func (t *Table) expire(now int64) bool {
+	before := t.lapsed.n
+	for len(t.due) > 0 && t.due[0].expires <= now {
+		d := t.due.pop()
+		if !t.live(d) {
+			continue
+		}
+		l := t.leases[d.offset]
+		delete(t.leases, d.offset)
+		t.waiting.pushBack(single(d.offset, l.count, t.hwm))
+		t.noteLapse(d.expires)
+	}
+	rested := 0
+	for rested < len(t.unread) && t.unread[rested].until <= now {
+		t.noteLapse(t.unread[rested].until)
+		rested++
+	}
+	for _, a := range slices.Backward(t.unread[:rested]) {
+		t.waiting.pushFront(a.stretch)
+	}
+	t.unread = slices.Delete(t.unread, 0, rested)
+	return t.lapsed.n > before
+}
+
+func (t *Table) noteLapse(at int64) {
+	if t.lapsed.n == 0 {
+		t.lapsed.at = at
+	}
+	t.lapsed.n++
+}
+
+func (t *Table) find(offset, nonce int64) (lease, bool) {
+	l, ok := t.leases[offset]
+	return l, ok && l.nonce == nonce
+}
+
+// live reports whether d is the deadline that ends its lease.
+func (t *Table) live(d deadline) bool {
+	l, ok := t.leases[d.offset]
+	return ok && l.due == d.id
+}
+
+func single(offset int64, count int, after int64) stretch {
+	return stretch{model.Run{Start: offset, End: offset + 1}, count, after}
+}
+
+// drop ends a lease and leaves a stale deadline behind.
+func (t *Table) drop(offset int64) {
+	delete(t.leases, offset)
+	t.compact()
+}
+
+// compact drops stale deadlines once they outnumber the live ones, of which there
+// is one per lease; so the heap holds at most twice the leases plus one.
+func (t *Table) compact() {
+	if len(t.due) <= 2*len(t.leases) {
+		return
+	}
+	kept := t.due[:0]
+	for _, d := range t.due {
+		if t.live(d) {
+			kept = append(kept, d)
+		}
+	}
+	t.due = kept
+	t.due.fix()
+}
+
+// resolve marks an offset settled or skipped, in set unless it is the frontier.
+func (t *Table) resolve(set *runs, offset int64) {
+	if offset != t.Frontier() {
+		set.add(offset)
+		return
+	}
+	t.committed = offset
+	t.advance()
+}
+
+// advance moves the frontier over what is resolved above it.
+func (t *Table) advance() {
+	for {
+		end := t.corrupt.skip(t.ahead.skip(t.Frontier()))
+		if end == t.Frontier() {
+			break
+		}
+		t.committed = end - 1
+		t.ahead.trim(end)
+		t.corrupt.trim(end)
+	}
+	t.next = max(t.next, t.Frontier())
+}
+
+// shrink gives back the memory of a burst. Every lease has had a deadline, so the
+// capacity of that heap bounds the others'.
+func (t *Table) shrink() {
+	if cap(t.due) > keptEntries {
+		t.leases, t.due = nil, nil
+	}
+	t.waiting.shrink()
+	t.ahead.shrink()
+	t.corrupt.shrink()
+}

@@ -1,0 +1,89 @@
+package lease
+
+import (
+	"time"
+
+	"github.com/narad-mq/narad/internal/base/model"
+)
+
+// State is all that a table knows, for another node to go on with it: handles stay good, and
+// nothing is handed out twice. Instants become what is left, for clocks differ.
+type State struct {
+	Position model.Position `json:"position"`
+	Next     int64          `json:"next"` // lowest offset never leased
+	Leases   []Held         `json:"leases,omitempty"`
+	Waiting  []Waiting      `json:"waiting,omitempty"` // free again, in the order in which they are handed out
+}
+
+// Held is a lease that is out.
+type Held struct {
+	Offset int64         `json:"offset"`
+	Nonce  int64         `json:"nonce"`
+	Count  int           `json:"count"`
+	Left   time.Duration `json:"left"`
+}
+
+// Waiting is a stretch of records that were leased, so many times, and are free again.
+type Waiting struct {
+	model.Run
+	Count int `json:"count"`
+}
+
+// State is the table as of now.
+func (t *Table) State(now int64) State {
+	t.expire(now)
+	s := State{Position: t.Position(nil), Next: t.fresh()}
+	for _, d := range t.due {
+		if t.live(d) {
+			l := t.leases[d.offset]
+			s.Leases = append(s.Leases, Held{Offset: d.offset, Nonce: l.nonce, Count: l.count, Left: time.Duration(d.expires - now)})
+		}
+	}
+	for _, w := range t.waiting.live() {
+		s.Waiting = append(s.Waiting, Waiting{w.Run, w.count})
+	}
+	for _, a := range t.unread { // another node's disk may have them
+		s.Waiting = append(s.Waiting, Waiting{a.Run, a.count})
+	}
+	for _, r := range t.corrupt.live() {
+		s.Waiting = append(s.Waiting, Waiting{Run: r})
+	}
+	return s
+}
+
+// Resume returns a table that continues from s; false when s does not account for every record
+// that was handed out, and a table from its position alone is what is left.
+func Resume(caps Caps, s State, now int64, nonce func() int64) (*Table, bool) {
+	t := New(caps, s.Position, nonce)
+	known := t.ahead.within(t.Frontier(), s.Next)
+	out := make(map[int64]bool, len(s.Leases))
+	for _, h := range s.Leases {
+		if h.Offset < t.Frontier() || h.Offset >= s.Next || h.Nonce <= 0 || out[h.Offset] {
+			return t, false
+		}
+		out[h.Offset] = true
+		known++
+	}
+	for _, w := range s.Waiting {
+		if w.Start < t.Frontier() || w.End > s.Next || w.Start >= w.End {
+			return t, false
+		}
+		known += w.End - w.Start
+	}
+	if known != max(0, s.Next-t.Frontier()) {
+		return t, false
+	}
+	t.next = max(t.next, s.Next)
+	for _, h := range s.Leases {
+		if t.leases == nil {
+			t.leases = make(map[int64]lease)
+		}
+		t.dueID++
+		t.leases[h.Offset] = lease{nonce: h.Nonce, due: t.dueID, count: h.Count}
+		t.due.push(deadline{expires: now + int64(h.Left), offset: h.Offset, id: t.dueID})
+	}
+	for _, w := range s.Waiting {
+		t.waiting.pushBack(stretch{Run: w.Run, count: w.Count})
+	}
+	return t, true
+}

@@ -1,0 +1,218 @@
+package partition
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"unicode/utf8"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/queue/lease"
+)
+
+// withTable calls f under the lock of the queue, once it is known that this node goes on with it.
+func (p *Partition) withTable(ctx context.Context, f func(*lease.Table)) error {
+	if err := p.load(); err != nil {
+		return err
+	}
+	s := p.queue.Load()
+	if s == nil {
+		return fmt.Errorf("%w: the consumer position of %s is still being read", model.ErrUnavailable, p.key)
+	}
+	if _, err := s.lock(ctx); err != nil {
+		return err
+	}
+	defer s.mu.Unlock()
+	switch {
+	case s.moved:
+		return fmt.Errorf("%w: %s went to another node", model.ErrNotOwner, p.key)
+	case s.gone:
+		return model.ErrLogClosed
+	case s.ended:
+		return model.ErrShuttingDown
+	}
+	f(s.table)
+	return nil
+}
+
+// checkEnd refuses to take a high watermark for the end of the log while a new leader waits for
+// its copies: what its predecessor has answered last is not visible yet.
+func (p *Partition) checkEnd(hwm int64) error {
+	if l := p.leader.Load(); l != nil && hwm < l.Inherited() {
+		return fmt.Errorf("%w: the copies of %s have not confirmed offset %d", model.ErrNotEnoughReplicas, p.key, hwm)
+	}
+	return nil
+}
+
+// ConfirmEnd waits for the word of a copy: the files here may be gone, or those of an earlier day (RS-4c).
+func (p *Partition) ConfirmEnd(ctx context.Context) error {
+	if l := p.leader.Load(); l != nil {
+		return l.AwaitWitness(ctx)
+	}
+	return nil
+}
+
+// Peek looks at unsettled messages and changes nothing. Damaged records are left out.
+func (p *Partition) Peek(ctx context.Context, q model.PeekRequest) (page model.PeekPage, err error) {
+	if q.Replay > 0 {
+		return p.replayPage(q.From, q.Replay)
+	}
+	if err := p.ConfirmEnd(ctx); err != nil {
+		return page, err
+	}
+	var list []lease.Unsettled // one more than is asked for, where the next page begins
+	limit, end := max(0, min(q.Limit, model.PeekMessagesMax)), p.log.HighWatermark()
+	if err := p.withTable(ctx, func(t *lease.Table) {
+		if from := max(q.From, p.log.OldestOffset()); q.Leased {
+			list = t.Leased(p.opts.Now(), from, limit+1)
+		} else {
+			list = t.Ready(from, end, limit+1)
+		}
+	}); err != nil {
+		return page, err
+	}
+	if err := p.checkEnd(end); err != nil && !q.Leased && len(list) <= limit {
+		return page, err
+	}
+	now := p.clk.Now().UnixMilli()
+	for i, u := range list {
+		if i == limit || q.Full() {
+			page.More, page.Next = true, u.Offset
+			break
+		}
+		m, ok, err := p.Read(u.Offset)
+		switch {
+		case ctx.Err() != nil:
+			return page, ctx.Err()
+		case ok:
+			seen := model.Peeked{Message: m, Size: len(m.Payload), AgeMS: max(0, now-m.CommittedAt), Deliveries: u.Count, LeaseMS: u.Left.Milliseconds()}
+			seen.Key, seen.Payload = bytes.Clone(m.Key), bytes.Clone(preview(m.Payload, q.Preview)) // or a page would hold whole frames
+			q.Take(&seen)
+			page.Messages = append(page.Messages, seen)
+		case err != nil && !errors.Is(err, model.ErrDamaged) && !errors.Is(err, model.ErrOffsetGone):
+			return page, err
+		}
+	}
+	return page, nil
+}
+
+// preview is the first n bytes of a payload, less a character that they would cut in two.
+func preview(payload []byte, n int) []byte {
+	if n = max(n, 0); n >= len(payload) {
+		return payload
+	}
+	for end := n; end >= 0 && end > n-utf8.UTFMax; end-- {
+		if utf8.RuneStart(payload[end]) {
+			return payload[:end]
+		}
+	}
+	return payload[:n]
+}
+
+// OffsetAt is the first retained offset that was committed at a time or later, else the high watermark.
+func (p *Partition) OffsetAt(ctx context.Context, at int64) (int64, error) {
+	if at == model.TimeOldest {
+		return p.log.OldestOffset(), nil
+	}
+	end := p.log.HighWatermark()
+	if at != model.TimeNewest {
+		if offset, err := p.log.Search(ctx, at); err != nil || offset < end {
+			return offset, err
+		}
+	}
+	return end, p.checkEnd(end)
+}
+
+// Seek has the queue begin anew at OffsetAt, durably and on every copy in sync.
+func (p *Partition) Seek(ctx context.Context, at int64) (offset int64, err error) {
+	if err := p.purging.LockWithin(ctx); err != nil {
+		return 0, err
+	}
+	defer p.purging.Unlock()
+	if err := p.flushSuccessors(ctx); err != nil {
+		return 0, err
+	}
+	if offset, err = p.OffsetAt(ctx, at); err != nil {
+		return 0, err
+	}
+	return offset, p.rewrite(ctx, p.flushSuccessors, func(t *lease.Table) { t.Restart(offset) })
+}
+
+// Purge does what q says, durably and on every copy in sync. Storage is kept from the first
+// unsettled record on, and from the offset that needed answers.
+func (p *Partition) Purge(ctx context.Context, q model.PurgeRequest, needed func() int64) (done model.Purged, err error) {
+	if err := p.purging.LockWithin(ctx); err != nil {
+		return done, err
+	}
+	defer p.purging.Unlock()
+	flush := p.flushSuccessors
+	if !q.Settle {
+		flush = p.flushCopies // full disks may be why copies are missing, and this is the way out
+	}
+	if err := flush(ctx); err != nil {
+		return done, err
+	}
+	var end, unsettled int64
+	err = p.rewrite(ctx, flush, func(t *lease.Table) {
+		oldest := p.log.OldestOffset()
+		end = p.log.HighWatermark()
+		if q.Settle {
+			done.Messages = t.Purge(p.opts.Now(), oldest, end)
+		}
+		unsettled = t.Depth(oldest, end).FirstUnsettled
+	})
+	if err != nil || !q.Storage || end == 0 {
+		return done, err
+	}
+	swept, err := p.log.Purge(min(unsettled, needed()))
+	done.FreedBytes, done.Kept = swept.Bytes, max(0, end-p.log.OldestOffset())
+	if l := p.leader.Load(); l != nil && (err == nil || swept.Segments > 0) {
+		err = errors.Join(err, l.Flush(ctx))
+	}
+	return done, err
+}
+
+// rewrite changes the queue by f, and waits for this node's disk and, by flush, for the copies.
+func (p *Partition) rewrite(ctx context.Context, flush func(context.Context) error, f func(*lease.Table)) error {
+	if p.log.HighWatermark() == 0 {
+		return nil // nothing to change, and perhaps no directory for a position
+	}
+	if err := p.withTable(ctx, f); err != nil {
+		return err
+	}
+	p.opts.Wake()
+	for range 2 { // both slots: damage to one must not bring back the position from before a seek (POS-2)
+		if err := p.queue.Load().tracked.Flush(ctx); err != nil {
+			return err
+		}
+	}
+	return flush(ctx)
+}
+
+// flushSuccessors is flushCopies, and fails where a takeover could still undo what the queue is now,
+// or bring back messages that it does not show.
+func (p *Partition) flushSuccessors(ctx context.Context) error {
+	l := p.leader.Load()
+	if l == nil {
+		return nil
+	}
+	return cmp.Or(p.flushCopies(ctx), l.CheckSuccessors(), p.checkEnd(p.log.HighWatermark()))
+}
+
+// flushCopies waits for the copies in sync, if any. A node that has just begun to lead knows
+// only then where the log ends.
+func (p *Partition) flushCopies(ctx context.Context) error {
+	l := p.leader.Load()
+	if l == nil {
+		return nil
+	}
+	if err := l.Flush(ctx); err != nil {
+		return err
+	}
+	if !l.Leads() {
+		return fmt.Errorf("%w: %s may be led by another node by now", model.ErrNotOwner, p.key)
+	}
+	return nil
+}

@@ -1,0 +1,66 @@
+package partition
+
+import (
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/queue/lease"
+	"github.com/narad-mq/narad/internal/storage/commitlog"
+)
+
+// Gauges is a snapshot of a partition's state.
+type Gauges struct {
+	commitlog.Stats
+	lease.Depth       // of the records that are retained
+	Frontier    int64 // oldest unresolved offset
+	Dropped     int64 // unresolved records that retention has deleted
+	InFlight    int   // live leases
+	Gaps        int   // what was left behind, see lease.Table.Gaps
+	Loaded      bool  // queue state is known; else all but Stats is zero
+	EndOpen     bool  // more may be committed than the high watermark says, see checkEnd, or the log has lost its end
+}
+
+// Gauges reads the state from memory, without I/O.
+func (p *Partition) Gauges() Gauges {
+	g := Gauges{Stats: p.log.Stats()}
+	l := p.leader.Load()
+	g.EndOpen = p.checkEnd(g.HighWatermark) != nil || l != nil && l.LostEnd()
+	if s := p.queue.Load(); s != nil {
+		s.mu.Lock()
+		s.gauges(&g)
+		s.mu.Unlock()
+	}
+	return g
+}
+
+// gauges adds the queue state to g. Caller holds mu.
+func (s *queue) gauges(g *Gauges) {
+	g.Frontier, g.InFlight, g.Gaps, g.Loaded = s.table.Frontier(), s.table.InFlight(), s.table.Gaps(), true
+	g.Depth = s.table.Depth(g.OldestOffset, g.HighWatermark)
+	if g.Frontier < g.OldestOffset {
+		deleted := s.table.Depth(g.Frontier, g.OldestOffset)
+		g.Dropped = deleted.Ready + deleted.Leased
+	}
+}
+
+// GaugesAt is the state of a closed partition by what its files say.
+func GaugesAt(st commitlog.Stats, pos model.Position) Gauges {
+	g, s := Gauges{Stats: st}, queue{table: lease.New(lease.Caps{}, pos, nil)}
+	s.gauges(&g)
+	return g
+}
+
+// Idle reports whether closing would lose nothing and wait for nobody: no commit is
+// under way, no lease is out, and the consumer files say all that was settled.
+func (p *Partition) Idle() bool {
+	if !p.produce.TryLock() {
+		return false
+	}
+	p.produce.Unlock()
+	s := p.queue.Load()
+	if s == nil {
+		return true
+	}
+	s.mu.Lock()
+	out := s.table.InFlight()
+	s.mu.Unlock()
+	return out == 0 && s.tracked.Saved()
+}

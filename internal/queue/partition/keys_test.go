@@ -1,0 +1,122 @@
+package partition
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/testing/disktest"
+	"github.com/narad-mq/narad/internal/testing/testutil"
+)
+
+func keyed(key, payload string) []model.Record {
+	return []model.Record{{Payload: []byte(payload), Source: model.KeySource(key, nil, []byte(payload))}}
+}
+
+// P-26: a key is known for ten minutes, after a restart and a failed commit too, and not longer.
+func TestP26KeysAreKnownForTenMinutes(t *testing.T) {
+	r := newRig(t)
+	stores := func(want bool) {
+		t.Helper()
+		_, err := r.Commit(context.Background(), keyed("k", "m"))
+		if err != nil && !errors.Is(err, model.ErrRepeated) || (err == nil) != want {
+			t.Fatalf("%v, want it stored: %v", err, want)
+		}
+	}
+	finds := func(want int64, source model.Source) {
+		t.Helper()
+		if at, err := r.Find(context.Background(), []model.Source{source}, 0); err != nil || at[0] != want {
+			t.Fatalf("at %v, %v; want %d", at, err, want)
+		}
+	}
+	r.commit("one before")
+	stores(true)
+	stores(false)
+	r.sim.Fail(disktest.Rule{Op: disktest.OpSync, Path: "*.log", N: 1})
+	if _, err := r.Commit(context.Background(), keyed("l", "m")); err == nil {
+		t.Fatal("the sync did not fail")
+	}
+	r.clk.Advance(time.Minute) // the log takes commits again
+	stores(false)
+	r.clk.Advance(keyWindow - time.Minute)
+	stores(false)
+	if err := r.Partition.Close(); err != nil {
+		t.Fatal(err)
+	}
+	r.open()
+	finds(1, keyed("k", "m")[0].Source)
+	finds(model.OtherStored, keyed("k", "n")[0].Source)
+	finds(model.NotStored, keyed("l", "m")[0].Source)
+	stores(false)
+	r.clk.Advance(time.Millisecond)
+	stores(true)
+}
+
+// P-26 at its bound: a partition that remembers as many keys as it may refuses more, and takes others.
+func TestP26KeysAreBounded(t *testing.T) {
+	r := newRig(t)
+	if _, err := r.Commit(context.Background(), keyed("first", "m")); err != nil {
+		t.Fatal(err)
+	}
+	now := r.clk.Now().UnixMilli()
+	for i := range keysMax - 1 {
+		r.keys.add(model.KeySource(strconv.Itoa(i), nil, nil), int64(i), now)
+	}
+	if _, err := r.Commit(context.Background(), keyed("last", "m")); !errors.Is(err, model.ErrKeyBusy) {
+		t.Errorf("one more: %v", err)
+	}
+	r.commit("without a key")
+	r.clk.Advance(keyWindow + time.Millisecond)
+	if _, err := r.Commit(context.Background(), keyed("last", "m")); err != nil {
+		t.Errorf("after ten minutes: %v", err)
+	}
+}
+
+// patience ends after some looks at it.
+type patience struct {
+	context.Context
+	looks int
+}
+
+func (p *patience) Err() error {
+	if p.looks--; p.looks < 0 {
+		return context.DeadlineExceeded
+	}
+	return nil
+}
+
+// P-26: much was committed in ten minutes. Who gives up before all of it is read leaves the next one less to
+// read; who gives up before its commit leaves nothing to read at all.
+func TestP26ReadingKeysGetsOn(t *testing.T) {
+	r := newRig(t)
+	for range 40 {
+		r.commit(slices.Repeat([]string{"m"}, 1000)...)
+	}
+	tries := 0
+	for err := error(context.DeadlineExceeded); err != nil; tries++ {
+		if _, err = r.Commit(&patience{t.Context(), 6}, keyed("k", "m")); err != nil && (tries > 20 || !errors.Is(err, context.DeadlineExceeded)) {
+			t.Fatalf("try %d: %v", tries, err)
+		}
+	}
+	if tries < 3 {
+		t.Errorf("%d tries: the test proves nothing", tries)
+	}
+	r.produce.Lock()
+	gone, leave := context.WithCancel(t.Context())
+	var both sync.WaitGroup
+	both.Go(func() { _, _ = r.Commit(gone, keyed("one who leaves", "m")) })
+	testutil.Eventually(t, 10*time.Second, func() bool { r.combiner.mu.Lock(); defer r.combiner.mu.Unlock(); return r.combiner.leader != nil }, "it to wait for its turn")
+	both.Go(func() { _, _ = r.Commit(t.Context(), keyed("another one", "m")) })
+	leave()
+	r.produce.Unlock()
+	both.Wait()
+	if r.produce.Lock(); !r.keys.complete {
+		t.Error("the keys have to be read again")
+	}
+	r.produce.Unlock()
+}

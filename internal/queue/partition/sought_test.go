@@ -1,0 +1,91 @@
+package partition
+
+import (
+	"errors"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/testing/disktest"
+	narad "github.com/narad-mq/narad/internal/testing/testutil"
+)
+
+func numbered(seq int) []model.Record {
+	return []model.Record{{Payload: []byte("m"), Source: model.NumberSource(7, uint64(seq))}}
+}
+
+// search asks for the records with the numbers from first up to end, as of a time that the log does not reach.
+func (r *rig) search(first, end int) []int64 {
+	r.t.Helper()
+	var sources []model.Source
+	for seq := first; seq < end; seq++ {
+		sources = append(sources, numbered(seq)[0].Source)
+	}
+	offsets, err := r.Find(r.t.Context(), sources, r.clk.Now().Add(time.Hour).UnixMilli())
+	wantErr(r.t, err, nil)
+	return offsets
+}
+
+// A commit was given up, the search found nothing, and then it arrives: before the next try, with it, or after it.
+func TestDSP9CommitThatComesAfterItsSearchIsStoredOnce(t *testing.T) {
+	r := newRig(t)
+	r.commit("first")
+	r.search(1, 3)
+	commit := func(seq int) error {
+		_, err := r.Commit(t.Context(), numbered(seq))
+		return err
+	}
+	wantErr(t, commit(1), nil)
+	wantErr(t, commit(1), model.ErrRepeated)
+
+	release := hold(r.Partition)
+	var both sync.WaitGroup
+	var errs [2]error
+	for i := range errs {
+		both.Go(func() { errs[i] = commit(2) })
+	}
+	narad.Eventually(t, time.Minute, func() bool { return queued(r.Partition) == 2 }, "both commits to wait for one cycle")
+	release()
+	both.Wait()
+	wantErr(t, errors.Join(errs[:]...), model.ErrRepeated)
+	if got := r.search(1, 3); got[0] != 1 || got[1] != 2 || r.Log().HighWatermark() != 3 {
+		t.Errorf("found at %v, of %d records", got, r.Log().HighWatermark())
+	}
+	wantErr(t, commit(1), model.ErrRepeated)
+}
+
+func TestDSP9SoughtRecordWhoseCommitFailedIsTakenAgain(t *testing.T) {
+	r := newRig(t)
+	r.commit("first")
+	r.search(1, 2)
+	r.sim.Fail(disktest.Rule{Op: disktest.OpWrite})
+	if _, err := r.Commit(t.Context(), numbered(1)); err == nil {
+		t.Fatal("committed to a disk that fails")
+	}
+	r.sim.ClearRules()
+	r.clk.Advance(soughtKeep / 2)
+	_, err := r.Commit(t.Context(), numbered(1))
+	wantErr(t, err, nil)
+}
+
+func TestDSP9SearchesAreRememberedWithinBounds(t *testing.T) {
+	for _, tc := range []struct {
+		later int // records that are searched for after it
+		after time.Duration
+		want  error
+	}{{soughtMax - 1, soughtKeep, model.ErrRepeated}, {2 * soughtMax, 0, nil}, {0, soughtKeep + 1, nil}} {
+		r := newRig(t)
+		r.search(-2*soughtMax, -soughtMax)
+		r.search(-soughtMax, -soughtMax/2)
+		r.search(1, 2)
+		_, err := r.Commit(t.Context(), numbered(1))
+		wantErr(t, err, nil)
+		for first := 2; first < 2+tc.later; first += soughtMax {
+			r.search(first, min(first+soughtMax, 2+tc.later))
+		}
+		r.clk.Advance(tc.after)
+		_, err = r.Commit(t.Context(), numbered(1))
+		wantErr(t, err, tc.want)
+	}
+}

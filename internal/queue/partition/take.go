@@ -1,0 +1,312 @@
+package partition
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/queue/lease"
+	"github.com/narad-mq/narad/internal/storage/commitlog"
+)
+
+const (
+	// takeRoundsMax bounds how often one Take reserves again after records were skipped.
+	// When it is reached with records left, consumers are woken to go on.
+	takeRoundsMax = 64
+	// readErrorsMax bounds the reads that a consume waits for in vain: a disk may take
+	// seconds to say that it cannot.
+	readErrorsMax = 4
+)
+
+// Budget is what one scan may still reserve: messages, and bytes of keys and payloads.
+// The record that crosses the byte bound is kept, and the first record is always taken
+// (CB-3).
+type Budget struct {
+	Messages int
+	Bytes    int
+}
+
+func (b *Budget) spent() bool { return b.Messages <= 0 || b.Bytes <= 0 }
+
+// Reserve leases up to limit records and appends them to dst; nothing appended means
+// nothing is available now, or that no Take has read the position yet that Open could not
+// read. It does no I/O.
+func (p *Partition) Reserve(dst []lease.Lease, limit int) ([]lease.Lease, error) {
+	s := p.queue.Load()
+	if s == nil {
+		return dst, nil
+	}
+	now, hwm := p.opts.Now(), p.log.HighWatermark()
+	s.mu.Lock()
+	if s.gone {
+		s.mu.Unlock()
+		return dst, model.ErrLogClosed
+	}
+	if s.frozen != nil || s.moved || p.still() {
+		s.mu.Unlock()
+		return dst, nil
+	}
+	dst = s.table.Reserve(dst, now, hwm, limit)
+	at, held := s.nextExpire(), s.table.Held(hwm)
+	frontier, gaps := s.table.Frontier(), s.table.Gaps()
+	s.mu.Unlock()
+	p.schedule(at)
+	if held {
+		p.opts.Limiter.Warn(p.logger, "held "+p.key.String(),
+			"messages wait: as many as max_acked_ahead_per_partition allows were given back or left unacked, and only those are delivered",
+			"topic", p.key.Topic, "partition", p.key.Partition, "gaps", gaps, "oldest_unacked", frontier)
+	}
+	return dst, nil
+}
+
+// still reports whether nothing is to be handed out now: the node is stopping, or another may
+// lead the partition by now (RS-8).
+func (p *Partition) still() bool {
+	if p.opts.Closing != nil && p.opts.Closing() {
+		return true
+	}
+	l := p.leader.Load()
+	return l != nil && !l.Leads()
+}
+
+// Available is how many records Reserve could lease now, leases that are due but not yet
+// purged aside. It does no I/O.
+func (p *Partition) Available() int64 {
+	s := p.queue.Load()
+	if s == nil {
+		return 0
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.gone || s.frozen != nil || s.moved || p.still() {
+		return 0
+	}
+	return s.table.Available(p.log.HighWatermark())
+}
+
+// Unreserve gives reservations back that nobody will read, and says how many of them still
+// held; they do not count as deliveries.
+func (p *Partition) Unreserve(leases []lease.Lease) (n int) {
+	if len(leases) > 0 {
+		p.change(func(t *lease.Table) lease.Event {
+			n = t.Release(leases)
+			return lease.Event{Wake: n > 0}
+		})
+	}
+	return n
+}
+
+// Take reserves and reads up to the budget and appends the deliveries to dst. A
+// partition with nothing to hand out answers dst as it was. After an error the
+// reservations that were not delivered have been given back; deliveries appended
+// before it are good and the error is only returned when there are none.
+func (p *Partition) Take(dst []model.Delivery, b *Budget) ([]model.Delivery, error) {
+	if err := p.load(); err != nil {
+		return dst, err
+	}
+	sc := p.opts.Buffers.scratch()
+	defer p.opts.Buffers.putScratch(sc)
+	had := len(dst)
+	for range takeRoundsMax {
+		var err error
+		sc.leases, err = p.Reserve(sc.leases[:0], b.Messages)
+		if err == nil && len(sc.leases) == 0 {
+			return dst, nil
+		}
+		before := len(dst)
+		if err == nil {
+			dst, err = p.fetch(dst, sc, sc.leases, b)
+		}
+		if err != nil {
+			if len(dst) > had {
+				return dst, nil
+			}
+			return dst, err
+		}
+		if b.spent() || len(dst)-before == len(sc.leases) {
+			return dst, nil
+		}
+		if sc.failed >= readErrorsMax {
+			break
+		}
+	}
+	p.opts.Wake()
+	return dst, nil
+}
+
+// Fetch reads records reserved by Reserve, under the rules of Take.
+func (p *Partition) Fetch(dst []model.Delivery, leases []lease.Lease, b *Budget) ([]model.Delivery, error) {
+	sc := p.opts.Buffers.scratch()
+	defer p.opts.Buffers.putScratch(sc)
+	had := len(dst)
+	dst, err := p.fetch(dst, sc, leases, b)
+	if len(dst) > had {
+		return dst, nil
+	}
+	return dst, err
+}
+
+// fetch turns leases into deliveries. Leases whose record is gone or damaged are resolved
+// on the way, and those that the disk does not give now are set aside; on an error, or when
+// the budget is spent, the rest is given back.
+func (p *Partition) fetch(dst []model.Delivery, sc *scratch, leases []lease.Lease, b *Budget) ([]model.Delivery, error) {
+	had := len(dst)
+	var err error
+	for len(leases) > 0 && !b.spent() && sc.failed < readErrorsMax {
+		sc.stored, err = p.log.ReadRun(sc.stored[:0], leases[0].Offset, consecutive(leases), b.Bytes)
+		if err != nil {
+			if leases, err = p.resolve(sc, leases, err); err != nil {
+				break
+			}
+			continue
+		}
+		dst = slices.Grow(dst, len(sc.stored))
+		for i := range sc.stored {
+			dst = append(dst, p.delivery(&sc.stored[i], &leases[i]))
+			b.Messages--
+			b.Bytes -= len(sc.stored[i].Key) + len(sc.stored[i].Payload)
+		}
+		leases = leases[len(sc.stored):]
+	}
+	p.Unreserve(leases)
+	p.countConsumed(dst[had:])
+	return dst, err
+}
+
+func (p *Partition) countConsumed(ds []model.Delivery) {
+	if len(ds) == 0 {
+		return
+	}
+	bytes, now := 0, p.clk.Now().UnixMilli()
+	for i := range ds {
+		if ds[i].Count == 1 {
+			p.counters.FirstDelivery.Observe(float64(max(0, now-ds[i].CommittedAt)) / 1000)
+		}
+		bytes += len(ds[i].Payload)
+	}
+	p.counters.MessagesConsumed.Add(float64(len(ds)))
+	p.counters.BytesConsumed.Add(float64(bytes))
+}
+
+func (p *Partition) delivery(r *commitlog.Stored, l *lease.Lease) model.Delivery {
+	return model.Delivery{
+		Message: p.message(r),
+		Handle:  model.Handle{Partition: p.key.Partition, Offset: l.Offset, Nonce: l.Nonce},
+		Count:   l.Count,
+	}
+}
+
+func (p *Partition) message(r *commitlog.Stored) model.Message {
+	return model.Message{
+		Topic: p.key.Topic, Partition: p.key.Partition, Offset: r.Offset,
+		Key: r.Key, Payload: r.Payload, CommittedAt: r.CommittedAt,
+	}
+}
+
+// consecutive counts the leases at the head whose offsets follow each other.
+func consecutive(leases []lease.Lease) int {
+	n := 1
+	for n < len(leases) && leases[n].Offset == leases[0].Offset+int64(n) {
+		n++
+	}
+	return n
+}
+
+// resolve deals with a failed read of leases[0]: it answers the leases still worth
+// reading, or the error that ends the fetch.
+func (p *Partition) resolve(sc *scratch, leases []lease.Lease, err error) ([]lease.Lease, error) {
+	var aged *model.AgedOutError
+	switch {
+	case errors.As(err, &aged):
+		p.jump(aged.Oldest)
+		for len(leases) > 0 && leases[0].Offset < aged.Oldest {
+			leases = leases[1:]
+		}
+		return leases, nil
+	case errors.Is(err, model.ErrDamaged):
+		end := leases[0].Offset + 1
+		var damage *commitlog.DamageError
+		if errors.As(err, &damage) {
+			end = max(end, min(damage.Next, p.log.HighWatermark())) // all of the gap at once
+		}
+		mine := upTo(leases, end)
+		p.skip(leases[:mine], end, err)
+		return leases[mine:], nil
+	}
+	var failed *commitlog.ReadError
+	if !errors.As(err, &failed) {
+		return leases, err
+	}
+	sc.failed++
+	end := max(leases[0].Offset+1, min(failed.Next, p.log.HighWatermark()))
+	mine := upTo(leases, end)
+	p.setAside(leases[:mine], end, failed)
+	return leases[mine:], nil
+}
+
+// upTo counts the leases at the head that lie in the stretch which begins at the first and
+// ends before end.
+func upTo(leases []lease.Lease, end int64) int {
+	n := 1
+	for n < len(leases) && leases[n].Offset < end && leases[n].Offset > leases[0].Offset {
+		n++
+	}
+	return n
+}
+
+// setAside leaves records alone that could not be read: the leased ones, and all behind
+// the first of them and below end that nobody holds. Nothing is lost: they are tried again.
+func (p *Partition) setAside(leases []lease.Lease, end int64, cause *commitlog.ReadError) {
+	n := int64(0)
+	p.change(func(t *lease.Table) (ev lease.Event) {
+		n, ev = t.SetAside(p.opts.Now(), leases, end, cause.RetryAfter())
+		return ev
+	})
+	p.counters.ReadErrors.Inc()
+	if p.opts.Limiter.Allow("read " + p.key.String()) {
+		p.logger.Error("cannot read messages; the others are delivered, these are tried again", "topic", p.key.Topic,
+			"partition", p.key.Partition, "offset", leases[0].Offset, "messages", n, "again_in", cause.RetryAfter(), "err", cause)
+	}
+}
+
+// jump moves the frontier over what retention removed, in one step.
+func (p *Partition) jump(oldest int64) {
+	from, moved := int64(0), false
+	p.change(func(t *lease.Table) (ev lease.Event) {
+		from, moved, ev = t.Jump(oldest)
+		return ev
+	})
+	if moved {
+		p.logger.Warn("consumer frontier fell behind retention; skipped to oldest retained offset",
+			"topic", p.key.Topic, "partition", p.key.Partition, "from", from, "to", oldest)
+	}
+}
+
+// skip gives up records whose bytes are damaged for good: the leased ones, and all
+// behind the first of them and below end that nobody holds. A stretch of any length is
+// one step and one line.
+func (p *Partition) skip(leases []lease.Lease, end int64, cause error) {
+	skipped := int64(0)
+	p.change(func(t *lease.Table) (ev lease.Event) {
+		skipped, ev = t.Corrupt(leases, end)
+		return ev
+	})
+	if skipped > 0 {
+		p.counters.CorruptSkipped.Add(float64(skipped))
+		p.logger.Warn("skipped damaged records", "topic", p.key.Topic, "partition", p.key.Partition,
+			"offset", leases[0].Offset, "records", skipped, "err", cause)
+	}
+}
+
+// Read is a replay read: no lease, no effect on queue state. ok is false at or past
+// the high watermark.
+func (p *Partition) Read(offset int64) (m model.Message, ok bool, err error) {
+	if offset >= p.log.HighWatermark() {
+		return m, false, nil
+	}
+	r, err := p.log.Read(offset)
+	if err != nil {
+		return m, false, err
+	}
+	return p.message(&r), true, nil
+}

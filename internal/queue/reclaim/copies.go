@@ -1,0 +1,75 @@
+package reclaim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"path"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/storage/commitlog"
+	"github.com/narad-mq/narad/internal/storage/datadir"
+	"github.com/narad-mq/narad/internal/storage/disk"
+)
+
+// sweepCopies removes what this node holds of a topic's partitions and is not meant to.
+func (r *Reclaimer) sweepCopies(ctx context.Context, dir string, v *model.TopicView, s *Swept) error {
+	entries, err := r.fs.List(dir)
+	if err != nil {
+		return err
+	}
+	var failed []error
+	for _, e := range entries {
+		p, partition := datadir.ParsePartition(e.Name)
+		left := path.Join(dir, e.Name)
+		switch {
+		case !e.IsDir:
+			continue
+		case datadir.IsLeft(e.Name): // confirmed when it was renamed
+		case !partition || v.SetOf(p) == nil || v.SetOf(p).Names(r.node):
+			continue
+		default:
+			if left, err = r.giveUp(ctx, v, p); err != nil || left == "" {
+				failed = append(failed, err)
+				continue
+			}
+		}
+		if err := r.removeCopy(ctx, left, v.Name); err != nil {
+			failed = append(failed, err)
+			continue
+		}
+		s.Removed++
+	}
+	return errors.Join(failed...)
+}
+
+// giveUp takes a copy out of service once the leader confirms that it is not meant to be here.
+func (r *Reclaimer) giveUp(ctx context.Context, v *model.TopicView, p int) (left string, err error) {
+	a, err := r.copies.Assignment(ctx, v.Name, p)
+	if err != nil {
+		return "", fmt.Errorf("%w, %w: %s/%d: %w", ErrKept, ErrUnconfirmed, v.Name, p, err)
+	}
+	if set := v.SetOf(p); a.Set == nil || a.Set.Epoch < set.Epoch || a.Set.Names(r.node) {
+		return "", nil // another life, or meant to be here again
+	}
+	if len(a.Set.InSync) < v.MinCopiesOf(a.Set) {
+		return "", nil // it may yet be the best that is left (RS-15)
+	}
+	return r.copies.RetireCopy(v.Name, v.ID, p, a.Set.Epoch)
+}
+
+func (r *Reclaimer) removeCopy(ctx context.Context, dir, topic string) error {
+	if err := commitlog.CheckSegments(r.fs, dir); err != nil {
+		return r.keepOtherFormat(dir, err)
+	}
+	bytes, err := r.removeEntries(ctx, dir, 1)
+	if err == nil {
+		err = errors.Join(r.fs.Remove(dir), disk.SyncDir(r.fs, path.Dir(dir)))
+	}
+	if err != nil {
+		return fmt.Errorf("remove %s: %w", dir, err)
+	}
+	r.log.Info("reclaim: removed a copy that this node is not meant to hold", "topic", topic, "dir", dir, "bytes", bytes,
+		"confirmation", "the leader's, after a barrier")
+	return nil
+}

@@ -1,0 +1,61 @@
+package reclaim
+
+import (
+	"errors"
+	"io/fs"
+	"path"
+	"time"
+
+	"github.com/narad-mq/narad/internal/storage/datadir"
+)
+
+// Copy is a directory set aside: the data of a topic incarnation that is not known to be
+// gone. Nothing serves it.
+type Copy struct {
+	Topic   string
+	Dir     string // path from the root of the volume
+	Bytes   int64
+	ModTime time.Time
+}
+
+// listedMax bounds the copies that are named one by one when a node starts.
+const listedMax = 20
+
+// listQuarantined names what is set aside on this node, some of it at most, and how much
+// there is in all.
+func (r *Reclaimer) listQuarantined() {
+	list, err := r.Quarantined()
+	if err != nil {
+		return // the sweep said why
+	}
+	bytes := int64(0)
+	for i, c := range list {
+		bytes += c.Bytes
+		if i < listedMax {
+			r.log.Error("quarantined partition copy on this node", "kind", "topic_incarnation", "topic", c.Topic,
+				"dir", c.Dir, "bytes", c.Bytes, "mod_time", c.ModTime)
+		}
+	}
+	if len(list) > 0 {
+		r.log.Error("quarantined copies on this node in all", "copies", len(list), "bytes", bytes)
+	}
+}
+
+// Quarantined lists the copies set aside on this node, ascending by name. It reads the
+// directory of topics and every copy's, so it is for people, not for a hot path.
+func (r *Reclaimer) Quarantined() ([]Copy, error) {
+	entries, err := r.fs.List(r.root)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil // nothing was ever stored here
+	}
+	var out []Copy
+	for _, e := range entries {
+		topic, _, ok := datadir.ParseStale(e.Name)
+		if _, live := r.topics.Topic(e.Name); !ok || live || !e.IsDir {
+			continue
+		}
+		dir := path.Join(r.root, e.Name)
+		out = append(out, Copy{Topic: topic, Dir: dir, Bytes: r.treeSize(dir, 0), ModTime: e.ModTime})
+	}
+	return out, err
+}

@@ -1,0 +1,215 @@
+package router
+
+import (
+	"context"
+	"time"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/queue/broker"
+)
+
+const (
+	// silentFor is how long consumes pass by an owner that stalled or failed.
+	silentFor = time.Second
+	// askWarnEvery limits the lines about an owner that fails consumes.
+	askWarnEvery = time.Minute
+)
+
+// Consume takes messages from the queue of a topic. Partition -1 takes from any.
+// An empty result without an error means nothing came within the wait. A topic
+// none of whose wanted partitions has an owner that lives holds the request for its wait
+// instead of answering at once, so that a poll loop does not spin (C-19). Errors of a
+// pinned consume at another node: ErrOwnerDown, ErrOwnerUnreachable, and what the owner
+// answers.
+func (r *Router) Consume(ctx context.Context, req broker.ConsumeRequest) ([]model.Delivery, error) {
+	began := r.Clock.Now()
+	got, owned, err := r.consume(ctx, req)
+	if !owned && err == nil && req.Wait > 0 {
+		got, err = r.awaitOwner(ctx, req, began.Add(req.Wait))
+	}
+	r.Local.CountConsume(req.Topic, r.Clock.Now().Sub(began), len(got), req.Wait, err)
+	return got, err
+}
+
+// consume serves req; owned is false when none of the partitions it wants has an owner that
+// lives.
+func (r *Router) consume(ctx context.Context, req broker.ConsumeRequest) (got []model.Delivery, owned bool, err error) {
+	view, err := r.Table.topic(req.Topic)
+	if err != nil {
+		return nil, true, err
+	}
+	if req.Partition >= view.Partitions || req.Partition < -1 {
+		return nil, true, errPartitionRange
+	}
+	if req.Partition >= 0 {
+		return r.consumePinned(ctx, req)
+	}
+	to := r.Table.route(view)
+	if !to.local && !to.alive() {
+		return nil, false, nil
+	}
+	got, err = r.consumeAny(ctx, to, req)
+	return got, true, err
+}
+
+// consumeAny takes what the topic's leaders have now, else from whoever has something first.
+func (r *Router) consumeAny(ctx context.Context, to *route, req broker.ConsumeRequest) ([]model.Delivery, error) {
+	c := r.Local.Consumer(req)
+	waiting := false
+	defer func() {
+		if waiting {
+			r.tokens.leave(req.Topic)
+		}
+	}()
+	for {
+		var got []model.Delivery
+		var err error
+		if waiting || len(to.others) == 0 {
+			got, err = c.Take(ctx)
+		} else {
+			got, err = r.gather(ctx, to, req, &c)
+		}
+		if err != nil {
+			return got, err
+		}
+		if len(got) > 0 {
+			return got, nil // never beside an error: nobody would give them back
+		}
+		if req.Wait <= 0 {
+			return nil, ctx.Err()
+		}
+		c.Park()
+		if !waiting { // in the queue first, so that an owner's notice finds it
+			waiting = true
+			r.tokens.join(req.Topic, c.Until)
+		} else {
+			r.tokens.rejoin(req.Topic)
+		}
+		got, again, err := c.Wait(ctx)
+		if !again {
+			return got, err
+		}
+		if to := c.Referral(); to != nil {
+			if got := r.follow(ctx, req, to.Owner); len(got) == 1 && req.Max > 1 {
+				return c.TopUp(got), nil
+			} else if len(got) > 0 {
+				return got, nil
+			}
+		}
+	}
+}
+
+// follow asks the owner that announced a record, or all of them when owner is "". What it
+// yields shows that there is more to wait for: others that are parked get their turn at once.
+func (r *Router) follow(ctx context.Context, req broker.ConsumeRequest, owner string) (got []model.Delivery) {
+	if owner == "" {
+		if got = r.askOthers(ctx, req); len(got) > 0 {
+			r.Local.Refer(req.Topic, "")
+		}
+	} else if o := r.Table.member(owner); o.Addr != "" {
+		if got, _, _ = r.ask(ctx, o, peer.ConsumeRequest{Topic: req.Topic, Partition: -1, Max: req.Max, Claim: true}); len(got) > 0 {
+			r.tokens.renew(req.Topic)
+		}
+	}
+	return got
+}
+
+// askOthers is gather without this node.
+func (r *Router) askOthers(ctx context.Context, req broker.ConsumeRequest) []model.Delivery {
+	view, err := r.Table.topic(req.Topic)
+	if err != nil {
+		return nil
+	}
+	to := r.Table.route(view)
+	if len(to.others) == 0 {
+		return nil
+	}
+	got, _ := r.gather(ctx, to, req, nil) // fails only when ctx is done, which the caller sees itself
+	return got
+}
+
+// gather asks the leaders of a topic in the order of its rotation, each at most once, until the
+// batch is full (RT-2, CB-6). local takes from this node, and nil leaves this node out. An empty
+// result means that local has looked, so it may park. If the client leaves meanwhile, all
+// messages are given back.
+func (r *Router) gather(ctx context.Context, to *route, req broker.ConsumeRequest, local *broker.Consumer) (got []model.Delivery, err error) {
+	if err := req.Check(); err != nil {
+		return nil, err
+	}
+	now := r.now()
+	fills := to.view.VisibilityTimeoutMS >= fillLeaseMin.Milliseconds() && now >= to.fillDue.Load()
+	skip := make([]bool, 1+len(to.others))
+	skip[self] = local == nil
+	var leasedAt int64 // no lease of the batch is older
+	for ; room(got, req.Max) > 0 && ctx.Err() == nil; now = r.now() {
+		if len(got) == 0 {
+			leasedAt = now
+		}
+		localOnly := len(got) > 0 && (!fills || now-leasedAt >= int64(fillFor))
+		for i, o := range to.others {
+			skip[i+1] = skip[i+1] || localOnly || !o.Alive || r.isSilent(o)
+		}
+		want := room(got, req.Max)
+		i, ok := to.turns.next(now, want, skip)
+		if !ok {
+			if fills && len(got) > 0 {
+				to.fillDue.Store(now + int64(fillPause))
+			}
+			break
+		}
+		skip[i] = true
+		switch {
+		case i != self:
+			got = r.join(ctx, req.Topic, got, r.askInTurn(ctx, to, i, want))
+			continue
+		case len(got) > 0:
+			got = r.fillHere(ctx, req, got)
+		default:
+			if got, err = local.Take(ctx); err != nil {
+				return got, err
+			}
+		}
+		to.turns.served(self, r.Local.Backlogged(req.Topic))
+	}
+	if err := ctx.Err(); err != nil {
+		r.Release(ctx, req.Topic, got)
+		return nil, err
+	}
+	return got, nil
+}
+
+// askInTurn asks the leader with index i in the topic's rotation, and records the outcome there.
+func (r *Router) askInTurn(ctx context.Context, to *route, i, want int) []model.Delivery {
+	got, backlogged, failed := r.ask(ctx, to.others[i-1], peer.ConsumeRequest{Topic: to.view.Name, Partition: -1, Max: want})
+	if len(got) > 0 {
+		to.turns.served(i, backlogged)
+	} else if ctx.Err() == nil {
+		to.turns.missed(i, r.now(), failed)
+	}
+	return got
+}
+
+// ask sends one consume that does not wait; see peer.Client.Take for backlogged. A leader that
+// does not respond has failed, and is skipped for a while. Records for a client that left
+// meanwhile are given back.
+func (r *Router) ask(ctx context.Context, o Target, q peer.ConsumeRequest) (got []model.Delivery, backlogged int, failed bool) {
+	got, backlogged, err := r.Peers.Take(ctx, o.Addr, q)
+	if ctx.Err() != nil {
+		r.Release(ctx, q.Topic, got)
+		return nil, 0, false
+	}
+	if err != nil {
+		if failed = !refused(err); failed {
+			r.silent.Store(o.ID, r.Clock.Now().Add(silentFor))
+		}
+		r.warn.Warn(r.Logger, o.ID, "owner did not serve a consume", "owner", o.ID, "topic", q.Topic, "err", err)
+		return nil, 0, failed
+	}
+	return got, backlogged, false
+}
+
+func (r *Router) isSilent(o Target) bool {
+	until, ok := r.silent.Load(o.ID)
+	return ok && r.Clock.Now().Before(until.(time.Time))
+}

@@ -1,0 +1,132 @@
+package router
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/queue/broker"
+)
+
+// movedGrace is how long a long poll stays at another node after its partition has left that. One that lives ends
+// the poll itself, and an answer that is on its way has leases which went along with the partition.
+const movedGrace = 500 * time.Millisecond
+
+// errNoOwner: a partition is not placed yet.
+var errNoOwner = errors.New("the partition has no owner")
+
+// consumePinned has the owner of one partition serve a consume. Where another node becomes the owner meanwhile, that
+// one gets what is left of the wait; and while one may, a failure is the answer only at the end of the wait (C-28).
+func (r *Router) consumePinned(ctx context.Context, req broker.ConsumeRequest) (got []model.Delivery, owned bool, err error) {
+	until := r.Clock.Now().Add(req.Wait)
+	err = r.atOwner(ctx, req.Topic, req.Partition, patience{followMax, until}, func(view *model.TopicView) (err error) {
+		req.Wait = max(until.Sub(r.Clock.Now()), 0)
+		switch view.OwnerOf(req.Partition) {
+		case "":
+			err = errNoOwner
+		case r.Table.node:
+			got, err = r.whileOwner(ctx, view, req, 0, r.Local.Consume)
+		default:
+			got, err = r.whileOwner(ctx, view, req, movedGrace, func(ctx context.Context, req broker.ConsumeRequest) ([]model.Delivery, error) {
+				return r.forward(ctx, view, req)
+			})
+		}
+		return err
+	})
+	if errors.Is(err, errNoOwner) {
+		return nil, false, nil
+	}
+	return got, true, err
+}
+
+// whileOwner has consume serve req, and ends that as ErrNotOwner a grace after the partition has got another owner
+// than in view.
+func (r *Router) whileOwner(ctx context.Context, view *model.TopicView, req broker.ConsumeRequest, grace time.Duration,
+	consume func(context.Context, broker.ConsumeRequest) ([]model.Delivery, error)) ([]model.Delivery, error) {
+	if req.Wait <= 0 {
+		return consume(ctx, req)
+	}
+	stay, leave := context.WithCancel(ctx)
+	defer leave()
+	p := &pin{view: view, partition: req.Partition, end: func() {
+		clock.Sleep(stay, r.Clock, grace)
+		leave()
+	}}
+	r.pins.add(p, r.Table)
+	defer r.pins.remove(p)
+	got, err := consume(stay, req)
+	if err != nil && ctx.Err() == nil && r.Table.moved(view, req.Partition) {
+		err = model.ErrNotOwner
+	}
+	return got, err
+}
+
+// forward has another node serve a pinned consume with its whole wait.
+func (r *Router) forward(ctx context.Context, view *model.TopicView, req broker.ConsumeRequest) ([]model.Delivery, error) {
+	owner, err := r.other(view, req.Partition)
+	if err != nil {
+		return nil, err
+	}
+	limit, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(r.stopping, cancel)()
+	got, err := r.Peers.Consume(limit, owner.Addr, peer.ConsumeRequest{Topic: req.Topic, Partition: req.Partition, Max: req.Max, Wait: req.Wait})
+	switch {
+	case err == nil:
+		return got, nil
+	case ctx.Err() == nil && r.stopping.Err() != nil:
+		return nil, nil
+	}
+	return nil, r.ownerError(ctx, view, req.Partition, owner, model.ErrOwnerUnreachable, err)
+}
+
+// pins are the long polls that wait at the owner of one partition.
+type pins struct {
+	mu      sync.Mutex // guards byTopic
+	byTopic map[string]map[*pin]struct{}
+}
+
+type pin struct {
+	view      *model.TopicView // that names the owner
+	partition int
+	end       func() // may wait; nil once it is called
+}
+
+func (all *pins) add(p *pin, t *Table) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if all.byTopic[p.view.Name] == nil {
+		all.byTopic[p.view.Name] = map[*pin]struct{}{}
+	}
+	all.byTopic[p.view.Name][p] = struct{}{}
+	p.endIfMoved(t) // TopicChanged may have passed
+}
+
+func (all *pins) remove(p *pin) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if delete(all.byTopic[p.view.Name], p); len(all.byTopic[p.view.Name]) == 0 {
+		delete(all.byTopic, p.view.Name)
+	}
+}
+
+// endIfMoved: caller holds the lock of pins.
+func (p *pin) endIfMoved(t *Table) {
+	if p.end != nil && t.moved(p.view, p.partition) {
+		go p.end()
+		p.end = nil
+	}
+}
+
+// TopicChanged is told of every change of a topic in the local replica.
+func (r *Router) TopicChanged(name string, _ *model.TopicView) {
+	r.pins.mu.Lock()
+	defer r.pins.mu.Unlock()
+	for p := range r.pins.byTopic[name] {
+		p.endIfMoved(r.Table)
+	}
+}

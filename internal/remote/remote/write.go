@@ -1,0 +1,274 @@
+package remote
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/narad-mq/narad/internal/base/access"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
+)
+
+// Write is one change of remotes on its way to the leader, checked and sealed. One field is set.
+type Write struct {
+	Create *catalog.CreateRemote `json:"create,omitempty"`
+	Change *catalog.ChangeRemote `json:"change,omitempty"`
+	Delete *catalog.DeleteRemote `json:"delete,omitempty"`
+}
+
+// MayManage is the right to all that concerns remotes. The methods that take a caller leave it to
+// theirs to ask; the leader asks again.
+func (r *Registry) MayManage(by *access.Caller) error {
+	if !r.opts.Security.Enabled {
+		return model.Forbidden("remotes require security")
+	}
+	return by.MayAdminister()
+}
+
+// Create adds a remote. Nothing is sent to it.
+func (r *Registry) Create(ctx context.Context, by *access.Caller, name string, f Fields) (Info, error) {
+	if err := model.ValidateRemoteName(name); err != nil {
+		return Info{}, err
+	}
+	if f.Password == nil {
+		return Info{}, invalid("password required")
+	}
+	now := r.opts.Clock.Now().UnixMilli()
+	rec := model.Remote{
+		Name: name, ID: string(model.NewIncarnation()), Limits: defaultLimits(),
+		CreatedAtMS: now, CreatedBy: by.Username(), PasswordSetAtMS: now, PasswordSetBy: by.Username(),
+	}
+	salt, err := r.fill(ctx, &rec, f)
+	if err != nil {
+		return Info{}, err
+	}
+	return r.commit(ctx, by, Write{Create: &catalog.CreateRemote{Remote: rec, Salt: salt}})
+}
+
+// Update changes a remote. Whoever changes where its password goes has to know the password.
+func (r *Registry) Update(ctx context.Context, by *access.Caller, name string, f Fields) (Info, error) {
+	switch {
+	case f.Password != nil:
+	case f.URL != nil || f.Username != nil || f.CAPEM != nil:
+		return Info{}, invalid("url, username and ca_pem change only together with password")
+	case f.Limits == nil:
+		return Info{}, invalid("nothing to change: give url, username, password, ca_pem or limits")
+	}
+	rec, err := r.record(name)
+	if err == nil {
+		err = f.vouchFor(&rec, by.Username())
+	}
+	if err == nil {
+		_, err = r.fill(ctx, &rec, f)
+	}
+	if err != nil {
+		return Info{}, err
+	}
+	ch := &catalog.ChangeRemote{Name: name, ID: rec.ID, Revision: rec.Revision, Limits: &rec.Limits}
+	if f.Password != nil {
+		ch.URL, ch.Username, ch.CAPEM, ch.Credential = &rec.URL, &rec.Username, &rec.CAPEM, r.credential(&rec, by)
+	}
+	return r.commit(ctx, by, Write{Change: ch})
+}
+
+// Delete removes a remote; one that remote children send through only by force.
+func (r *Registry) Delete(ctx context.Context, by *access.Caller, name string, force bool) error {
+	rec, err := r.record(name)
+	if err != nil {
+		return err
+	}
+	if links := r.opts.Store.RemoteLinks(name); len(links) > 0 && !force {
+		return fmt.Errorf("%w: %s; detach them first, or force the delete, which stalls them", model.ErrRemoteInUse, strings.Join(links, ", "))
+	}
+	_, err = r.commit(ctx, by, Write{Delete: &catalog.DeleteRemote{Name: name, ID: rec.ID, Force: force}})
+	return err
+}
+
+func (r *Registry) record(name string) (model.Remote, error) {
+	if err := model.ValidateRemoteName(name); err != nil {
+		return model.Remote{}, err
+	}
+	rec, ok, err := r.opts.Store.Remote(name)
+	if err == nil && !ok {
+		err = model.ErrRemoteNotFound
+	}
+	return rec, err
+}
+
+// fill sets fields of a record. With a password it answers the salt of the key that sealed it.
+func (r *Registry) fill(ctx context.Context, rec *model.Remote, f Fields) (salt []byte, err error) {
+	at, err := f.applyTo(rec)
+	if err == nil && f.URL != nil {
+		err = r.guard.admit(ctx, at)
+	}
+	if err != nil || f.Password == nil {
+		return nil, err
+	}
+	if !f.Private && !r.opts.Config.APIHopEncrypted {
+		return nil, fmt.Errorf("%w: remote writes carry a password, so this node needs an encrypted API hop: "+
+			"call it over TLS or loopback, or set remotes.api_hop_encrypted where a mesh encrypts the way", model.ErrPrecondition)
+	}
+	k, salt, err := r.sealingKey()
+	if err != nil {
+		return nil, err
+	}
+	password := []byte(*f.Password)
+	defer clear(password)
+	k.seal(rec, password)
+	return salt, nil
+}
+
+// sealingKey is the key of the cluster secret, and its salt: a new one before the first remote.
+func (r *Registry) sealingKey() (*key, []byte, error) {
+	if r.insecure() {
+		return nil, nil, fmt.Errorf("%w: %s", model.ErrPrecondition, NodeInsecure.Advice())
+	}
+	if !strong(r.opts.Secret) {
+		return nil, nil, fmt.Errorf("%w: passwords of remotes are sealed under NARAD_CLUSTER_SECRET, which must be at least %d random bytes "+
+			"in hex or base64; make one with: openssl rand -hex %[2]d", model.ErrPrecondition, secretBytesMin)
+	}
+	keys, err := r.opts.Store.RemoteKeys()
+	if err != nil {
+		return nil, nil, err
+	}
+	if keys.Salt == nil {
+		keys.Salt = make([]byte, model.RemoteSaltBytes)
+		rand.Read(keys.Salt)
+	}
+	k, err := deriveKey(r.opts.Secret, keys.Salt)
+	return k, keys.Salt, err
+}
+
+func (r *Registry) credential(rec *model.Remote, by *access.Caller) *catalog.NewCredential {
+	return &catalog.NewCredential{Sealed: rec.Sealed, Fingerprint: rec.Fingerprint, At: r.opts.Clock.Now().UnixMilli(), By: by.Username()}
+}
+
+// Reencrypted tells what became of each remote in a Reencrypt.
+type Reencrypted struct {
+	KeyVersion     string           `json:"key_version,omitempty"` // none without remotes
+	Reencrypted    []string         `json:"reencrypted"`
+	AlreadyCurrent []string         `json:"already_current"`
+	Failed         []NotReencrypted `json:"failed"`
+}
+
+// NotReencrypted is a remote that stays under its old key.
+type NotReencrypted struct {
+	Name   string `json:"name"`
+	Reason string `json:"reason"`
+}
+
+// Reencrypt seals under the cluster secret the passwords that are under the previous one. It can be
+// repeated, also after an error, and never undoes a change made meanwhile.
+func (r *Registry) Reencrypt(ctx context.Context, by *access.Caller) (Reencrypted, error) {
+	out := Reencrypted{Reencrypted: []string{}, AlreadyCurrent: []string{}, Failed: []NotReencrypted{}}
+	records, err := r.opts.Store.Remotes()
+	if err != nil {
+		return out, err
+	}
+	k, salt, err := r.sealingKey()
+	if err != nil {
+		return out, err
+	}
+	for _, rec := range records {
+		if out.KeyVersion = k.version; rec.Sealed.KeyVersion == k.version {
+			out.AlreadyCurrent = append(out.AlreadyCurrent, rec.Name)
+			continue
+		}
+		password, err := unseal(&rec, salt, r.opts.Previous)
+		if err != nil {
+			out.Failed = append(out.Failed, NotReencrypted{rec.Name, err.Error()})
+			continue
+		}
+		k.seal(&rec, password)
+		clear(password)
+		ch := &catalog.ChangeRemote{Name: rec.Name, ID: rec.ID, Reencrypt: true, CredentialVersion: rec.CredentialVersion, Credential: r.credential(&rec, by)}
+		if _, err := r.atLeader(ctx, by, Write{Change: ch}); err != nil {
+			return out, err
+		}
+		out.Reencrypted = append(out.Reencrypted, rec.Name)
+	}
+	return out, nil
+}
+
+// commit is atLeader within this node's budget.
+func (r *Registry) commit(ctx context.Context, by *access.Caller, w Write) (Info, error) {
+	now := r.opts.Clock.Now()
+	if !r.writes.take(now) {
+		return Info{}, model.ErrRemoteWrites
+	}
+	info, err := r.atLeader(ctx, by, w)
+	if err != nil {
+		r.writes.giveBack(now)
+	}
+	return info, err
+}
+
+func (r *Registry) atLeader(ctx context.Context, by *access.Caller, w Write) (Info, error) {
+	if r.opts.Store.IsLeader() {
+		return r.Decide(ctx, by.Identity(), w)
+	}
+	return r.opts.Forward(ctx, by.Identity(), w)
+}
+
+// Decide commits a write on the leader, if the caller is an admin there. It answers the remote as it
+// is then; nothing after a delete.
+func (r *Registry) Decide(ctx context.Context, caller access.Identity, w Write) (Info, error) {
+	store := r.opts.Store
+	if err := store.Writable(); err != nil {
+		return Info{}, err
+	}
+	by, err := access.LeaderCaller(store, caller)
+	if err == nil {
+		err = r.MayManage(by)
+	}
+	var name string
+	switch {
+	case err != nil:
+	case w.Create != nil:
+		name, err = w.Create.Remote.Name, store.Propose(ctx, *w.Create)
+	case w.Change != nil:
+		name, err = w.Change.Name, store.Propose(ctx, *w.Change)
+	case w.Delete != nil:
+		return Info{}, store.Propose(ctx, *w.Delete)
+	default:
+		err = invalid("a write of remotes that changes nothing")
+	}
+	if err != nil {
+		return Info{}, err
+	}
+	return r.Get(ctx, name, false)
+}
+
+// writesMax is how many writes a node takes in a minute. Each breaks off the requests of all nodes to
+// a remote; and at this rate no key ever seals enough for random nonces to repeat.
+const writesMax = 10
+
+// writeBudget counts the writes of the last minute that were committed or are under way.
+type writeBudget struct {
+	mu    sync.Mutex // guards times
+	times []time.Time
+}
+
+func (b *writeBudget) take(now time.Time) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.times = slices.DeleteFunc(b.times, func(t time.Time) bool { return now.Sub(t) >= time.Minute })
+	if len(b.times) >= writesMax {
+		return false
+	}
+	b.times = append(b.times, now)
+	return true
+}
+
+func (b *writeBudget) giveBack(taken time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if i := slices.IndexFunc(b.times, taken.Equal); i >= 0 {
+		b.times = slices.Delete(b.times, i, i+1)
+	}
+}

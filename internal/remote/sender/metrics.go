@@ -1,0 +1,42 @@
+package sender
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/telemetry"
+)
+
+// metrics are the sender's counters. States and lags are the cursors' to tell: package fanout.
+type metrics struct {
+	failedChecks, skipped, resent *prometheus.CounterVec
+}
+
+// linkCounts are those of one link.
+type linkCounts struct {
+	failedChecks, skipped, resent prometheus.Counter
+}
+
+func newMetrics(reg prometheus.Registerer) *metrics {
+	count := func(name, help string, labels ...string) *prometheus.CounterVec {
+		return telemetry.Register(reg, prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels))
+	}
+	return &metrics{
+		failedChecks: count("narad_fanout_remote_check_failures_total", "Checks of a remote child's target that did not pass.", "parent", "child"),
+		skipped:      count("narad_fanout_remote_skipped_records_total", "Records that the target refused and an admin skipped. Data loss.", "parent", "child"),
+		resent:       count("narad_remote_resent_records_total", "Records that are sent again because it is not known whether they arrived.", "remote"),
+	}
+}
+
+func (m *metrics) countsOf(stub *model.Topic) linkCounts {
+	return linkCounts{
+		failedChecks: m.failedChecks.WithLabelValues(stub.Parent, stub.Name),
+		skipped:      m.skipped.WithLabelValues(stub.Parent, stub.Name),
+		resent:       m.resent.WithLabelValues(stub.Remote.Name),
+	}
+}
+
+func (m *metrics) forget(stub *model.Topic) {
+	m.failedChecks.DeleteLabelValues(stub.Parent, stub.Name)
+	m.skipped.DeleteLabelValues(stub.Parent, stub.Name)
+}

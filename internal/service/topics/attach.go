@@ -1,0 +1,229 @@
+package topics
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/hex"
+	"errors"
+	"fmt"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/narad-mq/narad/internal/base/access"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
+)
+
+// Tails tells where the partitions of a parent end now: what an attach records, so that
+// the child's copy begins there. The owner is asked, whichever node it is; an error means
+// that it cannot be.
+type Tails interface {
+	HighWatermark(ctx context.Context, parent *model.TopicView, partition int) (int64, error)
+}
+
+// Bounds of a link (AC-7, LIM-13). Milliseconds.
+const (
+	delayMSMax      int64 = 31_536_000_000 // one year
+	delayHeadroomMS int64 = 3_600_000      // a delay child's parent keeps records this much longer than the delay
+	tailsInFlight         = 16             // owners asked at once
+)
+
+// AttachRequest links an existing child under an existing parent (AC-1 to AC-12).
+type AttachRequest struct {
+	Parent, Child string
+	DelayMS       int64 // fixed for the life of the link; 0 = immediate
+	Caller        access.Identity
+}
+
+// CheckAttach applies the rules a request breaks or keeps by itself (AC-2).
+func (m *Manager) CheckAttach(r AttachRequest) error {
+	switch {
+	case r.Child == "":
+		return invalid("child is required")
+	case r.Child == r.Parent:
+		return invalid("child %q, must differ from its parent", r.Child)
+	}
+	return checkDelay("delay_ms", r.DelayMS)
+}
+
+func checkDelay(field string, ms int64) error { return checkRange(field, ms, 0, delayMSMax) }
+
+// checkParent is the part of a create that is about its parent.
+func checkParent(r CreateRequest) error {
+	switch {
+	case r.Parent == "" && r.DelayMS != 0:
+		return invalid("fanout_delay_ms needs parent")
+	case r.Parent != "" && r.Parent == r.Name:
+		return invalid("parent %q, must differ from the topic", r.Parent)
+	}
+	return checkDelay("fanout_delay_ms", r.DelayMS)
+}
+
+// Attach links a child and returns the parent. What is committed to the parent from here
+// on is copied; nothing before is, also not after a detach (AC-11, AC-12).
+func (m *Manager) Attach(ctx context.Context, r AttachRequest) (*model.TopicView, error) {
+	if err := m.CheckAttach(r); err != nil {
+		return nil, err
+	}
+	err := m.changeLink(ctx, r.Caller, r.Parent, r.Child, func(by *access.Caller, parent, child *model.TopicView) error {
+		if err := mayLink(by.MayAttach(&parent.Topic, &child.Topic), parent, child); err != nil {
+			return err
+		}
+		if err := checkHeadroom(parent.RetentionMS, r.DelayMS); err != nil {
+			return err
+		}
+		offsets, err := m.attachPoint(ctx, parent)
+		if err != nil {
+			return err
+		}
+		return m.Store.Propose(ctx, catalog.LinkChild{
+			Parent: parent.Name, ParentID: parent.ID, Child: child.Name, ChildID: child.ID,
+			Epoch: newEpoch(), DelayMS: r.DelayMS, Offsets: offsets,
+		})
+	})
+	if err != nil {
+		return nil, err
+	}
+	v, ok := m.Store.Topic(r.Parent)
+	if !ok {
+		return nil, model.ErrTopicNotFound
+	}
+	return v, nil
+}
+
+// Detach unlinks a child, which keeps its messages, schemas and consumers (DC-1). A remote one is
+// deleted, if its target has everything (RC-12).
+func (m *Manager) Detach(ctx context.Context, parent, child string, caller access.Identity) error {
+	return m.detach(ctx, parent, child, caller, false)
+}
+
+func (m *Manager) detach(ctx context.Context, parent, child string, caller access.Identity, force bool) error {
+	return m.changeLink(ctx, caller, parent, child, func(by *access.Caller, p, c *model.TopicView) error {
+		if err := mayLink(by.MayDetach(&p.Topic, &c.Topic), p, c); err != nil {
+			return err
+		}
+		if c.Parent != p.Name {
+			return fmt.Errorf("%w: %q is not a child of %q", model.ErrNotLinked, c.Name, p.Name)
+		}
+		if c.Remote != nil {
+			return m.remove(ctx, c, caller, force)
+		}
+		return m.Store.Propose(ctx, catalog.UnlinkChild{Parent: p.Name, ParentID: p.ID, Child: c.Name, ChildID: c.ID})
+	})
+}
+
+// changeLink runs a change against both ends as they stand, and once more when one
+// changed under it.
+func (m *Manager) changeLink(ctx context.Context, caller access.Identity, parent, child string, change func(by *access.Caller, p, c *model.TopicView) error) error {
+	unlock, err := m.locks.lockBoth(ctx, foldName(parent), foldName(child))
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	for try := 0; ; try++ {
+		by, err := m.admit(caller)
+		if err != nil {
+			return err
+		}
+		p, ok := m.Store.Topic(parent)
+		if !ok {
+			return model.ErrTopicNotFound
+		}
+		c, ok := m.Store.Topic(child)
+		if !ok {
+			return model.ErrTopicNotFound
+		}
+		if err := change(by, p, c); try > 0 || !errors.Is(err, model.ErrTopicChanged) {
+			return err
+		}
+	}
+}
+
+// attachPoint asks every parent partition's owner for its end, in parallel. One that
+// cannot be asked fails the attach: a guessed offset would skip records or backfill.
+func (m *Manager) attachPoint(ctx context.Context, parent *model.TopicView) ([]int64, error) {
+	offsets := make([]int64, parent.Partitions)
+	g, asking := errgroup.WithContext(ctx)
+	g.SetLimit(tailsInFlight)
+	for p := range offsets {
+		g.Go(func() (err error) {
+			offsets[p], err = m.Tails.HighWatermark(asking, parent, p)
+			return err
+		})
+	}
+	if err := g.Wait(); err != nil {
+		// The owner's refusal is about this question, not about the client's.
+		m.Logger.Warn("attach refused: an owner did not say where a partition of the parent ends", "parent", parent.Name, "err", err)
+		return nil, errors.Join(fmt.Errorf("%w: attach point of %q", model.ErrUnavailable, parent.Name), ctx.Err())
+	}
+	return offsets, nil
+}
+
+// newEpoch draws the id of one attachment: 8 random bytes in hex.
+func newEpoch() string {
+	var b [8]byte
+	rand.Read(b[:]) // never fails since Go 1.24: it crashes the program instead
+	return hex.EncodeToString(b[:])
+}
+
+// checkHeadroom: a parent keeps its records at least an hour longer than a child delays
+// them (AC-7, TC-10, TA-9).
+func checkHeadroom(retentionMS, delayMS int64) error {
+	if delayMS == 0 || retentionMS == 0 || retentionMS >= delayMS+delayHeadroomMS {
+		return nil
+	}
+	return fmt.Errorf("%w: parent retention_ms %d, must be 0 or at least the child's delay %d + %d", model.ErrConflict, retentionMS, delayMS, delayHeadroomMS)
+}
+
+// checkChildren holds a parent's new retention against its children's delays (TA-9).
+func (m *Manager) checkChildren(parent *model.TopicView, retentionMS int64) error {
+	for _, name := range parent.Children {
+		child, ok := m.Store.Topic(name)
+		if !ok || child.Parent != parent.Name {
+			continue
+		}
+		if err := checkHeadroom(retentionMS, child.FanoutDelayMS); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// createUnder is Create with a parent: topic, schema history and link in one entry
+// (TC-2, TC-21).
+func (m *Manager) createUnder(ctx context.Context, by *access.Caller, r CreateRequest, rec model.Topic) (*model.TopicView, error) {
+	parent, ok := m.Store.Topic(r.Parent)
+	if !ok {
+		return nil, model.ErrTopicNotFound
+	}
+	if err := by.MayManageStill(&parent.Topic); err != nil {
+		return nil, err
+	}
+	if err := firstError(parent.CheckLocal(), checkHeadroom(parent.RetentionMS, r.DelayMS)); err != nil {
+		return nil, err
+	}
+	if r.Partitions == 0 {
+		rec.Partitions = parent.Partitions
+	}
+	offsets, err := m.attachPoint(ctx, parent)
+	if err != nil {
+		return nil, err
+	}
+	placed, done, err := m.place(ctx, &rec, rec.Partitions, parent.Owners, createdUnplaced)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	err = m.propose(ctx, createEntry(catalog.CreateLinkedTopic{
+		Topic: rec, Schema: r.Schema,
+		Parent: &catalog.ParentLink{Name: parent.Name, ID: parent.ID, Epoch: newEpoch(), DelayMS: r.DelayMS, Offsets: offsets},
+	}, placed))
+	if err != nil {
+		return nil, err
+	}
+	v, ok := m.Store.Topic(rec.Name)
+	if !ok {
+		return nil, model.ErrTopicNotFound
+	}
+	return v, nil
+}

@@ -1,0 +1,268 @@
+// Package topics is the topic manager: it checks a change of topics against the
+// rules of the API, proposes it to the metastore, and retries once when the topic
+// changed in between. It runs on the Raft leader, whose replica holds every change
+// that was ever answered.
+package topics
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"github.com/narad-mq/narad/internal/base/access"
+	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/config"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/schema"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
+)
+
+// Store is what the manager needs of the metastore. Propose commits an entry on this
+// node or not at all: what was checked here is never handed to a leader that came
+// later. It returns once the local replica shows the change, so what a manager answers
+// can be used at once.
+type Store interface {
+	Topic(name string) (*model.TopicView, bool)
+	NameTaken(name string) (existing string, ok bool)
+	// LatestSchema is the newest version of a topic's schema; version 0 = none.
+	LatestSchema(topic string) (doc []byte, version int, err error)
+	Writable() error
+	Propose(ctx context.Context, c catalog.Command) error
+}
+
+// Placer chooses the members that new partitions go to: the controller.
+type Placer interface {
+	// Place chooses members for the copies of n partitions, the owner first, which is kept off
+	// the parent's owner of the same index as far as it goes. done is called once they are
+	// applied or given up. Fewer members than copies are model.ErrConflict, also where n is 0;
+	// model.ErrNoMember, of one copy, leaves the partitions unassigned (TC-17).
+	Place(ctx context.Context, n, copies int, parentOwners []string) (placed [][]string, done func(), err error)
+}
+
+// Options configures a Manager.
+type Options struct {
+	Store    Store
+	Placer   Placer
+	Defaults config.Topic
+	// Users are asked who a caller is, for the second check of a change (AZ-20); nil =
+	// security is off.
+	Users access.Reader
+	// Tails are asked where a child's copy begins.
+	Tails  Tails
+	Remote RemoteOptions
+	Node   string // this node's member id, for log lines
+	Clock  clock.Clock
+	Logger *slog.Logger
+	// OnDeleted is told of every deleted incarnation, so that its data can be
+	// purged. It must not block.
+	OnDeleted func(name string, id model.Incarnation)
+}
+
+// Manager creates, alters and deletes topics. Safe for concurrent use.
+type Manager struct {
+	Options
+	locks *nameLocks
+}
+
+// New returns a manager over the store.
+func New(o Options) *Manager { return &Manager{Options: o, locks: newNameLocks()} }
+
+// CreateRequest asks for a topic (TC-1 to TC-21). Zero fields take the server's
+// defaults; so does a nil RetentionMS, while 0 keeps forever.
+type CreateRequest struct {
+	Name                string
+	Partitions          int
+	RetentionMS         *int64
+	VisibilityTimeoutMS int64
+	MaxInFlight         int
+	MaxAckedAhead       int
+	Replicas            int             // copies of each partition
+	MinInSync           int             // copies that a commit needs; 0 = most of Replicas
+	Schema              []byte          // a JSON Schema, its version 1; nil = none
+	Caller              access.Identity // the owner from then on
+	Parent              string          // the topic it becomes a child of; "" = none
+	DelayMS             int64           // of a child
+}
+
+// Create makes a topic, places its partitions and registers its schema in one entry;
+// the topic can be produced to and consumed from the moment it returns. The view has no role, as the
+// answer to a create has none (TC-1).
+func (m *Manager) Create(ctx context.Context, r CreateRequest) (*model.TopicView, error) {
+	rec, err := m.newTopic(r)
+	if err != nil {
+		return nil, err
+	}
+	if r.Schema != nil {
+		if _, r.Schema, err = schema.Register(r.Name, 1, r.Schema); err != nil {
+			return nil, err // TC-4
+		}
+	}
+	unlock, err := m.locks.lockBoth(ctx, foldName(r.Name), foldName(r.Parent))
+	if err != nil {
+		return nil, err
+	}
+	defer unlock()
+	for try := 0; ; try++ {
+		view, err := m.tryCreate(ctx, r, rec)
+		if try == 0 && (errors.Is(err, model.ErrMemberRemoved) || errors.Is(err, model.ErrTopicChanged)) {
+			continue // placed before a member was removed, or the parent changed
+		}
+		return view, err
+	}
+}
+
+// CheckCreate applies the rules a request breaks or keeps by itself, whatever exists
+// and whoever asks (TC-3): they come before rights (PIPE-9, PIPE-10).
+func (m *Manager) CheckCreate(r CreateRequest) error {
+	_, err := m.newTopic(r)
+	return err
+}
+
+func (m *Manager) tryCreate(ctx context.Context, r CreateRequest, rec model.Topic) (*model.TopicView, error) {
+	by, err := m.admit(r.Caller)
+	if err != nil {
+		return nil, err
+	}
+	if err := by.MayCreate(r.Name, nil); err != nil {
+		return nil, err
+	}
+	if err := m.checkNameFree(rec.Name); err != nil {
+		return nil, err
+	}
+	if r.Parent != "" {
+		return m.createUnder(ctx, by, r, rec)
+	}
+	placed, done, err := m.place(ctx, &rec, rec.Partitions, nil, createdUnplaced)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	if err := m.propose(ctx, createEntry(catalog.CreateLinkedTopic{Topic: rec, Schema: r.Schema}, placed)); err != nil { // TC-21
+		return nil, err
+	}
+	view := &model.TopicView{Topic: rec, Owners: make([]string, rec.Partitions)}
+	copy(view.Owners, owners(placed))
+	return view, nil
+}
+
+// newTopic checks a request and fills in the defaults (TC-3).
+func (m *Manager) newTopic(r CreateRequest) (model.Topic, error) {
+	rec := model.Topic{
+		Name: r.Name, ID: model.NewIncarnation(), Owner: r.Caller.Username, CreatedAt: m.Clock.Now().Unix(),
+		Partitions:          orDefault(r.Partitions, m.Defaults.DefaultPartitions),
+		RetentionMS:         m.Defaults.DefaultRetentionMS,
+		VisibilityTimeoutMS: orDefault(r.VisibilityTimeoutMS, m.Defaults.DefaultVisibilityMS),
+		MaxInFlight:         orDefault(r.MaxInFlight, m.Defaults.DefaultMaxInFlight),
+		MaxAckedAhead:       orDefault(r.MaxAckedAhead, m.Defaults.DefaultMaxAckedAhead),
+		Replicas:            orDefault(r.Replicas, m.Defaults.DefaultReplicas),
+		MinInSync:           r.MinInSync,
+	}
+	if r.RetentionMS != nil {
+		rec.RetentionMS = *r.RetentionMS
+	}
+	if err := model.ValidateTopicName(r.Name); err != nil {
+		return rec, fmt.Errorf("%w: %w", model.ErrInvalid, err)
+	}
+	err := firstError(
+		checkRange("partitions", rec.Partitions, model.PartitionsMin, m.Defaults.MaxPartitions),
+		checkRetention(rec.RetentionMS),
+		checkRange("visibility_timeout_ms", rec.VisibilityTimeoutMS, 1, model.VisibilityMSMax),
+		checkCap("max_in_flight_per_partition", rec.MaxInFlight),
+		checkCap("max_acked_ahead_per_partition", rec.MaxAckedAhead),
+		checkReplicas(rec.Replicas, rec.MinInSync),
+		checkParent(r),
+	)
+	if rec.Replicas == 1 {
+		rec.Replicas, rec.MinInSync = 0, 0 // one copy leaves no trace in a record
+	}
+	return rec, err
+}
+
+// checkNameFree refuses a name that a topic has, in whatever letter case.
+func (m *Manager) checkNameFree(name string) error {
+	switch existing, taken := m.Store.NameTaken(name); {
+	case !taken:
+		return nil
+	case existing == name:
+		return model.ErrTopicExists
+	default:
+		return fmt.Errorf("%w: %q exists", model.ErrNameTaken, existing)
+	}
+}
+
+// compareAndSet runs a change against the topic as it stands, if the caller may
+// manage that one, and once more when the topic changed under it (RT-8).
+func (m *Manager) compareAndSet(name string, caller access.Identity, change func(v *model.TopicView) error) error {
+	for try := 0; ; try++ {
+		by, err := m.admit(caller)
+		if err != nil {
+			return err
+		}
+		v, ok := m.Store.Topic(name)
+		if !ok {
+			return model.ErrTopicNotFound
+		}
+		if err = by.MayManageStill(&Managed(m.Store, v).Topic); err == nil {
+			err = change(v)
+		}
+		if try == 0 && changedUnder(err) {
+			continue
+		}
+		return err
+	}
+}
+
+// Warnings of changes that went through while no member was alive (TC-17).
+const (
+	createdUnplaced = "topic created without immediate partition assignment"
+	grownUnplaced   = "topic partitions increased without immediate assignment"
+)
+
+// place has members chosen for n new partitions of a topic. Without any live member those of
+// one copy stay unassigned, with a warning (TC-17).
+func (m *Manager) place(ctx context.Context, t *model.Topic, n int, parentOwners []string, warning string) (placed [][]string, done func(), err error) {
+	placed, done, err = m.Placer.Place(ctx, n, t.Copies(), parentOwners)
+	if errors.Is(err, model.ErrNoMember) {
+		m.Logger.Warn(warning, "topic", t.Name, "node", m.Node, "err", err)
+		return nil, func() {}, nil
+	}
+	return placed, done, err
+}
+
+// propose commits a change that has no older form: while a member's release does not know it,
+// the client is told which.
+func (m *Manager) propose(ctx context.Context, c catalog.Command) error {
+	err := m.Store.Propose(ctx, c)
+	if errors.Is(err, model.ErrHeldBack) {
+		return fmt.Errorf("%w: %w", model.ErrConflict, err)
+	}
+	return err
+}
+
+// createEntry is the entry that makes a topic with its partitions where they were placed: of
+// one copy each, the one that older releases know as well.
+func createEntry(c catalog.CreateLinkedTopic, placed [][]string) catalog.Command {
+	if c.Topic.Copies() > 1 {
+		return catalog.CreateReplicatedTopic{CreateLinkedTopic: c, Copies: placed}
+	}
+	c.Owners = owners(placed)
+	return c
+}
+
+// owners are the first members of each partition; nil for no partition.
+func owners(placed [][]string) (ids []string) {
+	for _, members := range placed {
+		ids = append(ids, members[0])
+	}
+	return ids
+}
+
+// changedUnder reports whether a change was refused for what it was checked against.
+func changedUnder(err error) bool {
+	return errors.Is(err, model.ErrTopicChanged) || errors.Is(err, model.ErrMemberRemoved) || errors.Is(err, model.ErrVersionExists)
+}
+
+// foldName is the key of a name's lock: names are unique ignoring letter case.
+func foldName(name string) string { return strings.ToLower(name) }

@@ -1,0 +1,40 @@
+package commitlog
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/storage/disk"
+)
+
+// LifeOf is the life of the topic whose segments lie in a partition's directory, as the first
+// says whose header is good; "" without segments. If none is, that is an error that matches
+// model.ErrCorrupt.
+func LifeOf(fsys disk.FS, dir string) (model.Incarnation, error) {
+	segs, err := listSegments(fsys, dir)
+	if err != nil {
+		return "", err
+	}
+	for _, s := range segs {
+		f, err := fsys.Open(path.Join(dir, segmentName(s.base)), os.O_RDONLY)
+		if err != nil {
+			return "", err
+		}
+		var b [segmentHeaderSize]byte
+		_, err = f.ReadAt(b[:], 0)
+		if err = errors.Join(err, f.Close()); err != nil && !errors.Is(err, io.EOF) && !disk.IsMediumError(err) {
+			return "", err
+		}
+		if h, version := parseSegmentHeader(b[:]); version != 0 {
+			return h.incarnation, nil
+		}
+	}
+	if len(segs) > 0 {
+		return "", fmt.Errorf("%w: no segment in %s says whose it is", model.ErrCorrupt, dir)
+	}
+	return "", nil
+}

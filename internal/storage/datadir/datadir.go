@@ -1,0 +1,165 @@
+// Package datadir knows where things lie under a node's data directory, whose a topic's
+// directory is, and what one is called that was set aside. What lies in a partition's
+// directory belongs to the packages that write it.
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/storage/disk"
+)
+
+// Files and directories in the data directory.
+const (
+	Lock      = "LOCK"            // held by the running process
+	ResetKey  = "rpc.reset"       // by which peers notice a restart
+	Removed   = "removed"         // empty: a leader has said that this node was removed
+	Restored  = "restored"        // of which backup the directory was made; empty until it is whole
+	Metastore = "metastore"       // replicated metadata
+	WAL       = "ingress/produce" // what this node has accepted
+	topics    = "topics"          // partition logs, by topic
+)
+
+// Names below topics/.
+const (
+	MarkerName    = "incarnation" // the file that says whose a topic's directory is
+	markerMax     = 64            // bytes; a larger marker is damage
+	staleInfix    = ".stale-"     // between the name of a topic and the incarnation of a directory set aside
+	partitionsMax = 100_000
+)
+
+// TopicsDir is the directory of all topics.
+func TopicsDir(dataDir string) string { return path.Join(dataDir, topics) }
+
+// TopicDir is the directory of a topic. A name that is not one path element is
+// refused: nothing here reaches outside <data_dir>/topics.
+func TopicDir(dataDir, topic string) (string, error) {
+	if err := model.PathElement(topic); err != nil {
+		return "", err
+	}
+	return path.Join(dataDir, topics, topic), nil
+}
+
+// PartitionDir is the directory of one partition of a topic.
+func PartitionDir(dataDir, topic string, p int) (string, error) {
+	dir, err := TopicDir(dataDir, topic)
+	if err != nil {
+		return "", err
+	}
+	if p < 0 || p >= partitionsMax {
+		return "", fmt.Errorf("%w: partition %d of topic %q: want 0 to %d", model.ErrInvalid, p, topic, partitionsMax-1)
+	}
+	return path.Join(dir, fmt.Sprintf("p%05d", p)), nil
+}
+
+// ParsePartition reads the name of a partition's directory.
+func ParsePartition(name string) (p int, ok bool) {
+	digits, ok := strings.CutPrefix(name, "p")
+	p, err := strconv.Atoi(digits)
+	return p, ok && err == nil && p >= 0
+}
+
+// leftInfix stands between the name of a partition's directory and a time, once this node is not
+// meant to hold the partition any more.
+const leftInfix = ".left-"
+
+// IsLeft reports whether a directory below a topic's is a copy that was given up.
+func IsLeft(name string) bool {
+	p, at, ok := strings.Cut(name, leftInfix)
+	_, partition := ParsePartition(p)
+	return ok && partition && at != ""
+}
+
+// GiveUp renames the directory of a partition that this node is not meant to hold, durably. It
+// removes nothing. Its log must be closed.
+func GiveUp(fsys disk.FS, dir string, now time.Time) (newPath string, err error) {
+	newPath = fmt.Sprintf("%s%s%d", dir, leftInfix, now.UnixNano())
+	if err := fsys.Rename(dir, newPath); err != nil {
+		return "", err
+	}
+	return newPath, disk.SyncDir(fsys, path.Dir(dir))
+}
+
+// ReadMarker returns the incarnation a topic directory belongs to, "" when it
+// carries no marker (FILE-5).
+func ReadMarker(fsys disk.FS, topicDir string) (model.Incarnation, error) {
+	name := path.Join(topicDir, MarkerName)
+	b, err := disk.ReadFile(fsys, name, markerMax)
+	if errors.Is(err, fs.ErrNotExist) {
+		return "", nil
+	}
+	if err != nil {
+		return "", fmt.Errorf("read incarnation marker: %w", err)
+	}
+	id, err := model.ParseIncarnation(strings.Trim(string(b), " \t\r\n\v\f"))
+	if err != nil {
+		return "", fmt.Errorf("%w: marker %s: %w", model.ErrCorrupt, name, err)
+	}
+	return id, nil
+}
+
+// WriteMarker makes a topic directory belong to an incarnation, durably, creating
+// the directory if it is missing.
+func WriteMarker(fsys disk.FS, topicDir string, id model.Incarnation) error {
+	if _, err := model.ParseIncarnation(string(id)); err != nil {
+		return fmt.Errorf("write incarnation marker: %w", err)
+	}
+	if err := disk.MkdirDurable(fsys, topicDir); err != nil {
+		return fmt.Errorf("write incarnation marker: %w", err)
+	}
+	if err := disk.WriteFileAtomic(fsys, path.Join(topicDir, MarkerName), []byte(id)); err != nil {
+		return fmt.Errorf("write incarnation marker: %w", err)
+	}
+	return nil
+}
+
+// StaleDir is where the directory of a topic's incarnation is set aside.
+func StaleDir(topicDir string, id model.Incarnation) string {
+	return topicDir + staleInfix + string(id)
+}
+
+// ParseStale splits the name of a directory set aside: <topic>.stale-<id>[.<ns>].
+func ParseStale(name string) (topic string, id model.Incarnation, ok bool) {
+	i := strings.LastIndex(name, staleInfix)
+	if i < 1 {
+		return "", "", false
+	}
+	rest, ns, hasNS := strings.Cut(name[i+len(staleInfix):], ".")
+	if hasNS && (ns == "" || strings.Trim(ns, "0123456789") != "") {
+		return "", "", false
+	}
+	id, err := model.ParseIncarnation(rest)
+	return name[:i], id, err == nil
+}
+
+// SetAside renames a topic directory to <topic>.stale-<old>, with the time in
+// nanoseconds appended when that name is taken, and makes the rename durable. It
+// removes nothing. Every log of the topic must be closed.
+func SetAside(fsys disk.FS, topicDir string, old model.Incarnation, now time.Time) (newPath string, err error) {
+	if _, err := model.ParseIncarnation(string(old)); err != nil {
+		return "", fmt.Errorf("set aside %s: %w", topicDir, err)
+	}
+	newPath = StaleDir(topicDir, old)
+	if _, err := fsys.Stat(newPath); err == nil {
+		newPath = fmt.Sprintf("%s.%d", newPath, now.UnixNano())
+		if _, err := fsys.Stat(newPath); !errors.Is(err, fs.ErrNotExist) {
+			return "", fmt.Errorf("set aside %s: %s: %w", topicDir, newPath, errors.Join(fs.ErrExist, err))
+		}
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return "", fmt.Errorf("set aside %s: %w", topicDir, err)
+	}
+	if err := fsys.Rename(topicDir, newPath); err != nil {
+		return "", fmt.Errorf("set aside: %w", err)
+	}
+	if err := disk.SyncDir(fsys, path.Dir(topicDir)); err != nil {
+		return newPath, fmt.Errorf("set aside %s: %w", topicDir, err)
+	}
+	return newPath, nil
+}

@@ -1,0 +1,38 @@
+package position
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/model"
+)
+
+// flushPoll is how often Flush looks whether the committer is done.
+const flushPoll = 5 * time.Millisecond
+
+// flushes counts the calls of Flush, and how many of them the file has caught up with.
+type flushes struct {
+	asked, synced atomic.Uint64
+	written       uint64      // guarded by Tracked.mu
+	forgotten     atomic.Bool // it will catch up with no more
+}
+
+func (f *flushes) waiting() bool { return f.synced.Load() < f.asked.Load() }
+
+// Flush has the position written and synced at the next tick, and waits for that.
+// model.ErrLogClosed when the partition was forgotten first.
+func (t *Tracked) Flush(ctx context.Context) error {
+	mine := t.flushes.asked.Add(1)
+	t.Dirty()
+	for t.flushes.synced.Load() < mine {
+		if t.flushes.forgotten.Load() {
+			return t.failure(model.ErrLogClosed)
+		}
+		if !clock.Sleep(ctx, t.c.opts.Clock, flushPoll) {
+			return t.failure(ctx.Err())
+		}
+	}
+	return nil
+}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/cluster/replicaset"
 	"github.com/narad-mq/narad/internal/queue/replica"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 	"github.com/narad-mq/narad/internal/storage/disk"
@@ -152,7 +153,7 @@ func TestRS3cCopyInDoubtAsksALeaderThatStartsLate(t *testing.T) {
 // takeOverBy is the controller's change for a leader that is silent.
 func (w *world) takeOverBy(n *node, minInSync int) {
 	v, _ := w.Topic("t")
-	set, ok := replica.TakeOver(*v.Sets[0], minInSync, func(v model.Volume) bool { return v == n.volume() })
+	set, ok := replicaset.TakeOver(*v.Sets[0], minInSync, func(v model.Volume) bool { return v == n.volume() })
 	if !ok {
 		w.t.Fatalf("no takeover: %+v", w.set())
 	}

@@ -15,7 +15,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/cluster/peer"
-	"github.com/narad-mq/narad/internal/queue/replica"
+	"github.com/narad-mq/narad/internal/cluster/replicaset"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
@@ -166,7 +166,7 @@ func (w *world) watch(ctx context.Context, silent func(*node) bool) {
 				if !gone && set.LedBy(leader.volume()) {
 					continue
 				}
-				next, ok := replica.TakeOver(*set, v.MinCopiesOf(set), func(vol model.Volume) bool {
+				next, ok := replicaset.TakeOver(*set, v.MinCopiesOf(set), func(vol model.Volume) bool {
 					n := w.node(vol.Node)
 					return since[n].IsZero() && n.volume() == vol
 				})

@@ -9,7 +9,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
-	"github.com/narad-mq/narad/internal/queue/replica"
+	"github.com/narad-mq/narad/internal/cluster/replicaset"
 )
 
 // present are the members that answer, by id, and the volume of each.
@@ -186,7 +186,7 @@ func (c *Controller) silentBefore(id string) time.Duration {
 	if id != former {
 		return 0
 	}
-	return min(unheard, unheardByAll+failoverAfter-replica.LeadMax)
+	return min(unheard, unheardByAll+failoverAfter-replicaset.LeadMax)
 }
 
 // findLost are the partitions whose leader has to be replaced and can be, up to takeoversMax;
@@ -218,7 +218,7 @@ func (c *Controller) findLost(mayLead func(model.Volume) bool) (found []takeover
 			if !silent {
 				c.noteSick(model.PartitionKey{Topic: v.Name, Partition: p}, lacked)
 			}
-			next, ok := replica.TakeOver(*s, v.MinCopiesOf(s), mayLead)
+			next, ok := replicaset.TakeOver(*s, v.MinCopiesOf(s), mayLead)
 			switch key := (model.PartitionKey{Topic: v.Name, Partition: p}); {
 			case !ok && silent && w.present.noneLeft(s) && mayLead(model.Volume{Node: s.Leader, Instance: w.present[s.Leader]}):
 				change := catalog.ReplicaChange{Topic: v.Name, ID: v.ID, Partition: p, Epoch: s.Epoch, Set: w.present.empty(*s)}

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/queue/replica"
+	"github.com/narad-mq/narad/internal/cluster/replicaset"
 )
 
 // world is members and topics whose partitions do what their leaders do by the rules of
@@ -72,7 +72,7 @@ func (w *world) step(v *model.TopicView, p int) bool {
 	s := w.set(v, p)
 	self, _ := model.VolumeOf(s.InSync, s.Leader)
 	if !w.answers(self) {
-		next, ok := replica.TakeOver(s, v.MinCopiesOf(&s), w.answers)
+		next, ok := replicaset.TakeOver(s, v.MinCopiesOf(&s), w.answers)
 		if ok {
 			w.put(v, p, next)
 		}
@@ -84,7 +84,7 @@ func (w *world) step(v *model.TopicView, p int) bool {
 			known = append(known, model.Volume{Node: h.id, Instance: h.volume})
 		}
 	}
-	l := replica.Lead{Set: &s, Self: self, MinInSync: v.MinCopiesOf(&s),
+	l := replicaset.Lead{Set: &s, Self: self, MinInSync: v.MinCopiesOf(&s),
 		Confirmed: func(model.Volume) int64 { return 0 }, Silent: func(v model.Volume) bool { return !w.answers(v) }}
 	next, ok := l.Next(known)
 	if ok {

@@ -13,6 +13,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/schema"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/cluster/replicaset"
 	"github.com/narad-mq/narad/internal/queue/broker"
 	"github.com/narad-mq/narad/internal/queue/fanout"
 	"github.com/narad-mq/narad/internal/queue/ingress"
@@ -30,9 +31,9 @@ import (
 // inTouch reports whether nobody else can lead this node's partitions by now. If that is not certain it
 // finds out in the background, and consumers look again.
 func (n *Node) inTouch() bool {
-	follows := n.store.Contact().Follows(replica.LeadMax) || n.store.IsLeader() && len(n.store.Servers()) == 1
+	follows := n.store.Contact().Follows(replicaset.LeadMax) || n.store.IsLeader() && len(n.store.Servers()) == 1
 	if !follows {
-		n.members.CatchUpSoon(replica.LeadMax, n.broker.WakeAll)
+		n.members.CatchUpSoon(replicaset.LeadMax, n.broker.WakeAll)
 	}
 	return follows
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/cluster/replicaset"
 )
 
 // A node whose disk fails still answers the Raft leader, so nobody takes its partitions over: it has to
@@ -137,7 +138,7 @@ func (l *Leader) yieldIfHung() {
 		return
 	}
 	able := func(v model.Volume) bool { return l.n.lives(v) && !l.lacks(v) }
-	if next, ok := TakeOver(*l.lead.Set, l.lead.MinInSync, able); ok {
+	if next, ok := replicaset.TakeOver(*l.lead.Set, l.lead.MinInSync, able); ok {
 		l.n.opts.Logger.Error("a disk does not answer; another copy takes the partition over", "topic", l.key.Topic, "partition", l.key.Partition, "to", next.Leader)
 		l.yield(next)
 	}
@@ -210,7 +211,7 @@ func (n *Node) giveUp(ctx context.Context, key model.PartitionKey, id model.Inca
 	if set == nil || !set.LedBy(n.opts.Self) {
 		return false
 	}
-	next, ok := TakeOver(*set, v.MinCopiesOf(set), n.lives)
+	next, ok := replicaset.TakeOver(*set, v.MinCopiesOf(set), n.lives)
 	if !ok {
 		return false
 	}

@@ -14,7 +14,7 @@ func (l *Leader) Short() error {
 }
 
 func (l *Leader) short() error {
-	if l.ended != nil || l.lead.enough() || l.lead.Undecided {
+	if l.ended != nil || l.lead.Enough() || l.lead.Undecided {
 		return nil
 	}
 	return fmt.Errorf("%w: %s has %d copies in sync, a commit needs %d", model.ErrNotEnoughReplicas, l.key, len(l.lead.Set.InSync), l.lead.MinInSync)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/cluster/replicaset"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 	"github.com/narad-mq/narad/internal/storage/disk"
 	"github.com/narad-mq/narad/internal/testing/disktest"
@@ -180,7 +181,7 @@ func TestRS7aCopyThatLostItsLogMayNotTakeOver(t *testing.T) {
 			b := p.join("b", disktest.NewSim(3), 0)
 			for range 3 {
 				pass(max(filesEvery, retryMax))
-				if _, ok := TakeOver(p.set(), 2, func(model.Volume) bool { return true }); ok {
+				if _, ok := replicaset.TakeOver(p.set(), 2, func(model.Volume) bool { return true }); ok {
 					t.Errorf("away for %v: may lead with %d of 3 committed records: %+v", away, b.log.End(), p.set())
 				}
 			}

@@ -155,7 +155,7 @@ func (l *Leader) giveWay(f *follower) bool {
 	set := l.lead.Set
 	for _, id := range set.Replicas[slices.Index(set.Replicas, set.Leader)+1:] {
 		if v, ok := model.VolumeOf(set.InSync, id); ok && v != f.volume && id != set.Leader && !l.lacks(v) {
-			if !l.lead.enough() && l.lead.Committed < l.log.End() {
+			if !l.lead.Enough() && l.lead.Committed < l.log.End() {
 				next := *set
 				next.Leader = id
 				l.yield(next) // a hand-over would wait for that commit, and the commit for f

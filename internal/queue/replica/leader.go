@@ -10,6 +10,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/replicaset"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
@@ -39,7 +40,7 @@ type Leader struct {
 
 	mu        sync.Mutex // guards what follows; never held while a disk or a node is waited for
 	moved     sync.Cond  // the high watermark, the record, or ended
-	lead      Lead
+	lead      replicaset.Lead
 	minInSync int       // of the topic; see needed
 	beganAt   time.Time // the stint
 	ending    ending
@@ -65,7 +66,7 @@ func (n *Node) Lead(key model.PartitionKey, id model.Incarnation, since *atomic.
 ) (*Leader, error) {
 	l := &Leader{n: n, key: key, id: id, since: since, dir: dir, log: log, older: older, handOver: handOver, locating: make(chan struct{}, 1)}
 	l.moved.L = &l.mu
-	l.lead = Lead{Self: n.opts.Self, Confirmed: l.confirmed, Silent: l.silent}
+	l.lead = replicaset.Lead{Self: n.opts.Self, Confirmed: l.confirmed, Silent: l.silent}
 	n.watch(l)
 	l.Update()
 	log.BorrowFrom(l.Borrow)

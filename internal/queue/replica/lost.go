@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/replicaset"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
@@ -86,7 +87,7 @@ func (l *Leader) withholds(f *follower, offset int64) bool {
 // stepDown proposes that a copy leads which has committed records that this log lacks, and that
 // this one leaves the set. Caller holds mu.
 func (l *Leader) stepDown(f *follower) {
-	next, ok := TakeOver(*l.lead.Set, l.lead.MinInSync, func(v model.Volume) bool { return v == f.volume })
+	next, ok := replicaset.TakeOver(*l.lead.Set, l.lead.MinInSync, func(v model.Volume) bool { return v == f.volume })
 	if !ok || f.gone || l.ended != nil {
 		return
 	}

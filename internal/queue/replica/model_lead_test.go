@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/replicaset"
 )
 
 // see has a node see the record of an epoch.
@@ -35,7 +36,7 @@ func (m *machine) endStint(n *member) {
 }
 
 // leadOf is what the leader n decides from.
-func (m *machine) leadOf(w *world, n *member, least int) *Lead {
+func (m *machine) leadOf(w *world, n *member, least int) *replicaset.Lead {
 	l := &m.lead
 	m.at = n
 	l.Set, l.Self, l.MinInSync = &m.sets[w.sets[n.epoch]].ReplicaSet, volumeOf(n.volume), least

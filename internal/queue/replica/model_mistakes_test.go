@@ -7,23 +7,24 @@ import (
 	"testing"
 
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/replicaset"
 )
 
 // decisions are those of rules.go, for a test to put wrong ones in their place.
 type decisions struct {
-	commitTo func(*Lead) int64
-	next     func(*Lead, []model.Volume) (model.ReplicaSet, bool)
+	commitTo func(*replicaset.Lead) int64
+	next     func(*replicaset.Lead, []model.Volume) (model.ReplicaSet, bool)
 	takeOver func(model.ReplicaSet, int, func(model.Volume) bool) (model.ReplicaSet, bool)
 	ledBy    func(*model.ReplicaSet, model.Volume) bool
 }
 
 func shipped() decisions {
-	return decisions{commitTo: (*Lead).CommitTo, next: (*Lead).Next, takeOver: TakeOver, ledBy: (*model.ReplicaSet).LedBy}
+	return decisions{commitTo: (*replicaset.Lead).CommitTo, next: (*replicaset.Lead).Next, takeOver: replicaset.TakeOver, ledBy: (*model.ReplicaSet).LedBy}
 }
 
 // commitWith makes a leader commit by what it takes for true.
-func (d *decisions) commitWith(change func(l *Lead, s *model.ReplicaSet)) {
-	d.commitTo = func(l *Lead) int64 {
+func (d *decisions) commitWith(change func(l *replicaset.Lead, s *model.ReplicaSet)) {
+	d.commitTo = func(l *replicaset.Lead) int64 {
 		other, set := *l, *l.Set
 		other.Set = &set
 		change(&other, &set)
@@ -49,8 +50,8 @@ type mistakes struct {
 }
 
 // nextWith makes a leader want changes by what it takes for true.
-func (d *decisions) nextWith(change func(l *Lead)) {
-	d.next = func(l *Lead, known []model.Volume) (model.ReplicaSet, bool) {
+func (d *decisions) nextWith(change func(l *replicaset.Lead)) {
+	d.next = func(l *replicaset.Lead, known []model.Volume) (model.ReplicaSet, bool) {
 		other := *l
 		change(&other)
 		return other.Next(known)
@@ -71,24 +72,26 @@ func TestRS1ToRS9AreEachNeeded(t *testing.T) {
 	}{
 		{"RS1 late proposals change the record", three, func(m *machine) { m.anyEpoch = true }},
 		{"RS2 enough copies commit, not all in sync", three, func(m *machine) {
-			m.commitWith(func(l *Lead, s *model.ReplicaSet) {
+			m.commitWith(func(l *replicaset.Lead, s *model.ReplicaSet) {
 				s.InSync = slices.DeleteFunc(slices.Clone(s.InSync), func(v model.Volume) bool { return v != l.Self && l.Confirmed(v) < l.End })
 			})
 		}},
 		{"RS2 confirmations outlive a stint", more, func(m *machine) { m.oldAnswers = true }},
 		{"RS2 a stint outlives another leader", two, func(m *machine) { m.jumps = true }},
 		{"RS2a who is taken in is not waited for", move, func(m *machine) {
-			m.commitWith(func(l *Lead, _ *model.ReplicaSet) { l.Pending = nil })
+			m.commitWith(func(l *replicaset.Lead, _ *model.ReplicaSet) { l.Pending = nil })
 		}},
-		{"RS2a taken in without what the leader began with", more, func(m *machine) { m.nextWith(func(l *Lead) { l.Began = 0 }) }},
-		{"RS2a taken in without what is committed", move, func(m *machine) { m.nextWith(func(l *Lead) { l.Committed = 0 }) }},
+		{"RS2a taken in without what the leader began with", more, func(m *machine) { m.nextWith(func(l *replicaset.Lead) { l.Began = 0 }) }},
+		{"RS2a taken in without what is committed", move, func(m *machine) { m.nextWith(func(l *replicaset.Lead) { l.Committed = 0 }) }},
 		{"RS2a who is proposed counts towards the minimum", two, func(m *machine) {
-			m.commitWith(func(l *Lead, s *model.ReplicaSet) { *s = s.WithInSync(slices.Concat(s.InSync, l.Pending), l.MinInSync) })
+			m.commitWith(func(l *replicaset.Lead, s *model.ReplicaSet) {
+				*s = s.WithInSync(slices.Concat(s.InSync, l.Pending), l.MinInSync)
+			})
 		}},
 		{"RS3 old leaders are heard", three, func(m *machine) { m.oldLeaders = true }},
 		{"RS3a metadata is old after a restart", crash, func(m *machine) { m.staleStart = true }},
 		{"RS3a proposals outlive a restart", move, func(m *machine) {
-			m.commitWith(func(l *Lead, _ *model.ReplicaSet) { l.Undecided = false })
+			m.commitWith(func(l *replicaset.Lead, _ *model.ReplicaSet) { l.Undecided = false })
 		}},
 		{"RS3b sets name hosts", wipe, func(m *machine) {
 			m.hosts = true
@@ -101,10 +104,10 @@ func TestRS1ToRS9AreEachNeeded(t *testing.T) {
 		{"RS4 high watermarks fit everywhere", late, func(m *machine) { m.marksAnyhow = true }},
 		{"RS4 a commit does not wait for the one before", crash, func(m *machine) { m.eager = true }},
 		{"RS5 the silent stay", three, func(m *machine) {
-			m.nextWith(func(l *Lead) { l.Silent = func(model.Volume) bool { return false } })
+			m.nextWith(func(l *replicaset.Lead) { l.Silent = func(model.Volume) bool { return false } })
 		}},
 		{"RS6 too few commit", three, func(m *machine) {
-			m.commitWith(func(l *Lead, s *model.ReplicaSet) { l.MinInSync, s.Eligible = 0, nil })
+			m.commitWith(func(l *replicaset.Lead, s *model.ReplicaSet) { l.MinInSync, s.Eligible = 0, nil })
 		}},
 		{"RS7 nobody takes over", three, func(m *machine) {
 			m.takeOver = func(s model.ReplicaSet, _ int, _ func(model.Volume) bool) (model.ReplicaSet, bool) { return s, false }
@@ -112,15 +115,15 @@ func TestRS1ToRS9AreEachNeeded(t *testing.T) {
 		{"RS7 any copy takes over", two, func(m *machine) {
 			m.takeOver = func(s model.ReplicaSet, least int, answers func(model.Volume) bool) (model.ReplicaSet, bool) {
 				s.Eligible = volumesOf(1<<nodes - 1)
-				return TakeOver(s, least, answers)
+				return replicaset.TakeOver(s, least, answers)
 			}
 		}},
 		{"RS7a a lowered minimum forgets who may lead", lowered, func(m *machine) {
-			m.commitWith(func(_ *Lead, s *model.ReplicaSet) { s.Eligible = nil })
+			m.commitWith(func(_ *replicaset.Lead, s *model.ReplicaSet) { s.Eligible = nil })
 		}},
 		{"RS7a only who is in sync takes over", three, func(m *machine) {
 			m.takeOver = func(s model.ReplicaSet, least int, answers func(model.Volume) bool) (model.ReplicaSet, bool) {
-				return TakeOver(s, least, func(v model.Volume) bool { return answers(v) && slices.Contains(s.InSync, v) })
+				return replicaset.TakeOver(s, least, func(v model.Volume) bool { return answers(v) && slices.Contains(s.InSync, v) })
 			}
 		}},
 		{"RS9 who handed over goes on by itself", three, func(m *machine) { m.resumes = true }},

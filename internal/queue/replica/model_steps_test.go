@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/replicaset"
 )
 
 // setup is where a search begins, and how much may happen in it.
@@ -27,7 +28,7 @@ type machine struct {
 	after   map[takeover]uint16 // the set that a takeover makes
 	steps   []step
 
-	lead   Lead // of the node at
+	lead   replicaset.Lead // of the node at
 	at     *member
 	silent uint8 // volumes, to it
 

@@ -20,10 +20,6 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// LeadMax is how long a node leads partitions with copies without word from the Raft leader, which may
-// have others take over a second later (RS-8).
-const LeadMax = 2 * time.Second
-
 // Times.
 const (
 	silentAfter = 2 * time.Second       // a copy that owes a confirmation for so long is taken out (RS-5)

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/replicaset"
 )
 
 func volume(node string, instance byte) model.Volume {
@@ -22,9 +23,9 @@ func on(nodes string) (vs []model.Volume) {
 }
 
 // leaderA leads as node a, and was told how far others are.
-func leaderA(s model.ReplicaSet, confirmed map[string]int64) *Lead {
+func leaderA(s model.ReplicaSet, confirmed map[string]int64) *replicaset.Lead {
 	s.Leader = "a"
-	return &Lead{
+	return &replicaset.Lead{
 		Set: &s, Self: volume("a", 1), MinInSync: 2, End: 9, Began: 4, Committed: 5,
 		Confirmed: func(v model.Volume) int64 {
 			if at, ok := confirmed[v.Node]; ok && v == volume(v.Node, 1) {
@@ -40,7 +41,7 @@ func TestRS2CommitsWhatAllHaveThatCount(t *testing.T) {
 	for _, c := range []struct {
 		name      string
 		inSync    string
-		change    func(*Lead)
+		change    func(*replicaset.Lead)
 		confirmed map[string]int64
 		want      int64
 	}{
@@ -48,11 +49,11 @@ func TestRS2CommitsWhatAllHaveThatCount(t *testing.T) {
 		{"no further than the leader", "a b", nil, map[string]int64{"b": 12}, 9},
 		{"never back", "a b", nil, map[string]int64{"b": 3}, 5},
 		{"one that told nothing", "a b c", nil, map[string]int64{"b": 8}, 5},
-		{"one that is being taken in", "a b", func(l *Lead) { l.Pending = on("c") }, map[string]int64{"b": 8, "c": 6}, 6},
+		{"one that is being taken in", "a b", func(l *replicaset.Lead) { l.Pending = on("c") }, map[string]int64{"b": 8, "c": 6}, 6},
 		{"RS-6 too few", "a", nil, nil, 5},
-		{"RS-6 too few with one that is being taken in", "a", func(l *Lead) { l.Pending = on("b") }, map[string]int64{"b": 9}, 5},
-		{"RS-7a another may lead", "a b", func(l *Lead) { l.Set.Eligible = on("c") }, map[string]int64{"b": 9}, 5},
-		{"RS-9 handed over", "a b", func(l *Lead) { l.Undecided = true }, map[string]int64{"b": 9}, 5},
+		{"RS-6 too few with one that is being taken in", "a", func(l *replicaset.Lead) { l.Pending = on("b") }, map[string]int64{"b": 9}, 5},
+		{"RS-7a another may lead", "a b", func(l *replicaset.Lead) { l.Set.Eligible = on("c") }, map[string]int64{"b": 9}, 5},
+		{"RS-9 handed over", "a b", func(l *replicaset.Lead) { l.Undecided = true }, map[string]int64{"b": 9}, 5},
 	} {
 		l := leaderA(model.ReplicaSet{Replicas: []string{"a", "b", "c"}, InSync: on(c.inSync)}, c.confirmed)
 		if c.change != nil {
@@ -70,26 +71,26 @@ func TestRS5ToRS9WhatTheLeaderWantsNext(t *testing.T) {
 	for _, c := range []struct {
 		name                       string
 		replicas, inSync, eligible string
-		change                     func(*Lead)
+		change                     func(*replicaset.Lead)
 		confirmed                  map[string]int64
 		want                       string // leader: in sync / eligible; none = nothing
 	}{
 		{"settled", "a b", "a b", "", nil, all, ""},
 		{"take in", "a b c", "a b", "", nil, all, "a: a b c /"},
-		{"take in, with what it began with and no less", "a b c", "a b", "", func(l *Lead) { l.Began = 8 }, map[string]int64{"c": 7}, ""},
+		{"take in, with what it began with and no less", "a b c", "a b", "", func(l *replicaset.Lead) { l.Began = 8 }, map[string]int64{"c": 7}, ""},
 		{"take in, with what is committed and no less", "a b c", "a b", "", nil, map[string]int64{"c": 4}, ""},
-		{"not the silent", "a b c", "a b", "", func(l *Lead) { l.Silent = func(v model.Volume) bool { return v.Node == "c" } }, all, ""},
+		{"not the silent", "a b c", "a b", "", func(l *replicaset.Lead) { l.Silent = func(v model.Volume) bool { return v.Node == "c" } }, all, ""},
 		{"hand over", "b c", "a b c", "", nil, all, "b: a b c /"},
 		{"hand over once all are there", "b c", "a b", "", nil, nil, ""},
 		{"take out who is not wished", "a b", "a b c", "", nil, all, "a: a b /"},
-		{"take out the silent, first of all", "b c", "a b c", "", func(l *Lead) {
+		{"take out the silent, first of all", "b c", "a b c", "", func(l *replicaset.Lead) {
 			l.Silent = func(v model.Volume) bool { return v.Node != "c" }
 		}, all, "a: a c /"},
-		{"take out the silent, who may lead still", "a b", "a b", "", func(l *Lead) {
+		{"take out the silent, who may lead still", "a b", "a b", "", func(l *replicaset.Lead) {
 			l.Silent = func(model.Volume) bool { return true }
 		}, all, "a: a / b"},
-		{"who lost records may not lead", "a b", "a b", "", func(l *Lead) { l.Lacking = on("b") }, nil, "a: a /"},
-		{"who left and lost records may not lead", "a b c", "a", "b c", func(l *Lead) { l.Lacking = on("b") }, nil, "a: a / c"},
+		{"who lost records may not lead", "a b", "a b", "", func(l *replicaset.Lead) { l.Lacking = on("b") }, nil, "a: a /"},
+		{"who left and lost records may not lead", "a b c", "a", "b c", func(l *replicaset.Lead) { l.Lacking = on("b") }, nil, "a: a / c"},
 		{"the set is back", "a b c", "a b", "c", nil, nil, "a: a b /"},
 		{"the set is not back", "a b c", "a", "c", nil, nil, ""},
 		{"RS-7a who is not wished and is needed", "a c", "a", "b", nil, map[string]int64{"b": 9}, "a: a b /"},
@@ -98,8 +99,8 @@ func TestRS5ToRS9WhatTheLeaderWantsNext(t *testing.T) {
 		{"RS-7a no more than are needed", "a d", "a", "b c", nil, all, "a: a b /"},
 		{"RS-7a it stays until the wished are there", "a c", "a b", "", nil, map[string]int64{"b": 9}, ""},
 		{"RS-7a not to be taken out again at once", "a", "a", "b", nil, all, ""},
-		{"decide what is under way", "a b c", "a b", "", func(l *Lead) { l.Pending = on("c") }, nil, "a: a b /"},
-		{"decide who leads, first of all", "b c", "a b", "", func(l *Lead) { l.Undecided = true }, all, "a: a b /"},
+		{"decide what is under way", "a b c", "a b", "", func(l *replicaset.Lead) { l.Pending = on("c") }, nil, "a: a b /"},
+		{"decide who leads, first of all", "b c", "a b", "", func(l *replicaset.Lead) { l.Undecided = true }, all, "a: a b /"},
 	} {
 		set := model.ReplicaSet{Replicas: strings.Fields(c.replicas), InSync: on(c.inSync), Eligible: on(c.eligible)}
 		l := leaderA(set, c.confirmed)
@@ -135,7 +136,7 @@ func TestRS7WhoTakesOver(t *testing.T) {
 	} {
 		set := model.ReplicaSet{Leader: "a", Replicas: strings.Fields(c.replicas), InSync: c.inSync, Eligible: c.eligible}
 		before := clone(&set)
-		got, ok := TakeOver(set, 2, func(v model.Volume) bool { return slices.Contains(c.answer, v) })
+		got, ok := replicaset.TakeOver(set, 2, func(v model.Volume) bool { return slices.Contains(c.answer, v) })
 		if text := told(got); ok != (c.want != "") || ok && text != c.want {
 			t.Errorf("%s: %q, %v; want %q", c.name, text, ok, c.want)
 		}

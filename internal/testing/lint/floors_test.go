@@ -48,16 +48,17 @@ var floors = map[string]floor{
 	"internal/cluster/metastore": {level: 3},
 	"internal/cluster/peer":      {level: 3},
 
-	"internal/storage/wal":       {level: 2},
-	"internal/storage/commitlog": {level: 2},
-	"internal/queue/lease":       {level: 2},
-	"internal/storage/position":  {level: 2},
-	"internal/base/schema":       {level: 2},
-	"internal/base/access":       {level: 2},
-	"internal/cluster/noderpc":   {level: 2},
-	"internal/cluster/raftnet":   {level: 2},
-	"internal/cluster/catalog":   {level: 2, also: []string{"internal/cluster/boltfile"}},
-	"internal/cluster/boltfile":  {level: 2},
+	"internal/cluster/replicaset": {level: 2},
+	"internal/storage/wal":        {level: 2},
+	"internal/storage/commitlog":  {level: 2},
+	"internal/queue/lease":        {level: 2},
+	"internal/storage/position":   {level: 2},
+	"internal/base/schema":        {level: 2},
+	"internal/base/access":        {level: 2},
+	"internal/cluster/noderpc":    {level: 2},
+	"internal/cluster/raftnet":    {level: 2},
+	"internal/cluster/catalog":    {level: 2, also: []string{"internal/cluster/boltfile"}},
+	"internal/cluster/boltfile":   {level: 2},
 
 	"internal/api/httpserver": {level: 2},
 
@@ -79,6 +80,18 @@ var floors = map[string]floor{
 // import anything, unless a rule below says otherwise; of the house, only tests may
 // import internal/testing/testutil and internal/testing/disktest, and nothing else of these.
 var beside = []string{"client", "bench", "tests", "internal/testing/testutil", "internal/testing/disktest", "internal/testing/lint", "internal/deps"}
+
+// groups are the folders of internal, lowest first. A package imports only from its own group and lower ones.
+var groups = []string{"base", "storage", "cluster", "remote", "queue", "service", "api", "node"}
+
+// groupOf returns the rank of a directory's group. The command ranks highest; other directories outside
+// the groups rank lowest, because other rules cover them.
+func groupOf(dir string) int {
+	if strings.HasPrefix(dir, "cmd/") {
+		return len(groups)
+	}
+	return slices.IndexFunc(groups, func(g string) bool { return strings.HasPrefix(dir, "internal/"+g+"/") })
+}
 
 func isBeside(dir string) bool {
 	for _, b := range beside {
@@ -126,6 +139,8 @@ func refuseImport(f *source, from floor, to string) string {
 		return "only tests import " + to + ": move what product code needs to the package that owns it"
 	case isBeside(f.dir()):
 		return ""
+	case groupOf(to) > groupOf(f.dir()):
+		return fmt.Sprintf("%s imports %s, which is in a higher group: see the layers in ARCHITECTURE.md", f.dir(), to)
 	case slices.Contains(from.also, to):
 		return ""
 	case isBeside(to):

@@ -56,9 +56,9 @@ const long = "package x\n\nfunc f() {\n"
 
 var examples = []example{
 	{"imports", "internal/storage/wal/a.go", `package wal; import _ "github.com/narad-mq/narad/internal/base/model"`, nil},
-	{"imports", "internal/storage/wal/a.go", `package wal; import _ "github.com/narad-mq/narad/internal/queue/broker"`, []string{"internal/storage/wal (floor 2) imports internal/queue/broker (floor 4)"}},
-	{"imports", "internal/storage/wal/a.go", `package wal; import _ "github.com/narad-mq/narad/internal/queue/lease"`, []string{"internal/storage/wal (floor 2) imports internal/queue/lease (floor 2)"}},
-	{"imports", "internal/storage/wal/a_test.go", `package wal; import _ "github.com/narad-mq/narad/internal/queue/broker"`, []string{"internal/storage/wal (floor 2)"}},
+	{"imports", "internal/storage/wal/a.go", `package wal; import _ "github.com/narad-mq/narad/internal/queue/broker"`, []string{"internal/storage/wal imports internal/queue/broker, which is in a higher group"}},
+	{"imports", "internal/storage/wal/a.go", `package wal; import _ "github.com/narad-mq/narad/internal/storage/position"`, []string{"internal/storage/wal (floor 2) imports internal/storage/position (floor 2)"}},
+	{"imports", "internal/storage/wal/a_test.go", `package wal; import _ "github.com/narad-mq/narad/internal/queue/broker"`, []string{"internal/storage/wal imports internal/queue/broker"}},
 	{"imports", "internal/storage/wal/a_test.go", `package wal_test; import _ "github.com/narad-mq/narad/internal/storage/wal"`, nil},
 	{"imports", "internal/storage/wal/a_test.go", `package wal; import _ "github.com/narad-mq/narad/internal/testing/testutil"`, nil},
 	{"imports", "internal/storage/wal/a.go", `package wal; import _ "github.com/narad-mq/narad/internal/testing/testutil"`, []string{"only tests import internal/testing/testutil"}},

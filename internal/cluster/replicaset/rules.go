@@ -1,13 +1,21 @@
-package replica
+// Package replicaset holds the rules by which a partition's replica set changes: how far its leader
+// may commit, which change the leader proposes next, and who takes over when the leader fails.
+// They are pure functions. Package replica applies them on a partition's leader, package controller
+// on the Raft leader, and the protocol model in package replica's tests searches them for faults.
+package replicaset
 
 import (
 	"slices"
+	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Lead is what the leader of a partition decides from. All that is decided about copies is
-// decided here, and searched by the model beside it.
+// LeadMax is how long a node keeps leading replicated partitions without hearing from the Raft leader,
+// which may start a failover one second later (RS-8).
+const LeadMax = 2 * time.Second
+
+// Lead is the state from which the leader of a partition decides.
 type Lead struct {
 	Set       *model.ReplicaSet
 	Self      model.Volume
@@ -33,10 +41,11 @@ type Lead struct {
 // sync (RS-6), nor while one that is not may lead next (RS-7a; a lowered MinInSync does not change
 // the record), nor while another may lead by a change under way (RS-3a, RS-9).
 func (l *Lead) Commits() bool {
-	return !l.Undecided && l.enough() && len(l.Set.Eligible) == 0
+	return !l.Undecided && l.Enough() && len(l.Set.Eligible) == 0
 }
 
-func (l *Lead) enough() bool { return len(l.Set.InSync) >= l.MinInSync }
+// Enough reports whether at least MinInSync replicas are in sync.
+func (l *Lead) Enough() bool { return len(l.Set.InSync) >= l.MinInSync }
 
 // CommitTo is how far the high watermark may be: where every copy that counts has come (RS-2).
 func (l *Lead) CommitTo() int64 {
@@ -94,7 +103,7 @@ func (l *Lead) Next(known []model.Volume) (set model.ReplicaSet, ok bool) {
 		}
 	}
 	switch {
-	case len(inSync) > len(s.InSync), len(s.Eligible) > 0 && l.enough():
+	case len(inSync) > len(s.InSync), len(s.Eligible) > 0 && l.Enough():
 		return s.WithInSync(inSync, l.MinInSync), true
 	case missing || s.Settled() || len(s.Eligible) > 0:
 		return s, len(l.Pending) > 0

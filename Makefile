@@ -1,0 +1,28 @@
+# Everyday tasks. The gate is .ci/run; CONTRIBUTING.md describes it.
+
+# How many times the usual number of rounds the long tests run in a soak.
+ROUNDS ?= 5
+# Which Go benchmarks to run, as a regular expression, and in which packages.
+BENCH ?= .
+PACKAGES ?= ./...
+
+.PHONY: build test lint bench soak
+
+build:
+	CGO_ENABLED=0 go build -buildvcs=true -o narad ./cmd/narad
+
+test:
+	go test $(PACKAGES)
+
+lint:
+	@unformatted=$$(gofmt -l .); test -z "$$unformatted" || { echo "not gofmt-clean:"; echo "$$unformatted"; exit 1; }
+	go vet ./...
+	.ci/staticcheck
+	go test ./internal/testing/lint
+
+bench:
+	go test -p 1 -timeout 0 -run '^$$' -bench '$(BENCH)' $(PACKAGES)
+
+soak:
+	NARAD_LONG_TESTS=$(ROUNDS) go test -count 1 -p 1 -timeout 0 -skip 'FitTheBudget$$' $(PACKAGES)
+	.ci/fuzz

@@ -17,7 +17,7 @@ type floor struct {
 	also  []string
 }
 
-// floors is the table of ARCHITECTURE.md, by directory.
+// floors orders the packages, by directory. It refines the groups of ARCHITECTURE.md.
 var floors = map[string]floor{
 	"cmd/narad": {level: 8, also: []string{"client"}},
 

@@ -20,13 +20,12 @@ type Message struct {
 	Key, Payload []byte
 	Partition    int // AnyPartition, or the partition that wins over the key
 
-	// IdempotencyKey names the message for those who produce it: one that comes again is not stored
-	// again. "" = it has none.
+	// IdempotencyKey is the producer's id for the message. A duplicate with the same key is not stored
+	// again. Empty means no key.
 	IdempotencyKey string
 }
 
-// MessageError says which message of a batch was refused. It matches what the
-// message was refused for.
+// MessageError says which message of a batch was rejected. It wraps the reason.
 type MessageError struct {
 	Index int // from 0
 	Err   error
@@ -37,16 +36,16 @@ func (e *MessageError) Error() string { return fmt.Sprintf("message %d: %v", e.I
 // Unwrap returns the reason.
 func (e *MessageError) Unwrap() error { return e.Err }
 
-// Accept makes one message durable in this node's WAL and returns. After a nil
-// return the message is committed to its partition at least once, whatever
-// happens to this process. If the topic's partitions have copies that is done before
-// it returns, whatever happens to this node's disk; errors are those of Commit then.
+// Accept makes one message durable in this node's WAL and returns. After a nil return the message will be
+// committed to its partition at least once, even if this process crashes. If the topic is replicated or
+// the message has an idempotency key, Accept behaves like Commit: the commit happens before it returns and
+// does not depend on this node's WAL surviving.
 //
-// Refusals, nothing stored: model.ErrTopicNotFound, ErrDelayedChild, ErrInvalid
-// (`partition out of range`, a payload the topic's schema refuses), ErrTooLarge,
-// ErrSchemaBusy, ErrDiskReserve, ErrOverloaded, ErrNodeDraining, ErrUnavailable, and the context's
-// error while the message was not staged. model.ErrWALFailed leaves the outcome
-// open: the record may be delivered after a restart.
+// These errors mean that nothing was stored: model.ErrTopicNotFound, ErrDelayedChild, ErrInvalid
+// (`partition out of range`, or a payload that violates the topic's schema), ErrTooLarge, ErrSchemaBusy,
+// ErrDiskReserve, ErrOverloaded, ErrNodeDraining, ErrUnavailable, and the context's error before the
+// message was staged. After model.ErrWALFailed the outcome is unknown: the record may be delivered after a
+// restart.
 func (in *Ingress) Accept(ctx context.Context, topic string, m Message) error {
 	in.accepting.Add(1)
 	defer in.accepting.Add(-1)
@@ -75,9 +74,10 @@ func (in *Ingress) Accept(ctx context.Context, topic string, m Message) error {
 	return in.log.Append(ctx, r)
 }
 
-// AcceptMany makes a batch durable: all of it or nothing, with one accept time,
-// one topic id and consecutive places in the WAL. A message that is refused is named by a *MessageError; the
-// errors of the topic and of the WAL are as for Accept.
+// AcceptMany makes a batch durable, with one accept time and one topic id. A plain batch is stored all or
+// nothing, under consecutive WAL seqs. If the topic is replicated or a message has an idempotency key,
+// AcceptMany behaves like CommitMany, and part of the batch may be stored after an error. A *MessageError
+// identifies a rejected message. Topic and WAL errors are as for Accept.
 func (in *Ingress) AcceptMany(ctx context.Context, topic string, ms []Message) error {
 	in.accepting.Add(1)
 	defer in.accepting.Add(-1)
@@ -128,7 +128,7 @@ func amountOf(records []record) (n amount) {
 	return n
 }
 
-// admit waits for the topic's turn to store n more, and reports a produce that is rejected.
+// admit waits until back-pressure lets the topic store n more, and counts a rejection in the metrics.
 func (in *Ingress) admit(ctx context.Context, view *model.TopicView, n amount, commits bool) (*ticket, error) {
 	t, err := in.admission.admit(ctx, identity{view.Name, view.ID}, n, commits)
 	if errors.Is(err, model.ErrOverloaded) {
@@ -137,7 +137,7 @@ func (in *Ingress) admit(ctx context.Context, view *model.TopicView, n amount, c
 	return t, err
 }
 
-// records makes the records of a batch, if none of its messages is refused.
+// records builds the records of a batch. It fails if any message is rejected.
 func (in *Ingress) records(ctx context.Context, view *model.TopicView, ms []Message) ([]record, error) {
 	now := in.clock.Now().UnixMilli()
 	records := make([]record, len(ms))
@@ -154,9 +154,9 @@ func (in *Ingress) records(ctx context.Context, view *model.TopicView, ms []Mess
 	return records, nil
 }
 
-// open returns the topic a produce names if it takes produces.
+// open looks up the topic of a produce, and checks that this node and the topic accept produces.
 func (in *Ingress) open(topic string) (*model.TopicView, error) {
-	if in.leaves != nil && in.leaves() {
+	if in.draining != nil && in.draining() {
 		return nil, model.ErrNodeDraining
 	}
 	view, ok := in.dir.Topic(topic)
@@ -183,8 +183,8 @@ func (in *Ingress) open(topic string) (*model.TopicView, error) {
 	return view, nil
 }
 
-// check holds a payload against the topic's schema. Every refusal counts, also for
-// want of capacity.
+// check validates a payload against the topic's schema. Every failure counts as a rejection, including one
+// for lack of capacity.
 func (in *Ingress) check(ctx context.Context, view *model.TopicView, payload []byte) error {
 	err := in.schemas.Check(ctx, view, payload)
 	if err != nil {
@@ -193,14 +193,14 @@ func (in *Ingress) check(ctx context.Context, view *model.TopicView, payload []b
 	return err
 }
 
-// fill completes a record.
+// fill sets a record's partition, content and dedup id from m, and checks its size.
 func (in *Ingress) fill(r *record, view *model.TopicView, m Message, now int64) error {
 	p, err := in.choosePartition(view, m)
 	if err != nil {
 		return err
 	}
 	r.partition = int32(p)
-	r.Key, r.Payload, r.AcceptedAt, r.Incarnation, r.Source = m.Key, m.Payload, now, view.ID, in.numbers.next()
+	r.Key, r.Payload, r.AcceptedAt, r.Incarnation, r.Source = m.Key, m.Payload, now, view.ID, in.dedupIDs.next()
 	if m.IdempotencyKey != "" {
 		r.Source = model.KeySource(m.IdempotencyKey, m.Key, m.Payload)
 	}

@@ -243,7 +243,7 @@ func TestP25DrainingNodeTakesNoMessages(t *testing.T) {
 	w.create("t", idA, 3)
 	run(t, w, func(t *testing.T, in *Ingress) {
 		draining := true
-		in.leaves = func() bool { return draining }
+		in.draining = func() bool { return draining }
 		m := Message{Payload: []byte("m"), Partition: AnyPartition}
 		if err := in.Accept(bg, "t", m); !errors.Is(err, model.ErrNodeDraining) {
 			t.Errorf("a message: %v", err)

@@ -29,7 +29,7 @@ type admission struct {
 
 	mu         sync.Mutex // guards the fields below, every account and every ticket
 	accounts   map[identity]*account
-	spare      *account  // the last one that emptied, to be used again
+	spare      *account  // the last account that emptied, kept for reuse
 	total      int64     // sum of the accounts' loads
 	active     int64     // accounts with a load
 	waiting    list.List // of *ticket, oldest first
@@ -122,7 +122,7 @@ func (a *admission) await(ctx context.Context, t *ticket) error {
 	}
 }
 
-// giveUp takes a ticket out of the queue and returns why, or nil if it was admitted meanwhile.
+// giveUp removes a ticket from the queue and returns why, or nil if the ticket was admitted meanwhile.
 func (a *admission) giveUp(t *ticket, why error) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -224,7 +224,7 @@ func (a *admission) account(topic identity) *account {
 	return c
 }
 
-// update changes an account, and keeps the sums right.
+// update applies change to an account and keeps the totals consistent.
 func (a *admission) update(c *account, change func(*account)) {
 	before := c.load()
 	change(c)

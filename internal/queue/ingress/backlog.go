@@ -14,13 +14,13 @@ import (
 // backlogRecordsMax bounds the records of one page of ReadBacklog.
 const backlogRecordsMax = 4096
 
-// ReadBacklog reads a page of the records that may not be in their partitions yet; see
-// peer.BackupSource. It holds up neither the dispatcher nor compaction.
+// ReadBacklog reads a page of the records that may not be in their partitions yet; see peer.BackupSource.
+// It blocks neither the dispatcher nor compaction.
 func (in *Ingress) ReadBacklog(from uint64) (page peer.Backlog, err error) {
 	if page.Anew = from == 0; page.Anew {
 		from = in.log.Checkpoint()
 	}
-	page.End = in.log.Next() // after the checkpoint, which passes a record that waits only once its copy is there
+	page.End = in.log.Next() // read after the checkpoint, which passes a waiting record only once its copy is in the WAL
 	r := in.log.NewReader(from)
 	defer func() { err = errors.Join(err, r.Close()) }()
 	for size := 0; r.Seq() < page.End && size < peer.BackupBytesMax && len(page.Records) < backlogRecordsMax; {
@@ -39,8 +39,8 @@ func (in *Ingress) ReadBacklog(from uint64) (page peer.Backlog, err error) {
 	return page, nil
 }
 
-// BacklogOf is Backlog for one topic: at 0, all that this node had accepted for it is in its partitions.
-// It reads for as long as ctx allows.
+// BacklogOf is Backlog for one topic. Zero means that everything this node accepted for the topic is in
+// its partitions. It reads the WAL for as long as ctx allows.
 func (in *Ingress) BacklogOf(ctx context.Context, topic string) (n int64, err error) {
 	for next, end := uint64(0), uint64(1); next < end && ctx.Err() == nil; {
 		page, err := in.ReadBacklog(next)
@@ -51,7 +51,7 @@ func (in *Ingress) BacklogOf(ctx context.Context, topic string) (n int64, err er
 			end = page.End
 		}
 		for _, body := range page.Records {
-			if f, err := decodeFields(body); err != nil || string(f.topic) == topic { // what does not decode may be of it
+			if f, err := decodeFields(body); err != nil || string(f.topic) == topic { // an undecodable record may belong to the topic
 				n++
 			}
 		}
@@ -59,7 +59,8 @@ func (in *Ingress) BacklogOf(ctx context.Context, topic string) (n int64, err er
 	return n, ctx.Err()
 }
 
-// ParseRecord makes a record of another node's WAL an entry for this one's. It keeps nothing of body.
+// ParseRecord turns a record body from another node's WAL into an entry for this node's WAL. It does not
+// retain body.
 func ParseRecord(body []byte) (wal.Entry, error) {
 	if len(body) > wal.BodyMax {
 		return nil, fmt.Errorf("ingress record of %d bytes, at most %d", len(body), wal.BodyMax)

@@ -155,7 +155,7 @@ func BenchmarkDecode(b *testing.B) {
 func BenchmarkSchedule(b *testing.B) {
 	w := newWorld()
 	view := w.create("t", idA, 3)
-	s := newScheduler(fixed{view}, placed{owner: w.node(self)}, self, 1, newReporter(newMetrics(), slog.New(slog.DiscardHandler), clock.Real()), newWaits())
+	s := newScheduler(fixed{view}, placed{owner: w.node(self)}, self, 1, newReporter(newMetrics(), slog.New(slog.DiscardHandler), clock.Real()), newCommitWaiters())
 	records := make([]record, 256)
 	now := epoch
 	b.ReportAllocs()
@@ -167,7 +167,7 @@ func BenchmarkSchedule(b *testing.B) {
 		now = now.Add(time.Second)
 		for s.track.open > 0 {
 			for f := s.launch(now); f != nil; f = s.launch(now) {
-				s.landed(&result{flight: f, ended: now}, now)
+				s.finishTask(&result{task: f, ended: now}, now)
 			}
 			now = now.Add(time.Second)
 		}

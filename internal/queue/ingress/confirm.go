@@ -6,21 +6,21 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// identity is one life of a topic name.
+// identity is one incarnation of a topic.
 type identity struct {
 	topic string
 	id    model.Incarnation
 }
 
-// confirmations remembers what the leader said about identities the local
-// replica does not have, and which are still to be asked. Pure: the caller asks.
+// confirmations caches the Raft leader's responses about incarnations that the local metadata lacks, and
+// queues those still to be checked. It does no I/O: the caller sends the requests.
 type confirmations struct {
-	dead    map[identity]bool      // confirmed; they never come back
-	pending map[identity]time.Time // being asked (zero), or unconfirmed until then
-	queue   []identity             // to be asked
-	asking  int                    // asked and not answered
+	dead    map[identity]bool      // confirmed deleted, which is permanent
+	pending map[identity]time.Time // zero = being checked; else unconfirmed, and not checked again before then
+	queue   []identity             // waiting to be checked
+	asking  int                    // requests in flight
 
-	forgetAt time.Time // when expired answers are looked for again
+	forgetAt time.Time // when pending is next scanned for expired entries
 }
 
 func newConfirmations() *confirmations {
@@ -30,8 +30,8 @@ func newConfirmations() *confirmations {
 	}
 }
 
-// gone reports whether the leader said that k is gone, and queues the question if it did
-// not.
+// gone reports whether the Raft leader confirmed that k is deleted. If not, it queues a check when one is
+// due.
 func (c *confirmations) gone(k identity, now time.Time) bool {
 	if c.dead[k] {
 		return true
@@ -49,7 +49,7 @@ func (c *confirmations) gone(k identity, now time.Time) bool {
 	return false
 }
 
-// next returns a question to ask now, if one is queued and few are open.
+// next returns the next incarnation to check, unless none is queued or too many checks are in flight.
 func (c *confirmations) next() (identity, bool) {
 	if len(c.queue) == 0 || c.asking >= confirmsMax {
 		return identity{}, false
@@ -60,7 +60,7 @@ func (c *confirmations) next() (identity, bool) {
 	return k, true
 }
 
-// answered notes the answer to a question next returned.
+// answered records the response for an incarnation that next returned.
 func (c *confirmations) answered(k identity, isGone bool, now time.Time) {
 	c.asking--
 	if !isGone {
@@ -69,12 +69,12 @@ func (c *confirmations) answered(k identity, isGone bool, now time.Time) {
 	}
 	delete(c.pending, k)
 	if len(c.dead) >= confirmedIDsMax {
-		clear(c.dead) // what is asked about again is confirmed again
+		clear(c.dead) // forgotten entries are simply confirmed again
 	}
 	c.dead[k] = true
 }
 
-// forget drops the answers whose time is over, once a second at most.
+// forget drops expired entries, at most once a second.
 func (c *confirmations) forget(now time.Time) {
 	if now.Before(c.forgetAt) {
 		return
@@ -87,8 +87,8 @@ func (c *confirmations) forget(now time.Time) {
 	}
 }
 
-// discard ends a record of another life of its topic, if the leader has said that that life
-// is gone; until then the record waits.
+// discard drops a record whose topic incarnation is not the current one, if the Raft leader has confirmed
+// that the incarnation is deleted. Otherwise it returns false and the record waits.
 func (s *scheduler) discard(it item, d *destination, now time.Time) bool {
 	if !s.confirm.gone(identity{d.topic.name, it.rec.Incarnation}, now) {
 		return false

@@ -93,8 +93,8 @@ func TestLinger(t *testing.T) {
 func TestOwnerLatencyAndRest(t *testing.T) {
 	o := owner{local: true}
 	o.measured(8*time.Millisecond, false, epoch)
-	if o.latency != 8*time.Millisecond || o.restUntil != epoch.Add(restMax) {
-		t.Fatalf("after the first: latency %v, rest %v", o.latency, o.restUntil.Sub(epoch))
+	if o.latency != 8*time.Millisecond || o.cooldownUntil != epoch.Add(cooldownMax) {
+		t.Fatalf("after the first: latency %v, rest %v", o.latency, o.cooldownUntil.Sub(epoch))
 	}
 	o.measured(0, false, epoch)
 	if want := 7 * time.Millisecond; (o.latency - want).Abs() > time.Microsecond {
@@ -102,7 +102,7 @@ func TestOwnerLatencyAndRest(t *testing.T) {
 	}
 	r := owner{}
 	r.measured(time.Millisecond, false, epoch)
-	if !r.restUntil.IsZero() {
+	if !r.cooldownUntil.IsZero() {
 		t.Fatal("a remote owner is left alone")
 	}
 }
@@ -162,7 +162,7 @@ func TestConfirmationsAreBounded(t *testing.T) {
 // sees every seq exactly once and is told what to read from the file.
 func TestHandoverAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		h := newHandover(handoverBytesMax)
+		h := newFreshQueue(freshQueueBytesMax)
 		h.start(1)
 		end, frontier, fromFile := uint64(1), uint64(1), uint64(0)
 		consume := func(limit int) {
@@ -194,7 +194,7 @@ func TestHandoverAgainstModel(t *testing.T) {
 			} else {
 				consume(rapid.IntRange(1, 5).Draw(t, "limit"))
 			}
-			if h.records > handoverRecordsMax || h.records < 0 {
+			if h.records > freshQueueRecordsMax || h.records < 0 {
 				t.Fatalf("%d records held", h.records)
 			}
 		}
@@ -220,14 +220,14 @@ var someEntries = func() []wal.Entry {
 }()
 
 func TestHandoverBytesBound(t *testing.T) {
-	h := newHandover(handoverBytesMax)
+	h := newFreshQueue(freshQueueBytesMax)
 	h.start(1)
 	big := &record{topic: "t"}
 	big.Payload = make([]byte, 1<<20)
 	for seq := uint64(1); seq <= 100; seq++ {
 		h.push(seq, []wal.Entry{big})
 	}
-	if h.bytes > handoverBytesMax || h.records == 0 || h.records >= 100 {
+	if h.bytes > freshQueueBytesMax || h.records == 0 || h.records >= 100 {
 		t.Fatalf("%d records, %d bytes held", h.records, h.bytes)
 	}
 	h.close()

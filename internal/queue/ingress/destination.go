@@ -11,15 +11,14 @@ import (
 type topicState struct {
 	name         string
 	version      uint64           // Directory version view was read at
-	view         *model.TopicView // nil = absent from the local replica
+	view         *model.TopicView // nil = absent from the local metadata
 	destinations map[int32]*destination
 	stuck        int // destinations that are stuck
 }
 
-// destination is one partition of a topic: the records accepted for it that are not done,
-// and how it has been doing as a place to commit to. At most one commit of its records
-// goes to the partition itself, and one more to another while this one's owner is dead or
-// fails; one to another that hangs does not count.
+// destination is one partition of a topic: its unfinished records and its health. At most one commit of
+// its records is in flight to the partition itself. While its leader is dead or failing, one more may be
+// in flight to another partition; a rerouted commit that hangs does not count.
 type destination struct {
 	health
 	heapPlace
@@ -27,18 +26,18 @@ type destination struct {
 	partition int32
 	owner     *owner // last known; nil = never looked up
 
-	queue    queue
-	queuedAt time.Time // when the oldest queued record was queued
-	urgent   bool      // a producer waits for one that is queued
-	home     *flight   // commit of its records to the partition itself
-	away     *flight   // commit of its records to another
-	reading  bool      // records of it are on their way from the WAL, or there again
+	queue          queue
+	queuedAt       time.Time // when the oldest queued record was queued
+	urgent         bool      // a producer waits for a queued record
+	ownCommit      *task     // commit of its records to the partition itself
+	reroutedCommit *task     // commit of its records, rerouted to another partition
+	reading        bool      // a WAL task holds some of its records
 
-	stuck bool          // nothing can leave now; the WAL alone has its records
+	stuck bool          // nothing can be sent now, so its records are kept only in the WAL
 	again time.Time     // nothing is tried before
-	pause time.Duration // between two looks for an owner while there is none
+	pause time.Duration // backoff between leader lookups while there is no leader
 
-	unconfirmed model.Incarnation // of the first record, while the topic is unknown here and the leader was asked
+	unconfirmed model.Incarnation // the first record's, while the topic is unknown here and the Raft leader was asked
 }
 
 // setStuck changes stuck, and keeps the topic's count right.
@@ -52,7 +51,7 @@ func (d *destination) setStuck(stuck bool) {
 	d.stuck = stuck
 }
 
-// heapPlace is a destination's place in a dueHeap.
+// heapPlace is a destination's position in a dueHeap.
 type heapPlace struct {
 	heap    *dueHeap // the heap it is in; nil = none
 	heapPos int
@@ -114,25 +113,25 @@ func (h *dueHeap) Pop() any {
 	return d
 }
 
-// buffers are a flight's records, as the scheduler and as the owner knows them.
+// buffers hold a task's records in two forms: items for the scheduler, recs for the Owner.
 type buffers struct {
 	items []item
 	recs  []model.Record
 }
 
-// flight is one commit, or one turn at the WAL's own files. Between launch and landing
-// recs, and all of the latter, belong to its goroutine; the rest to the dispatcher.
-type flight struct {
+// task is one commit or one WAL operation (a read, a re-append or a forward). While a commit runs, recs
+// belongs to its goroutine and the rest to the dispatcher. A WAL task belongs entirely to its goroutine.
+type task struct {
 	from  *destination // whose records these are; nil = not known yet
-	at    *destination // the partition they go to; nil = a turn at the WAL
+	at    *destination // the partition they go to; nil = a WAL task
 	to    Owner
 	owner *owner
 	buffers
 	urgent   bool // a producer waits for one of them
-	move     bool // append them to the WAL again
-	handOn   bool // to another node's, that is
+	reappend bool // re-append them to the WAL
+	forward  bool // with reappend: forward them to another node's WAL instead
 	ahead    bool // read those at the frontier
-	again    bool // they could not be read before
+	again    bool // a retry of records that were unreadable
 	launched time.Time
 	oldest   int64 // accept time of the first record, Unix ms
 	since    int64 // accept time of the first that may be stored already, Unix ms; 0 = none may
@@ -140,8 +139,8 @@ type flight struct {
 	hung     bool
 }
 
-// fresh returns how many records of a commit count in load.records.
-func (f *flight) fresh() (n int) {
+// fresh returns how many records of a commit count in load.records: those not read back from the WAL.
+func (f *task) fresh() (n int) {
 	for i := range f.items {
 		if !f.items[i].rec.reread {
 			n++

@@ -11,19 +11,20 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
 
-// A topic with copies promises nothing before the commit, so its messages need no WAL while all is
-// well: they go to the partition at once, together with those of other producers that wait. What
-// that does not settle within directMax takes the way of all others, and is asked for first.
+// A produce to a replicated topic is acknowledged only after the commit, so it normally needs no WAL. Its
+// records go straight to the partition, batched with those of other waiting producers. Records not
+// committed within directMax fall back to the WAL, and the dispatcher checks for duplicates before it
+// retries them.
 
-// Bounds of the direct way.
+// Limits of the direct path.
 const (
-	directMax       = time.Second     // for a commit
-	directRest      = 3 * time.Second // of a partition where one failed
+	directMax       = time.Second     // timeout of a commit
+	directBackoff   = 3 * time.Second // how long a partition is avoided after a failed commit
 	directLanesMax  = 4096            // partitions remembered
-	directRecordMax = 65_536          // of one commit
+	directRecordMax = 65_536          // records in one commit
 )
 
-// direct commits records past the WAL.
+// direct commits records without writing them to the WAL.
 type direct struct {
 	in *Ingress
 
@@ -34,17 +35,18 @@ type direct struct {
 	workers sync.WaitGroup
 }
 
-// lane is one partition: a commit under way, and who waits for the next.
+// lane is the state of one partition: whether a commit is in flight, and the batches that wait for the
+// next.
 type lane struct {
-	waiting []*parcel
-	busy    bool
-	rest    time.Time // nothing goes this way before
+	waiting      []*directBatch
+	busy         bool
+	backoffUntil time.Time // the direct path is not used before this time
 }
 
-// parcel is what one producer has for a partition.
-type parcel struct {
+// directBatch is one producer's records for one partition.
+type directBatch struct {
 	recs  []model.Record
-	until time.Time // its producer goes the other way then, and no commit of it is to begin later
+	until time.Time // when the producer falls back to the WAL; no commit of the batch may begin later
 	first int64
 	err   error
 	done  chan struct{} // closed once first and err are set
@@ -54,15 +56,16 @@ func newDirect(in *Ingress) *direct {
 	return &direct{in: in, lanes: map[model.PartitionKey]*lane{}}
 }
 
-// takes reports whether records may go to a partition directly.
+// takes reports whether partition p can use the direct path.
 func (d *direct) takes(view *model.TopicView, p int) bool {
 	set := view.SetOf(p)
 	return view.Copies() > 1 && set != nil && inSync(view, set) && len(set.InSync) > 1
 }
 
-// commit tries to commit those of some records that may go directly, and answers which are left.
+// commit tries the direct path for the records whose indexes are in which. It returns the indexes of those
+// that it did not commit.
 func (d *direct) commit(ctx context.Context, view *model.TopicView, records []record, which []int, places []Place) (left []int) {
-	byPartition := map[int32]*parcel{}
+	byPartition := map[int32]*directBatch{}
 	sent := map[int32][]int{}
 	for _, i := range which {
 		r := &records[i]
@@ -72,11 +75,11 @@ func (d *direct) commit(ctx context.Context, view *model.TopicView, records []re
 		}
 		c := byPartition[r.partition]
 		if c == nil {
-			c = &parcel{done: make(chan struct{}), until: d.in.clock.Now().Add(directMax)}
+			c = &directBatch{done: make(chan struct{}), until: d.in.clock.Now().Add(directMax)}
 			byPartition[r.partition] = c
 		}
 		rec := r.Record
-		rec.AcceptedAt = 0 // nobody was promised anything: an owner may refuse it for want of room
+		rec.AcceptedAt = 0 // not acknowledged yet, so the leader may reject it for lack of disk space
 		c.recs = append(c.recs, rec)
 		sent[r.partition] = append(sent[r.partition], i)
 	}
@@ -88,8 +91,8 @@ func (d *direct) commit(ctx context.Context, view *model.TopicView, records []re
 	for p, c := range byPartition {
 		select {
 		case <-c.done:
-		case <-timer.C(): // a disk that hangs has no time limit
-			timer.Reset(0) // nor do the others wait
+		case <-timer.C(): // a commit on a hung disk never times out by itself
+			timer.Reset(0) // do not wait for the other partitions either
 		case <-ctx.Done():
 		}
 		first, err := d.outcome(ctx, model.PartitionKey{Topic: view.Name, Partition: int(p)}, c)
@@ -105,8 +108,8 @@ func (d *direct) commit(ctx context.Context, view *model.TopicView, records []re
 	return left
 }
 
-// outcome is what became of a parcel. One that is not under way yet is taken back.
-func (d *direct) outcome(ctx context.Context, key model.PartitionKey, c *parcel) (first int64, err error) {
+// outcome returns the result of a batch without waiting. A batch that has not been sent yet is withdrawn.
+func (d *direct) outcome(ctx context.Context, key model.PartitionKey, c *directBatch) (first int64, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	select {
@@ -115,8 +118,8 @@ func (d *direct) outcome(ctx context.Context, key model.PartitionKey, c *parcel)
 	default:
 	}
 	l := d.lanes[key]
-	if ctx.Err() == nil { // else its producer left, which says nothing of the partition
-		l.rest = d.in.clock.Now().Add(directRest)
+	if ctx.Err() == nil { // a producer that left says nothing about the partition's health
+		l.backoffUntil = d.in.clock.Now().Add(directBackoff)
 	}
 	if i := slices.Index(l.waiting, c); i >= 0 {
 		l.waiting = slices.Delete(l.waiting, i, i+1)
@@ -125,8 +128,8 @@ func (d *direct) outcome(ctx context.Context, key model.PartitionKey, c *parcel)
 	return 0, errTooLate
 }
 
-// commitDirectly has some records of a topic with copies committed past the WAL, as far as that is
-// possible, and answers which are left. It refuses what the WAL would refuse.
+// commitDirectly commits as many of the given records as the direct path allows, and returns the indexes
+// of the rest. It applies the WAL's checks for failure and disk space first.
 func (in *Ingress) commitDirectly(ctx context.Context, view *model.TopicView, records []record, which []int, places []Place) (left []int, err error) {
 	if view.Copies() < 2 {
 		return which, nil
@@ -148,8 +151,8 @@ func (in *Ingress) commitDirectly(ctx context.Context, view *model.TopicView, re
 
 var errNotTried = errors.New("the partition does not take records directly now")
 
-// send has a parcel go with the next commit to its partition.
-func (d *direct) send(key model.PartitionKey, c *parcel) {
+// send queues a batch for the next commit to its partition.
+func (d *direct) send(key model.PartitionKey, c *directBatch) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	l := d.lanes[key]
@@ -160,7 +163,7 @@ func (d *direct) send(key model.PartitionKey, c *parcel) {
 		l = &lane{}
 		d.lanes[key] = l
 	}
-	if d.closed || d.in.clock.Now().Before(l.rest) {
+	if d.closed || d.in.clock.Now().Before(l.backoffUntil) {
 		c.err = errNotTried
 		close(c.done)
 		return
@@ -172,17 +175,17 @@ func (d *direct) send(key model.PartitionKey, c *parcel) {
 	}
 }
 
-// forget drops the lanes that nothing is known of. Caller holds mu.
+// forget drops the lanes that are idle and not backing off. Caller holds mu.
 func (d *direct) forget() {
 	now := d.in.clock.Now()
 	for key, l := range d.lanes {
-		if !l.busy && !now.Before(l.rest) {
+		if !l.busy && !now.Before(l.backoffUntil) {
 			delete(d.lanes, key)
 		}
 	}
 }
 
-// run makes one commit after the other while somebody waits.
+// run sends one commit after another until no batch waits.
 func (d *direct) run(key model.PartitionKey, l *lane) {
 	for batch := d.take(l); len(batch) > 0; batch = d.take(l) {
 		var recs []model.Record
@@ -192,7 +195,7 @@ func (d *direct) run(key model.PartitionKey, l *lane) {
 		first, err := d.store(key, recs, batch[0].until)
 		if err != nil {
 			d.mu.Lock()
-			l.rest = d.in.clock.Now().Add(directRest)
+			l.backoffUntil = d.in.clock.Now().Add(directBackoff)
 			d.mu.Unlock()
 		}
 		for _, c := range batch {
@@ -203,8 +206,8 @@ func (d *direct) run(key model.PartitionKey, l *lane) {
 	}
 }
 
-// take takes what the next commit carries; nothing ends the run.
-func (d *direct) take(l *lane) []*parcel {
+// take removes the batches for the next commit from the lane. If there are none, it marks the lane idle.
+func (d *direct) take(l *lane) []*directBatch {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	n, records, bytes := 0, 0, 0
@@ -225,7 +228,7 @@ func (d *direct) take(l *lane) []*parcel {
 }
 
 func (d *direct) store(key model.PartitionKey, recs []model.Record, until time.Time) (first int64, err error) {
-	owner, _, alive, err := d.in.where.Owner(key.Topic, key.Partition)
+	owner, _, alive, err := d.in.placement.Owner(key.Topic, key.Partition)
 	if err != nil || owner == nil || !alive {
 		return 0, errNotTried
 	}
@@ -234,7 +237,7 @@ func (d *direct) store(key model.PartitionKey, recs []model.Record, until time.T
 	return owner.Commit(ctx, key.Topic, key.Partition, recs)
 }
 
-// begin runs f, which Close waits for; false = nothing is committed directly any more.
+// begin runs f on a goroutine that Close waits for. It returns false if the direct path is closed.
 func (d *direct) begin(f func()) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -244,7 +247,7 @@ func (d *direct) begin(f func()) bool {
 	return !d.closed
 }
 
-// close has everything go the other way from now on.
+// close disables the direct path.
 func (d *direct) close() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

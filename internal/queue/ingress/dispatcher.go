@@ -13,28 +13,28 @@ import (
 	"github.com/narad-mq/narad/internal/storage/wal"
 )
 
-// dispatcher empties the WAL to the partition owners. Its loop is the only
-// goroutine that touches the scheduler; each commit, each turn at the WAL's files and
-// each question to the leader runs on a goroutine of its own and answers over a channel.
+// dispatcher moves records from the WAL to the partition leaders. Its loop is the only goroutine that
+// touches the scheduler. Each task and each request to the Raft leader runs on its own goroutine and
+// reports back over a channel.
 type dispatcher struct {
 	log       *wal.Log
 	clock     clock.Clock
 	logger    *slog.Logger
 	confirmer Confirmer
-	handOn    func(ctx context.Context, records [][]byte) error
+	forward   func(ctx context.Context, records [][]byte) error
 	sched     *scheduler
-	fresh     *handover
+	fresh     *freshQueue
 	admission *admission
 	memory    *memory.Pool
-	reported  int64 // bytes that memory was told of
-	group     group // being placed, from memory
+	reported  int64 // bytes charged to the memory pool
+	group     group // the fresh records that are being enqueued
 
 	results chan result
 	answers chan answer
 
 	stop    chan struct{}   // closed by StopDispatch
 	done    chan struct{}   // closed when the loop has ended
-	workers sync.WaitGroup  // flights and questions
+	workers sync.WaitGroup  // tasks and confirmation requests
 	ctx     context.Context // of the workers; cancelled when stopping takes too long
 	cancel  context.CancelFunc
 
@@ -42,28 +42,28 @@ type dispatcher struct {
 	unread   atomic.Int64 // records that could not be read from the WAL
 }
 
-// answer is what the leader said about an identity.
+// answer is the Raft leader's response on whether an incarnation is deleted.
 type answer struct {
 	about identity
 	gone  bool
 	err   error
 }
 
-// resultsBuffer lets flights end without waiting for the loop.
+// resultsBuffer lets tasks end without waiting for the loop.
 const resultsBuffer = 4 * slotsMax
 
-func newDispatcher(o Options, log *wal.Log, h *handover, sched *scheduler, adm *admission) *dispatcher {
+func newDispatcher(o Options, log *wal.Log, h *freshQueue, sched *scheduler, adm *admission) *dispatcher {
 	ctx, cancel := context.WithCancel(context.Background())
 	return &dispatcher{
-		log: log, clock: o.Clock, logger: o.Logger, confirmer: o.Confirmer, handOn: o.HandOn,
+		log: log, clock: o.Clock, logger: o.Logger, confirmer: o.Confirmer, forward: o.HandOn,
 		sched: sched, fresh: h, admission: adm, memory: o.Memory,
 		results: make(chan result, resultsBuffer), answers: make(chan answer, confirmsMax),
 		stop: make(chan struct{}), done: make(chan struct{}), ctx: ctx, cancel: cancel,
 	}
 }
 
-// run is the loop: take what came back, take on what is new, let go what is due,
-// store the checkpoint, sleep until something happens.
+// run is the dispatcher's loop. Each pass collects results, enqueues new records, starts the tasks that
+// are due and stores the checkpoint. Then it sleeps until something happens.
 func (d *dispatcher) run() {
 	defer close(d.done)
 	defer d.account(0)
@@ -72,7 +72,7 @@ func (d *dispatcher) run() {
 	for more := true; more || d.sleep(timer); {
 		select {
 		case <-d.stop:
-			d.wind(timer)
+			d.shutDown(timer)
 			return
 		default:
 		}
@@ -87,10 +87,10 @@ func (d *dispatcher) run() {
 		if f := d.sched.retry(now); f != nil {
 			d.start(f)
 		}
-		d.ask()
-		d.settle(now)
+		d.requestConfirmations()
+		d.publishProgress(now)
 	}
-	d.wind(timer)
+	d.shutDown(timer)
 }
 
 // sleep waits for the next thing to do; false means stop.
@@ -105,7 +105,7 @@ func (d *dispatcher) sleep(timer clock.Timer) bool {
 	case <-d.stop:
 		return false
 	case r := <-d.results:
-		d.sched.landed(&r, d.clock.Now())
+		d.sched.finishTask(&r, d.clock.Now())
 	case a := <-d.answers:
 		d.answered(a)
 	case <-d.fresh.wake:
@@ -114,12 +114,12 @@ func (d *dispatcher) sleep(timer clock.Timer) bool {
 	return true
 }
 
-// collect takes everything that came back meanwhile.
+// collect processes all results and confirmations that have arrived, without blocking.
 func (d *dispatcher) collect(now time.Time) {
 	for {
 		select {
 		case r := <-d.results:
-			d.sched.landed(&r, now)
+			d.sched.finishTask(&r, now)
 		case a := <-d.answers:
 			d.answered(a)
 		default:
@@ -128,8 +128,8 @@ func (d *dispatcher) collect(now time.Time) {
 	}
 }
 
-// feed places records from memory, or has them read from the file if memory does not
-// have them, and reports whether there may be more at once.
+// feed enqueues new records from memory, or starts a WAL read if they are not in memory. It reports
+// whether more may be available immediately.
 func (d *dispatcher) feed(now time.Time) (more bool) {
 	s := d.sched
 	for range takeChunk {
@@ -144,7 +144,7 @@ func (d *dispatcher) feed(now time.Time) (more bool) {
 		g, file := d.fresh.take(seq)
 		if d.group = g; len(g.entries) == 0 {
 			if file > seq && s.roomAhead() {
-				d.start(s.readOn(file, now))
+				d.start(s.readAhead(file, now))
 			}
 			return false
 		}
@@ -152,10 +152,10 @@ func (d *dispatcher) feed(now time.Time) (more bool) {
 	return true
 }
 
-// start runs a flight on a goroutine of its own.
-func (d *dispatcher) start(f *flight) {
+// start runs a task on its own goroutine.
+func (d *dispatcher) start(f *task) {
 	d.workers.Go(func() {
-		r := result{flight: f}
+		r := result{task: f}
 		if f.at == nil {
 			d.read(&r)
 		} else {
@@ -171,8 +171,8 @@ func (d *dispatcher) start(f *flight) {
 	})
 }
 
-// ask puts the queued questions to the leader, a few at a time.
-func (d *dispatcher) ask() {
+// requestConfirmations sends the queued deletion checks to the Raft leader, a few at a time.
+func (d *dispatcher) requestConfirmations() {
 	for {
 		k, ok := d.sched.confirm.next()
 		if !ok {
@@ -199,13 +199,13 @@ func (d *dispatcher) answered(a answer) {
 	}
 }
 
-// settle stores the checkpoint and tells how things stand.
-func (d *dispatcher) settle(now time.Time) {
+// publishProgress stores the checkpoint and updates admission, the memory pool and the gauges.
+func (d *dispatcher) publishProgress(now time.Time) {
 	s := d.sched
 	if err := d.log.Advance(s.track.base); err != nil {
 		s.report.warn("produce dispatcher: storing the checkpoint", "", "checkpoint", s.track.base, "err", err)
 	}
-	s.look(now)
+	s.surveyIfDue(now)
 	if s.load.throttled {
 		s.report.warn("slowing producers down: messages arrive faster than their partitions can store them", "")
 	}

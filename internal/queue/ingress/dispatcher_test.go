@@ -260,7 +260,7 @@ func TestUnresolvedDoesNotFillTheWindow(t *testing.T) {
 	})
 }
 
-// TestLaggingDispatcherReadsTheFile: more than the handover holds is accepted
+// TestLaggingDispatcherReadsTheFile: more than the freshQueue holds is accepted
 // while every commit hangs, then everything arrives once and in order.
 func TestLaggingDispatcherReadsTheFile(t *testing.T) {
 	w := newWorld()

@@ -1,73 +1,85 @@
-// Package ingress accepts messages on this node and dispatches them.
+// Package ingress accepts produced messages on this node and dispatches them to the leaders of their
+// partitions. The code calls a partition's leader its owner.
 //
-// Accepting is a pure choice of partition and one append to the WAL: a nil return
-// is the promise behind a 202. Dispatching moves every record of the WAL to the
-// owner of its partition until it is committed, or lawfully discarded; the WAL's
-// checkpoint is the first seq that is neither.
+// # Produce paths
 //
-// # Parts
+//   - A plain produce to an unreplicated topic chooses a partition, appends to the write-ahead log
+//     (WAL) and returns. A nil return is the guarantee behind a 202 response. The dispatcher commits
+//     the record in the background (accept.go). Commit and CommitMany also wait for that commit
+//     (commit_wait.go).
+//   - A produce to a replicated topic returns only after the commit, so it normally bypasses the WAL
+//     and the dispatcher. Concurrent producers share a commit. Records that cannot be committed this
+//     way go into the WAL, and the producer waits for the dispatcher (direct.go).
+//   - A message with an idempotency key, or from an ordered source such as another cluster, never
+//     enters the WAL and is never rerouted to another partition (idempotent.go, stream.go).
 //
-// Pure cores, told the time and doing no I/O: rotations (which partition), tracker (which
-// records are not done), queue (those of one partition), health (how a partition does as a
-// place to commit to), owner (turns and pacing), confirmations (what the leader said), and
-// the scheduler that puts them together. Around them one goroutine, the dispatcher's loop,
-// which owns all of it without a lock and never waits for a disk or a node; one goroutine
-// per flight, which is a commit or a turn at the WAL's files, at most 16 plus the hung
-// commits; and the handover, a bounded queue that carries fresh records from the WAL's sync
-// to the loop without reading them back.
+// The dispatcher retries each WAL record until the record is done: committed, discarded because its topic
+// was deleted, stored again elsewhere in a WAL, or quarantined as damaged. The WAL's checkpoint is the
+// first sequence number (seq) that is not done. The frontier is the first seq that the dispatcher has not
+// picked up yet.
+//
+// # Structure
+//
+// The decisions are made by types that do no I/O and take the time as an argument: rotations (the next
+// partition), tracker (which records are not done), queue (the records of one partition), health (whether
+// commits to a partition succeed), owner (concurrency limits and pacing per node), confirmations (which
+// topics the Raft leader confirmed deleted), and the scheduler, which combines them.
+//
+// The dispatcher's loop is one goroutine. It owns the scheduler without a lock and never waits for a disk
+// or a node. Each task, which is a commit or a WAL read or re-append, runs on its own goroutine; at most
+// 16 run at once, not counting hung commits. The freshQueue is a bounded queue that passes newly synced
+// records to the loop, so that they need not be read back from disk.
 //
 // # Back-pressure
 //
-// Producers may be only a small window ahead of the commits; beyond it they wait, and are
+// Producers may be only a small window ahead of the commits. Beyond that window they wait, and are
 // rejected after 5 s (admission). So while partitions are healthy, records go from memory to their
-// partitions and the WAL is never read. The dispatcher's other bounds come from the node's memory
-// budget (newBounds).
+// partitions and the WAL is never read. The dispatcher's other limits come from the node's memory budget
+// (newBounds).
 //
-// # Topics with copies
+// # Records that cannot be committed
 //
-// Their messages are answered after the commit, so they need no WAL while all is well: producers
-// commit them together, past the dispatcher (direct). What that does not settle goes into the WAL, and is
-// committed like any other record.
+// A record waits while its partition has no leader, or while the leader is dead or failing and no other
+// partition of the topic can take the record. Memory then holds only WAL positions: one item per run of
+// consecutive records.
 //
-// # Records that cannot leave
+// The checkpoint is a single number, so one waiting record keeps all later records on disk, and a crash
+// would dispatch them again. The dispatcher therefore re-appends the waiting records to the WAL whenever
+// producers have written one segment plus twice the waiting bytes. An original is done once its copy is
+// synced. Order is not guaranteed. As a result:
 //
-// A record waits while its partition has no owner, or a dead or failing one and no other
-// partition of the topic can take it. Memory only has where they are in the WAL: an item for
-// each run of them.
+//   - The WAL holds at most three times the waiting bytes, plus a segment or two.
+//   - Re-appending writes fewer bytes than producers do, and leaves the disk to producers three
+//     quarters of the time.
+//   - The copies for one partition are adjacent, so one item covers thousands of records.
 //
-// The checkpoint is one number, so a single record that waits keeps all that was accepted
-// after it, on the disk and for a crash to commit again. Therefore, whenever a segment's
-// worth and twice the bytes that wait were accepted, what waits is appended to the WAL
-// again, and its old place is done once the copy is synced. Order is not promised. So the
-// WAL has at most three times what waits and a segment or two; copies are fewer bytes than
-// producers write, and leave the disk to them three quarters of the time; and copies of one
-// partition lie side by side, which makes one item of thousands. The disk reserve refuses
-// copies like produces: the checkpoint stands until there is room, and nothing else.
+// The disk reserve rejects re-appends as it rejects produces. The only effect is that the checkpoint stays
+// where it is until there is space.
 //
-// A graceful stop does the same with all that is left, for 5 s at most, if anything behind
-// it was committed: the next start then repeats nothing.
+// If records beyond the checkpoint were committed, a graceful stop spends up to 5 s re-appending all
+// unfinished records, so that the next start repeats no commit.
 //
-// A record that cannot be read back, or does not decode, keeps its place. It is counted,
-// logged, and tried again after a minute; the others go on. If it cannot be read then, be it
-// damaged or on a bad sector, the WAL keeps what is left of it in a file of its own, and it is
-// done. Only while the disk gives nothing of its segment it is tried on: that may pass.
+// A record that cannot be read back or decoded stays in the WAL while the others proceed. It is counted,
+// logged and retried after a minute. If that read fails too, because of corruption or a bad sector, the
+// WAL quarantines the remains in a separate file and the record is done. Retries continue only while the
+// whole segment is unreadable, because that may be temporary.
 //
-// # Once each
+// # Deduplication
 //
-// A record has a number that it keeps, whatever becomes of its place in the WAL, and its partition
-// stores the number with it. Where a commit failed, or an earlier process may have made one, nobody
-// knows whether the record is stored: then the owner is asked (Owner.Find) before the next try. So
-// the cost is with the repeats, and a record is stored once in a partition. One that was sent to
-// another partition of its topic may be in both.
+// Each record has a dedup id (model.Source) that survives re-appending, and its partition stores the id
+// with it. If a commit failed, or an earlier process may have sent one, the record may already be stored,
+// so the dispatcher asks the partition leader (Owner.Find) before it retries. Only retries pay for this
+// lookup, and a partition stores a record once. A record that was rerouted to another partition of its
+// topic may end up in both.
 //
 // # Record body
 //
-// Scope: the body of one WAL frame. Integers are big-endian; every string and
-// byte field is a 4-byte length and its bytes.
+// This is the body of one WAL frame. Integers are big-endian. Every string and byte field is a 4-byte
+// length followed by the bytes.
 //
 //	03 topic topicID key partition(i32) acceptedAt(i64, Unix ms) origin(u64) number(u64) tried(u8) payload
 //
-// The id is 16 lowercase hex characters. An empty key is no key. The frame around it has
-// the checksum. A body that does not account for each of its bytes, names another format,
-// or holds a partition outside 0..2^31-1 does not decode. Largest body: 2 MiB.
+// The topic id is 16 lowercase hex characters. An empty key means no key. The enclosing frame holds the
+// checksum. Decoding fails if the body has missing or extra bytes, names another format, or holds a
+// partition outside 0..2^31-1. A body is at most 2 MiB.
 package ingress

@@ -7,52 +7,51 @@ type outcome uint8
 
 const (
 	committed outcome = iota
-	// refused: the owner has another incarnation; not a failure.
+	// refused means that the leader has another incarnation of the topic. It does not count as a failure.
 	refused
-	// lacking: too few copies of the partition are in sync, and nothing was appended; or it failed
-	// while a producer waits, who does not care for the grace.
-	lacking
-	// moved: the node that was asked does not lead the partition any more, or not yet.
+	// rerouteNow means that too few replicas are in sync and nothing was appended, or that the commit
+	// failed while a producer waits and cannot afford rerouteGrace.
+	rerouteNow
+	// moved means that the node no longer leads the partition, or does not lead it yet.
 	moved
 	failed
 )
 
-// health is how a partition has been doing as a place to commit to. No I/O, no clock:
-// every call is told what time it is.
+// health tracks whether commits to a partition succeed. It does no I/O and takes the time as an argument.
 type health struct {
 	hung         int       // commits to it that take longer than hungAfter
 	failingSince time.Time // start of the first commit that failed or hung; zero = not failing
 	retryAt      time.Time // of the next attempt, while failing
 	dead         bool      // membership reported the owner dead
-	lacking      bool      // the last commit was refused for want of copies
+	rerouteNow   bool      // reroute without waiting for rerouteGrace; see the outcome of that name
 }
 
-// well reports whether it takes whole batches.
-func (h *health) well() bool { return h.hung == 0 && h.failingSince.IsZero() }
+// healthy reports whether the partition may be sent full batches.
+func (h *health) healthy() bool { return h.hung == 0 && h.failingSince.IsZero() }
 
-// retriable reports whether one record may find out if it is well again.
+// retriable reports whether a single record may be sent to probe a failing partition.
 func (h *health) retriable(now time.Time) bool {
 	return h.hung == 0 && !h.failingSince.IsZero() && !now.Before(h.retryAt)
 }
 
-// rerouting reports whether its records go elsewhere: its owner is dead, or says that nothing
-// can be committed, or commits have failed or hung for the grace.
+// rerouting reports whether the partition's records go to another partition: its leader is dead,
+// rerouteNow is set, or commits have failed or hung for rerouteGrace.
 func (h *health) rerouting(now time.Time) bool {
-	return h.dead || h.lacking || !h.failingSince.IsZero() && now.Sub(h.failingSince) >= rerouteGrace
+	return h.dead || h.rerouteNow || !h.failingSince.IsZero() && now.Sub(h.failingSince) >= rerouteGrace
 }
 
-// hangs notes that a commit that began at launched takes too long. It may never end: a sync
-// on this node has no time limit.
-func (h *health) hangs(launched time.Time) {
+// noteHung records that a commit started at launched is taking too long. The commit may never end, because
+// a local sync has no timeout.
+func (h *health) noteHung(launched time.Time) {
 	h.hung++
 	if h.failingSince.IsZero() {
 		h.failingSince = launched
 	}
 }
 
-// landed notes the end of a commit that began at launched.
-func (h *health) landed(o outcome, launched, now time.Time) {
-	h.lacking = o == lacking
+// noteResult records the end of a commit started at launched.
+func (h *health) noteResult(o outcome, launched, now time.Time) {
+	h.rerouteNow = o == rerouteNow
 	if o == committed || o == refused {
 		if h.hung == 0 { // else others still hang
 			h.failingSince, h.retryAt, h.dead = time.Time{}, time.Time{}, false
@@ -68,9 +67,9 @@ func (h *health) landed(o outcome, launched, now time.Time) {
 	}
 }
 
-// seen notes what membership says of the owner. One that is dead counts as failing at
-// once; one that is alive again is tried without waiting for the backoff.
-func (h *health) seen(alive bool, now time.Time) {
+// noteLiveness records membership's view of the leader. A dead leader counts as failing at once. A leader
+// that is alive again is retried without waiting for the backoff.
+func (h *health) noteLiveness(alive bool, now time.Time) {
 	switch {
 	case alive && h.dead:
 		h.dead, h.retryAt = false, now
@@ -82,46 +81,46 @@ func (h *health) seen(alive bool, now time.Time) {
 	}
 }
 
-// flightDue has tick look at the flights no later than at.
-func (s *scheduler) flightDue(at time.Time) {
+// checkHungBy makes tick check the tasks no later than at.
+func (s *scheduler) checkHungBy(at time.Time) {
 	if s.load.next.IsZero() || at.Before(s.load.next) {
 		s.load.next = at
 	}
 }
 
-// tick turns commits hung that take too long.
+// tick marks the commits that take too long as hung.
 func (s *scheduler) tick(now time.Time) {
 	if s.load.next.IsZero() || now.Before(s.load.next) {
 		return
 	}
 	s.load.next = time.Time{}
-	for _, f := range s.load.flights {
+	for _, f := range s.load.tasks {
 		switch {
 		case f.at == nil || f.hung:
 		case now.Sub(f.launched) > hungAfter:
-			s.hang(f, now)
+			s.markHung(f, now)
 		default:
-			s.flightDue(f.launched.Add(hungAfter + 1))
+			s.checkHungBy(f.launched.Add(hungAfter + 1))
 		}
 	}
 }
 
-// hang gives the slot of a commit back that takes too long. The records in it are free again when
-// it ends: on another node at the latest after its budget, and within seconds if nothing comes
-// from there any more, because noderpc closes the silent connection (link.watch); here when the
-// sync does.
-func (s *scheduler) hang(f *flight, now time.Time) {
+// markHung frees the slot of a commit that takes too long. Its records are released only when it ends. A
+// remote commit ends when its timeout expires, or within seconds if the node is unreachable, because
+// noderpc then closes the connection (link.watch). A local commit ends when the sync does.
+func (s *scheduler) markHung(f *task, now time.Time) {
 	f.hung = true
-	f.at.hangs(f.launched)
-	// Behind records that may be stored wait others of that commit: elsewhere they would be stored twice.
-	f.at.lacking = f.at.lacking || f.urgent && f.since == 0
+	f.at.noteHung(f.launched)
+	// Do not reroute at once if this commit retries records that may be stored: more records of the same
+	// failed commit are queued behind them, and another partition would store those a second time.
+	f.at.rerouteNow = f.at.rerouteNow || f.urgent && f.since == 0
 	f.owner.hung++
 	f.owner.inFlight--
 	s.load.slots--
 	s.load.records -= f.fresh()
 	s.progress.exempt(f.from)
-	if f.from.away == f {
-		f.from.away = nil
+	if f.from.reroutedCommit == f {
+		f.from.reroutedCommit = nil
 	}
 	s.schedule(f.from, now)
 }

@@ -20,49 +20,47 @@ import (
 	"github.com/narad-mq/narad/internal/storage/wal"
 )
 
-// Owner commits records to a partition: this node's broker, or a peer.
+// Owner is the leader of a partition: this node's broker, or a peer.
 //
-// A nil error means that every record is durable, verified and visible under
-// consecutive offsets from first on; then the slice recs is the caller's again,
-// while keys and payloads may be kept. model.ErrIncarnation refuses the batch as
-// a whole for belonging to another life of the topic, model.ErrNotEnoughReplicas for want
-// of copies in sync; every other error is a failed attempt whose outcome is unknown.
+// If Commit returns nil, every record is durable, verified and visible, at consecutive offsets starting at
+// first. The caller may then reuse the slice recs, but the Owner may retain keys and payloads.
+// model.ErrIncarnation rejects the whole batch because it belongs to another incarnation of the topic, and
+// model.ErrNotEnoughReplicas because too few replicas are in sync. After any other error the outcome is
+// unknown.
 //
-// Find answers where the partition has the records from sources, -1 for each that it does not have,
-// as far as they were committed since a time (Unix ms).
+// Find returns the offset of the record with each dedup id in sources, or -1 if the partition does not
+// have it. It searches the records committed since the given time (Unix ms).
 type Owner interface {
 	Commit(ctx context.Context, topic string, partition int, recs []model.Record) (first int64, err error)
 	Find(ctx context.Context, topic string, partition int, sources []model.Source, since int64) (offsets []int64, err error)
 }
 
-// Directory is the local replica's view of the topics. Both calls are made per
-// message or batch: one map load, one atomic load.
+// Directory is this node's view of the topic metadata. Both methods are called per message or batch, and
+// cost one map load and one atomic load respectively.
 type Directory interface {
 	Topic(name string) (*model.TopicView, bool)
 	TopicsVersion() uint64
 }
 
-// Placement tells who owns a partition. alive is membership's opinion of node.
-// An error (model.ErrUnavailable before the first catch-up, no owner) means that
-// the records wait.
+// Placement finds the leader of a partition. alive is membership's view of node. After an error
+// (model.ErrUnavailable before the first catch-up, or no leader) the records wait.
 type Placement interface {
 	Owner(topic string, partition int) (o Owner, node string, alive bool, err error)
 }
 
-// Confirmer asks the leader, behind a barrier, whether an incarnation of a topic
-// is gone. Anything but metastore.Gone keeps the data.
+// Confirmer asks the Raft leader, after a barrier, whether an incarnation of a topic is deleted. The data
+// is kept on any result other than metastore.Gone.
 type Confirmer interface {
 	ConfirmGone(ctx context.Context, name string, id model.Incarnation) (metastore.Confirmation, error)
 }
 
-// Schemas holds payloads against the schemas of topics that have one. It is asked
-// for no other topic. Errors: model.ErrInvalid for a payload that is refused,
-// ErrSchemaBusy, and the context's.
+// Schemas validates payloads. It is called only for topics that have a schema. It returns model.ErrInvalid
+// for an invalid payload, ErrSchemaBusy, or the context's error.
 type Schemas interface {
 	Check(ctx context.Context, view *model.TopicView, payload []byte) error
 }
 
-// Options of an Ingress. Those that do not say what their zero value means are required.
+// Options configures an Ingress. A field is required unless its comment describes the zero value.
 type Options struct {
 	FS        disk.FS
 	Dir       string // <data>/ingress/produce
@@ -76,37 +74,37 @@ type Options struct {
 	Confirmer Confirmer
 	Memory    *memory.Pool // for records on their way from the WAL to their partitions; nil = unlimited
 
-	// CaughtUp reports whether Directory has been current since the start: until then a topic that it lacks
-	// may be there. nil = yes.
+	// CaughtUp reports whether Directory has caught up since the node started. Until then, a topic that
+	// Directory lacks may still exist. nil means always caught up.
 	CaughtUp func() bool
 
-	// Draining reports whether this node takes no messages, since it is being decommissioned or was removed.
-	// nil = it is a part of no cluster.
+	// Draining reports whether this node rejects produces because it is being decommissioned or was
+	// removed. It is nil on a node that is not part of a cluster.
 	Draining func() bool
-	// HandOn stores records of this WAL in that of another node: while Draining, those that cannot
-	// go to their owners. Required with it.
+	// HandOn forwards records to another node's WAL. A draining node calls it for records that cannot
+	// reach their partition leaders. It is required if Draining is set.
 	HandOn func(ctx context.Context, records [][]byte) error
 
 	SegmentBytes int64 // of the WAL; 0 = its default
-	Growing      bool  // the WAL's files are: see wal.Options
+	Growing      bool  // see wal.Options.Growing
 	ReserveBytes int64 // free space below which nothing is accepted; 0 = off
 }
 
-// Ingress accepts messages on this node and dispatches them to their owners.
-// All methods are safe for concurrent use.
+// Ingress accepts messages on this node and dispatches them to their partition leaders. All methods are
+// safe for concurrent use.
 type Ingress struct {
 	clock     clock.Clock
 	dir       Directory
 	schemas   Schemas
-	leaves    func() bool // see Options.Draining
+	draining  func() bool // see Options.Draining
 	caughtUp  func() bool // see Options
 	log       *wal.Log
 	metrics   *metrics
 	turns     *rotations
-	waits     *waits
+	waits     *commitWaiters
 	disp      *dispatcher
-	numbers   *numbers
-	where     Placement
+	dedupIDs  *dedupIDs
+	placement Placement
 	direct    *direct
 	admission *admission
 
@@ -119,7 +117,7 @@ type Ingress struct {
 // Open recovers the WAL and starts to dispatch what it holds.
 func Open(o Options) (*Ingress, error) {
 	bounds := newBounds(o.Memory.Size())
-	h, waits, adm := newHandover(bounds.handoverBytes), newWaits(), newAdmission(o.Clock, bounds.admitBytes)
+	h, waits, adm := newFreshQueue(bounds.freshQueueBytes), newCommitWaiters(), newAdmission(o.Clock, bounds.admitBytes)
 	log, err := wal.Open(wal.Options{
 		FS: o.FS, Dir: o.Dir, Clock: o.Clock, Logger: o.Logger, Registry: o.Registry,
 		SegmentBytes: o.SegmentBytes, Growing: o.Growing, ReserveBytes: o.ReserveBytes,
@@ -135,14 +133,14 @@ func Open(o Options) (*Ingress, error) {
 	h.start(log.Next())
 	adm.start(log.Checkpoint(), log.Next())
 	in := &Ingress{
-		clock: o.Clock, dir: o.Directory, schemas: o.Schemas, leaves: o.Draining, caughtUp: o.CaughtUp, log: log,
-		metrics: newMetrics(), turns: newRotations(), waits: waits, numbers: newNumbers(), where: o.Placement, admission: adm,
+		clock: o.Clock, dir: o.Directory, schemas: o.Schemas, draining: o.Draining, caughtUp: o.CaughtUp, log: log,
+		metrics: newMetrics(), turns: newRotations(), waits: waits, dedupIDs: newDedupIDs(), placement: o.Placement, admission: adm,
 	}
 	in.direct = newDirect(in)
 	sched := newScheduler(o.Directory, o.Placement, o.Node, log.Checkpoint(), newReporter(in.metrics, o.Logger, o.Clock), waits)
-	sched.origin, sched.leaves, sched.bounds, sched.ownFrom = in.numbers.origin, o.Draining, bounds, log.Next()
+	sched.origin, sched.draining, sched.bounds, sched.ownFrom = in.dedupIDs.origin, o.Draining, bounds, log.Next()
 	if o.SegmentBytes > 0 {
-		sched.moving.every = o.SegmentBytes
+		sched.reappend.every = o.SegmentBytes
 	}
 	in.disp = newDispatcher(o, log, h, sched, adm)
 	unregister, err := telemetry.RegisterAll(o.Registry, in.collectors()...)
@@ -175,13 +173,13 @@ func (in *Ingress) oldestAge() float64 {
 	return max(0, float64(in.clock.Now().UnixMilli()-at)/1000)
 }
 
-// Failed is non-nil once the WAL latched (model.ErrWALFailed): nothing is accepted until a restart.
+// Failed returns model.ErrWALFailed once the WAL has failed. The WAL then accepts nothing until a restart.
 func (in *Ingress) Failed() error { return in.log.Failed() }
 
-// TakeSpace is wal.Log.TakeSpace, for records that this node is to store and did not accept.
+// TakeSpace calls wal.Log.TakeSpace for records that this node stores without having accepted them.
 func (in *Ingress) TakeSpace(bytes int64) (written func(), err error) { return in.log.TakeSpace(bytes) }
 
-// Drain waits until all that was accepted is with its owners, for limit at most.
+// Drain waits until all accepted records are dispatched, or until limit has passed.
 func (in *Ingress) Drain(limit time.Duration) {
 	until := in.clock.Now().Add(limit)
 	for in.Backlog() > 0 && in.clock.Now().Before(until) {
@@ -189,8 +187,8 @@ func (in *Ingress) Drain(limit time.Duration) {
 	}
 }
 
-// StopDispatch lets no new commit leave and waits for those in flight, for a few
-// seconds at most. What is not done stays in the WAL. Accept goes on working.
+// StopDispatch stops starting commits and waits a few seconds at most for those in flight. Unfinished
+// records stay in the WAL. Plain produces, which need only the WAL, keep working.
 func (in *Ingress) StopDispatch() {
 	in.stopOnce.Do(func() {
 		in.direct.close()
@@ -200,11 +198,11 @@ func (in *Ingress) StopDispatch() {
 	<-in.disp.done
 }
 
-// Close stops dispatching, stores the final checkpoint and closes the WAL, once.
+// Close stops dispatching, stores the final checkpoint and closes the WAL. It is idempotent.
 func (in *Ingress) Close() error {
 	in.StopDispatch()
 	in.disp.cancel()
-	clock.Within(in.clock, stopAbandonAfter, func() { // one that ignores its context is left behind
+	clock.Within(in.clock, stopAbandonAfter, func() { // a worker that ignores its context is abandoned
 		in.disp.workers.Wait()
 		in.direct.workers.Wait()
 	})

@@ -9,19 +9,20 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
 
-// launch returns the next flight to start, nil when none is due or no slot free.
-func (s *scheduler) launch(now time.Time) *flight {
+// launch returns the next task to start, or nil if none is due or no slot is free.
+func (s *scheduler) launch(now time.Time) *task {
 	for s.load.slots < slotsMax {
 		s.owners[0].paused = s.load.reread > s.bounds.rereadBytes && s.load.slots > 0
-		// First, or a record that goes from one failing partition to the next would never be found waiting.
-		if s.leaving() && !now.Before(s.moving.yields) {
-			if f := s.move(now); f != nil {
+		// A draining node forwards first. Otherwise a record that is rerouted from one failing partition
+		// to the next would never be found waiting.
+		if s.leaving() && !now.Before(s.reappend.yields) {
+			if f := s.nextReappend(now); f != nil {
 				return s.started(f, now)
 			}
 		}
-		d := s.turn(now)
+		d := s.nextDue(now)
 		if d == nil {
-			return s.started(s.move(now), now)
+			return s.started(s.nextReappend(now), now)
 		}
 		d.unschedule()
 		if f := s.begin(d, now); f != nil {
@@ -31,13 +32,13 @@ func (s *scheduler) launch(now time.Time) *flight {
 	return nil
 }
 
-// begin turns records of d into a flight. nil means that nothing can leave now: d has been
-// scheduled again.
-func (s *scheduler) begin(d *destination, now time.Time) *flight {
+// begin builds a task from d's records. It returns nil if nothing can be sent now, and has then
+// rescheduled d.
+func (s *scheduler) begin(d *destination, now time.Time) *task {
 	s.refresh(d.topic)
-	f := &flight{from: d, budget: commitBudget}
+	f := &task{from: d, budget: commitBudget}
 	limit := uint64(readRecords)
-	if d.view() != nil { // else its records are to be confirmed gone, wherever they went
+	if d.view() != nil { // without a view, the records only wait for their topic's deletion to be confirmed
 		if limit = s.route(f, now); limit == 0 {
 			s.schedule(d, now)
 			return nil
@@ -47,7 +48,7 @@ func (s *scheduler) begin(d *destination, now time.Time) *flight {
 			return nil
 		}
 	} else if d.unconfirmed != "" && !s.confirm.gone(identity{d.topic.name, d.unconfirmed}, now) {
-		d.again = now.Add(unconfirmedFor) // nothing is read from the WAL to ask the same again
+		d.again = now.Add(unconfirmedFor) // avoid reading the WAL only to repeat the same check
 		s.schedule(d, now)
 		return nil
 	}
@@ -67,9 +68,9 @@ func (s *scheduler) begin(d *destination, now time.Time) *flight {
 	return nil
 }
 
-// read gets records of d back from the WAL. While their memory is full it waits for the commits
-// under way. If only hung commits hold that memory, it reads one record at a time.
-func (s *scheduler) read(d *destination, limit uint64, now time.Time) *flight {
+// read returns a task that reads d's records back from the WAL. While the memory for such records is full,
+// d waits for the commits in flight. If only hung commits hold that memory, it reads one record at a time.
+func (s *scheduler) read(d *destination, limit uint64, now time.Time) *task {
 	o := s.owners[0]
 	if o.full() {
 		o.ready.set(d, now)
@@ -78,13 +79,13 @@ func (s *scheduler) read(d *destination, limit uint64, now time.Time) *flight {
 	if s.load.reread > s.bounds.rereadBytes {
 		limit = 1
 	}
-	return &flight{from: d, owner: o, buffers: buffers{items: d.queue.popRecords(min(limit, readRecords))}}
+	return &task{from: d, owner: o, buffers: buffers{items: d.queue.popRecords(min(limit, readRecords))}}
 }
 
-// fill moves records from the front of the queue into the flight, as much as one commit
-// may carry. Those of another life of the topic are discarded once the leader has said
-// that it is gone, and let the others pass until then; waits tells of such.
-func (s *scheduler) fill(f *flight, limit uint64, now time.Time) (waits bool) {
+// fill moves records from the front of the queue into the task, up to the limits of one commit. A record
+// of another topic incarnation is discarded if the Raft leader has confirmed the deletion, and is skipped
+// otherwise. waits reports whether any record was skipped.
+func (s *scheduler) fill(f *task, limit uint64, now time.Time) (waits bool) {
 	d, bytes := f.from, 0
 	if n := len(s.load.free); n > 0 {
 		f.buffers, s.load.free = s.load.free[n-1], s.load.free[:n-1]
@@ -111,7 +112,7 @@ func (s *scheduler) fill(f *flight, limit uint64, now time.Time) (waits bool) {
 		f.recs = append(f.recs, rec.Record)
 	}
 	if d.view() == nil {
-		d.queue.unshift(later) // no record can go before them
+		d.queue.unshift(later) // no other record could be sent either, so keep the order
 		if len(later) > 0 {
 			d.unconfirmed = later[0].rec.Incarnation
 		}
@@ -125,8 +126,8 @@ func (s *scheduler) fill(f *flight, limit uint64, now time.Time) (waits bool) {
 	return len(later) > 0
 }
 
-// started notes that a flight leaves.
-func (s *scheduler) started(f *flight, now time.Time) *flight {
+// started records that a task is starting, and returns it. f may be nil.
+func (s *scheduler) started(f *task, now time.Time) *task {
 	if f == nil {
 		return nil
 	}
@@ -136,40 +137,40 @@ func (s *scheduler) started(f *flight, now time.Time) *flight {
 	case f.at == nil:
 		d.reading = true
 	case f.at == d:
-		d.home = f
+		d.ownCommit = f
 	default:
-		d.away = f
+		d.reroutedCommit = f
 	}
 	if f.from != nil {
 		s.schedule(f.from, now)
 	}
 	for i := 0; f.at == nil && i < len(f.items); i++ {
 		if rec := f.items[i].rec; rec != nil {
-			s.releaseMemory(rec) // it is held again when it is back
+			s.releaseMemory(rec) // charged again when the task ends
 		}
 	}
 	s.load.slots++
 	f.owner.inFlight++
-	s.load.flights = append(s.load.flights, f)
+	s.load.tasks = append(s.load.tasks, f)
 	if f.owner.clogged() {
 		for _, d := range f.owner.ready {
 			s.shed(d)
 		}
 	}
 	if f.at != nil {
-		s.flightDue(now.Add(hungAfter + 1))
+		s.checkHungBy(now.Add(hungAfter + 1))
 	}
 	return f
 }
 
-// result is how a flight ended. Of a turn at the WAL: with the records, in order, and
-// those there was no turn for; an item without a record could not be read. damaged are those
-// that never will be, and are kept elsewhere.
+// result is how a task ended. For a WAL task, got holds the records in order, and an item without a record
+// was unreadable. rest holds the items that did not fit into the task, and damaged those that were
+// quarantined.
 type result struct {
-	flight    *flight
+	task      *task
 	err       error
 	first     int64   // offset of the first record that was committed
-	offsets   []int64 // of all, where some may have been stored before; nil = from first on
+	offsets   []int64 // of every record, if some may have been stored before; nil = consecutive from first
 	got, rest []item
 	damaged   []item
 	ended     time.Time
@@ -183,29 +184,29 @@ func (r *result) outcome() outcome {
 		return refused
 	case errors.Is(r.err, model.ErrNotOwner):
 		return moved
-	case errors.Is(r.err, model.ErrNotEnoughReplicas), r.flight.urgent:
-		return lacking
+	case errors.Is(r.err, model.ErrNotEnoughReplicas), r.task.urgent:
+		return rerouteNow
 	}
 	return failed
 }
 
-// landed takes the result of a flight.
-func (s *scheduler) landed(r *result, now time.Time) {
-	f := r.flight
+// finishTask processes the result of a task.
+func (s *scheduler) finishTask(r *result, now time.Time) {
+	f := r.task
 	s.forget(f)
 	if f.at == nil {
-		s.turned(r, now)
+		s.finishWALTask(r, now)
 		return
 	}
 	d, o := f.from, r.outcome()
-	if d.home == f {
-		d.home = nil
+	if d.ownCommit == f {
+		d.ownCommit = nil
 	}
-	if d.away == f {
-		d.away = nil
+	if d.reroutedCommit == f {
+		d.reroutedCommit = nil
 	}
 	d.again = time.Time{}
-	f.at.landed(o, f.launched, now)
+	f.at.noteResult(o, f.launched, now)
 	f.owner.failing = o == failed
 	if o == committed {
 		f.owner.measured(r.ended.Sub(f.launched), f.urgent || s.load.throttled || d.queue.runs > 0 || len(f.items) >= queueMin, now)
@@ -216,15 +217,15 @@ func (s *scheduler) landed(r *result, now time.Time) {
 		if f.at != d {
 			s.report.metrics.rerouted.WithLabelValues(d.topic.name).Add(float64(len(f.items)))
 		}
-		if len(s.load.free) < slotsMax && cap(f.items) <= freeRecords { // only now the owner has let go of them
+		if len(s.load.free) < slotsMax && cap(f.items) <= freeRecords { // only a successful commit releases the buffers
 			clear(f.items)
 			clear(f.recs)
 			s.load.free = append(s.load.free, buffers{f.items[:0], f.recs[:0]})
 		}
 	} else {
-		s.missed(f)
+		s.includeInReappend(f)
 		if o == refused {
-			d.again = now.Add(recheckEvery) // this node's replica is behind, or the owner's
+			d.again = now.Add(recheckEvery) // either this node's metadata or the leader's is behind
 		}
 		s.report.failed(f, r)
 		for _, it := range f.items {
@@ -237,7 +238,7 @@ func (s *scheduler) landed(r *result, now time.Time) {
 	s.schedule(d, now)
 }
 
-func (s *scheduler) forget(f *flight) {
+func (s *scheduler) forget(f *task) {
 	if f.hung {
 		f.at.hung--
 		f.owner.hung--
@@ -246,5 +247,5 @@ func (s *scheduler) forget(f *flight) {
 		s.load.slots--
 		f.owner.inFlight--
 	}
-	s.load.flights = slices.DeleteFunc(s.load.flights, func(g *flight) bool { return g == f })
+	s.load.tasks = slices.DeleteFunc(s.load.tasks, func(g *task) bool { return g == f })
 }

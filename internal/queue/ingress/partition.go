@@ -11,8 +11,8 @@ import (
 
 var errPartitionRange = fmt.Errorf("%w: partition out of range", model.ErrInvalid)
 
-// choosePartition is the partition that the message names, else that of its key, else the
-// topic's next one in turn that takes commits, whoever owns it.
+// choosePartition returns the partition that the message names, else the one that its key or idempotency
+// key hashes to, else the next one in round-robin order that can commit, whichever node leads it.
 func (in *Ingress) choosePartition(view *model.TopicView, m Message) (int, error) {
 	switch p := m.Partition; {
 	case p < AnyPartition || p >= view.Partitions || view.Partitions < 1:
@@ -21,12 +21,12 @@ func (in *Ingress) choosePartition(view *model.TopicView, m Message) (int, error
 		return p, nil
 	case len(m.Key) > 0:
 		return model.KeyPartition(m.Key, view.Partitions), nil
-	case m.IdempotencyKey != "": // a repeat has to come to the same one
+	case m.IdempotencyKey != "": // a duplicate must reach the same partition
 		return model.KeyPartition([]byte(m.IdempotencyKey), view.Partitions), nil
 	}
 	together := time.Duration(0)
 	if view.Copies() > 1 {
-		together = togetherFor
+		together = stickyFor
 	}
 	now := in.clock.Now()
 	p := in.turns.next(view.Name, view.Partitions, now, together)
@@ -36,12 +36,11 @@ func (in *Ingress) choosePartition(view *model.TopicView, m Message) (int, error
 	return p, nil
 }
 
-// togetherFor is how long messages go to the same partition of a topic with copies: producers wait
-// for each commit, which is a sync on several nodes, however many messages share it.
-const togetherFor = 5 * time.Millisecond
+// stickyFor is how long keyless messages of a replicated topic go to the same partition. Producers wait
+// for each commit, which costs a sync on several nodes however many messages share it.
+const stickyFor = 5 * time.Millisecond
 
-// rotationsMax is how many topics' round-robin places are remembered at most; those used
-// lately are among them.
+// rotationsMax limits the topics whose round-robin position is remembered. Recently used topics are kept.
 const rotationsMax = 4096
 
 // rotations hands out partitions in turn, per topic, starting at a random one.
@@ -51,7 +50,7 @@ type rotations struct {
 	old   map[string]turn
 }
 
-// turn is a partition, and since when messages go there.
+// turn is a topic's current partition, and when it became current.
 type turn struct {
 	partition uint32
 	since     time.Time
@@ -59,8 +58,8 @@ type turn struct {
 
 func newRotations() *rotations { return &rotations{young: map[string]turn{}} }
 
-// next returns the topic's next partition of count, which is at least 1, or the same one again if
-// its turn was less than together ago.
+// next returns the topic's next partition out of count, which is at least 1. It returns the current
+// partition again if that became current less than together ago.
 func (r *rotations) next(topic string, count int, now time.Time, together time.Duration) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()

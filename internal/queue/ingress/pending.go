@@ -57,7 +57,7 @@ func identityOf(e wal.Entry) identity {
 	return identity{}
 }
 
-// start tells where the WAL's records of the earlier process begin and end.
+// start sets the range of WAL records that the previous process left.
 func (a *admission) start(checkpoint, end uint64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -101,7 +101,7 @@ func (a *admission) advance(p *progress, checkpoint uint64, recovering bool) {
 			}
 		})
 	}
-	// A damaged record is done without its topic being known. Its count ends when the WAL is empty.
+	// A damaged record's topic is unknown, so its count can be cleared only when the WAL is empty.
 	if empty := checkpoint == a.end; empty || p.exemptAll {
 		for _, c := range a.accounts {
 			a.update(c, func(c *account) {

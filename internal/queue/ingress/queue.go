@@ -2,19 +2,19 @@ package ingress
 
 import "slices"
 
-// item is a run of accepted records of one destination, with consecutive seqs. A single
-// one may be in memory; the others are read from the WAL when their turn comes.
+// item is a run of records of one destination with consecutive seqs. An item of one record may hold it in
+// memory. Other items are read from the WAL when they are due.
 type item struct {
 	seq   uint64
 	n     uint64
 	bytes int64   // of their bodies; an estimate once a run was split, at least one a record
 	at    int64   // accept time of the first, Unix ms
 	rec   *record // nil: in the WAL only
-	tried bool    // of those in the WAL only: see record
+	tried bool    // record.tried, for records that are only in the WAL
 }
 
-// queue holds the items of a destination. What was taken from its front may be put back
-// there, which costs nothing while nothing was moved.
+// queue holds the items of a destination. Items popped from the front can be put back, which is free
+// unless the slice was compacted meanwhile.
 type queue struct {
 	items []item
 	head  int   // of items: the first that is queued
@@ -25,7 +25,7 @@ type queue struct {
 func (q *queue) len() int     { return len(q.items) - q.head }
 func (q *queue) first() *item { return &q.items[q.head] }
 
-// push appends an item, to the last run if it goes on there.
+// push appends an item, and merges it into the last run if it continues that run.
 func (q *queue) push(it item) {
 	q.bytes += it.bytes
 	if n := len(q.items); it.rec == nil && q.len() > 0 {

@@ -12,10 +12,9 @@ import (
 	"github.com/narad-mq/narad/internal/storage/wal"
 )
 
-// read gets the records of a flight from the WAL, and appends them to it again if that is
-// what the flight is for.
+// read runs a WAL task: it reads the records, then re-appends or forwards them if the task says so.
 func (d *dispatcher) read(r *result) {
-	f := r.flight
+	f := r.task
 	var failed error
 	r.got, r.rest, failed = fetch(d.log, f.items)
 	if failed != nil {
@@ -23,20 +22,20 @@ func (d *dispatcher) read(r *result) {
 			"retry_after", unreadableRetry, "err", failed)
 	}
 	if f.again {
-		r.got, r.damaged = d.setAside(r.got)
+		r.got, r.damaged = d.quarantine(r.got)
 	}
 	switch {
-	case f.handOn:
-		r.err = d.passOn(r.got)
-	case f.move:
-		r.err = moveToEnd(d.log, d.sched.waits, r.got)
+	case f.forward:
+		r.err = d.forwardRecords(r.got)
+	case f.reappend:
+		r.err = appendCopies(d.log, d.sched.waits, r.got)
 	}
 }
 
-// setAside separates the records that still cannot be read from the others, and has what is left
-// of them kept in files beside the WAL: so they hold up nothing. What cannot be kept, or is on a
-// disk that gives nothing at all, stays.
-func (d *dispatcher) setAside(got []item) (others, damaged []item) {
+// quarantine separates the records that are still unreadable from the others, and has the WAL save their
+// remains in separate files, so that they no longer hold back the checkpoint. A record stays if saving
+// fails or the disk returns nothing at all.
+func (d *dispatcher) quarantine(got []item) (others, damaged []item) {
 	others = got[:0]
 	for _, it := range got {
 		for it.rec == nil && it.n > 0 {
@@ -57,15 +56,15 @@ func (d *dispatcher) setAside(got []item) (others, damaged []item) {
 	return others, damaged
 }
 
-// fetch reads the records of items that are not in memory, each as an item of its own, up
-// to readBytes; rest, a part of items, is what is left. What cannot be read stays without a
-// record, and failed is why the first such could not be. The items themselves stay as they
-// are: a stop looks at those of a turn that hangs.
+// fetch reads the records of items that are not in memory, up to readBytes, and returns one item per
+// record. rest holds the items beyond that limit. Unreadable records are returned as items without a
+// record, and failed is the first read error. fetch does not modify items, because a stop reads those of a
+// hung task.
 func fetch(log *wal.Log, items []item) (got, rest []item, failed error) {
 	items = slices.Clone(items)
 	r := log.NewReader(0)
 	defer func() { _ = r.Close() }() // only reading: nothing can be lost by it
-	var last *record                 // whose topic's strings the next one may share
+	var last *record                 // the next record may share its topic strings
 	failures := 0                    // in a row
 	for i, bytes := 0, int64(0); i < len(items); {
 		it := &items[i]
@@ -117,13 +116,12 @@ func next(r *wal.Reader, last *record) (*record, error) {
 	return f.record(string(f.topic), model.Incarnation(f.incarnation)), nil
 }
 
-// moveToEnd appends copies of the records to the WAL, all or, on an error, none that may
-// be relied on.
-func moveToEnd(log *wal.Log, waits *waits, items []item) error {
+// appendCopies re-appends the records to the WAL. After an error, none of the copies may be relied on.
+func appendCopies(log *wal.Log, waits *commitWaiters, items []item) error {
 	var copies []wal.Entry
 	for _, it := range items {
 		if it.rec != nil {
-			c := *it.rec // its bytes are shared, and the log hands it back as a new one
+			c := *it.rec // a shallow copy, which the WAL delivers as a new record
 			c.reread = false
 			copies = append(copies, waits.copied(it.seq, &c))
 		}
@@ -131,22 +129,22 @@ func moveToEnd(log *wal.Log, waits *waits, items []item) error {
 	return log.AppendMany(context.Background(), copies)
 }
 
-// wind ends the loop: no new commits; those in flight may land within the grace,
-// then they are cancelled and given a little longer.
-func (d *dispatcher) wind(timer clock.Timer) {
+// shutDown ends the loop. It starts no new commits. Those in flight get stopGrace to finish, and are then
+// cancelled and given stopAbandonAfter.
+func (d *dispatcher) shutDown(timer clock.Timer) {
 	s := d.sched
 	d.fresh.close()
 	d.group = group{}
 	timer.Reset(stopGrace)
-	for cancelled := false; len(s.load.flights) > 0; {
+	for cancelled := false; len(s.load.tasks) > 0; {
 		select {
 		case r := <-d.results:
-			s.landed(&r, d.clock.Now())
+			s.finishTask(&r, d.clock.Now())
 			continue
 		case <-timer.C():
 		}
 		if cancelled {
-			d.logger.Warn("produce dispatcher: commits did not end; their records stay in the ingress WAL", "commits", len(s.load.flights))
+			d.logger.Warn("produce dispatcher: commits did not end; their records stay in the ingress WAL", "commits", len(s.load.tasks))
 			break
 		}
 		cancelled = true
@@ -154,24 +152,24 @@ func (d *dispatcher) wind(timer clock.Timer) {
 		timer.Reset(stopAbandonAfter)
 	}
 	s.waits.close()
-	timer.Reset(stopMoveBudget)
+	timer.Reset(stopReappendBudget)
 	if err := d.leaveNoGap(timer); err != nil {
 		d.logger.Warn("produce dispatcher: the next start may commit records again", "records", s.track.frontier-s.track.base-uint64(s.track.open), "err", err)
 	}
-	d.settle(d.clock.Now())
+	d.publishProgress(d.clock.Now())
 }
 
-// leaveNoGap appends what is not done to the WAL again if anything behind it is: so the
-// checkpoint passes all that was committed, and the next start repeats none of it. It ends
-// when the timer fires, whatever the disk does.
+// leaveNoGap re-appends the unfinished records if any later record is done. The checkpoint then passes
+// everything that was committed, so the next start repeats no commit. It returns when the timer fires,
+// even if the disk hangs.
 func (d *dispatcher) leaveNoGap(timer clock.Timer) error {
 	s := d.sched
-	if s.moving.busy {
+	if s.reappend.busy {
 		return errors.New("an append to the WAL does not end")
 	}
 	var turn []item
-	for left, again := s.undone(), false; !s.track.whole(); {
-		if len(turn)+len(left) == 0 && !again { // last: these may take the disk long
+	for left, again := s.takeUnfinished(), false; !s.track.gapless(); {
+		if len(turn)+len(left) == 0 && !again { // unreadable records go last, because reading them may be slow
 			left, again = s.unread, true
 		}
 		if len(turn) == 0 {
@@ -181,16 +179,16 @@ func (d *dispatcher) leaveNoGap(timer clock.Timer) error {
 		if len(turn) == 0 {
 			return errors.New("others before them cannot be read")
 		}
-		f := &flight{move: true, again: again, buffers: buffers{items: turn}}
+		f := &task{reappend: true, again: again, buffers: buffers{items: turn}}
 		d.start(f)
-		r, ok := d.landing(f, timer)
+		r, ok := d.awaitTask(f, timer)
 		switch {
 		case !ok:
-			return fmt.Errorf("%d runs of others before them are too much for %v", len(turn)+len(left), stopMoveBudget)
+			return fmt.Errorf("%d runs of others before them are too much for %v", len(turn)+len(left), stopReappendBudget)
 		case r.err != nil:
 			return r.err
 		}
-		s.lose(r.damaged)
+		s.finishDamaged(r.damaged)
 		for _, it := range r.got {
 			if it.rec != nil {
 				s.track.done(it.seq)
@@ -201,13 +199,13 @@ func (d *dispatcher) leaveNoGap(timer clock.Timer) error {
 	return nil
 }
 
-// landing waits for the end of a flight, until the timer fires. What else ends meanwhile was
-// given up before.
-func (d *dispatcher) landing(f *flight, timer clock.Timer) (r result, ok bool) {
+// awaitTask waits for f to end or the timer to fire. It ignores the results of other tasks, which were
+// already abandoned.
+func (d *dispatcher) awaitTask(f *task, timer clock.Timer) (r result, ok bool) {
 	for {
 		select {
 		case r = <-d.results:
-			if r.flight == f {
+			if r.task == f {
 				return r, true
 			}
 		case <-timer.C():
@@ -216,9 +214,10 @@ func (d *dispatcher) landing(f *flight, timer clock.Timer) (r result, ok bool) {
 	}
 }
 
-// undone takes all that was taken from the WAL and is not done, wherever it is but among what
-// could not be read: the oldest first, so that each turn moves the checkpoint.
-func (s *scheduler) undone() (left []item) {
+// takeUnfinished removes and returns every record that was picked up and is not done, except the
+// unreadable ones. Queued records come first, oldest first, so that each re-append advances the
+// checkpoint.
+func (s *scheduler) takeUnfinished() (left []item) {
 	left, s.rest = s.rest, nil
 	for _, t := range s.topics {
 		for _, d := range t.destinations {
@@ -226,7 +225,7 @@ func (s *scheduler) undone() (left []item) {
 		}
 	}
 	slices.SortFunc(left, func(a, b item) int { return cmp.Compare(a.seq, b.seq) })
-	for _, f := range s.load.flights {
+	for _, f := range s.load.tasks {
 		if !f.ahead {
 			left = append(left, f.items...)
 		}

@@ -5,30 +5,30 @@ import (
 	"time"
 )
 
-// Records that cannot leave stay in the WAL, and the checkpoint stands before them. So
-// that the WAL does not keep everything behind them, they are appended to it again now
-// and then, and their old places count as done: order is not promised. A copy comes back
-// like any other record that was accepted. One that could not be read keeps its place.
+// Records that cannot be committed stay in the WAL and hold back the checkpoint. To keep the WAL from
+// retaining everything after them, the dispatcher re-appends them from time to time and marks the
+// originals done; order is not guaranteed. A copy reaches the dispatcher like any newly accepted record.
+// An unreadable record stays where it is.
 
-// moving is the work of appending again.
-type moving struct {
-	every   int64          // bytes accepted between two times, besides twice what waits
-	until   uint64         // records accepted before this seq are appended again
-	left    []*destination // that still have such
-	busy    bool
-	at      time.Time // not before
-	doubted int64     // accept time of the newest record whose append failed, and may have left a copy; Unix ms
-	yields  time.Time // until when commits go first, since a hand-on failed: a partition may take its records
-	taken   int64     // bytes taken from the WAL since the last time
-	runs    int       // the fewest that waited in the WAL since the last time
-	joining bool      // only short runs are appended again, to save memory
+// reappendState tracks the re-appending of waiting records.
+type reappendState struct {
+	every         int64          // bytes to accept between two rounds, on top of twice the waiting bytes
+	until         uint64         // records before this seq are re-appended
+	left          []*destination // destinations that still have such records
+	busy          bool
+	at            time.Time // the next re-append does not start before this time
+	maybeCopiedAt int64     // accept time of the newest record whose append failed, and may have left a copy; Unix ms
+	yields        time.Time // after a failed forward, commits go first until then: a partition may take the records
+	taken         int64     // bytes picked up from the WAL since the last round
+	runs          int       // the fewest WAL-only runs seen since the last round
+	joining       bool      // only short runs are re-appended, to save memory
 }
 
-// missed has records of a failed flight follow those that were appended again while it was under way.
-// Else the one that probes a dead owner, again and again, would keep the checkpoint where it is.
-func (s *scheduler) missed(f *flight) {
-	m := &s.moving
-	if s.leaving() { // no survey finds a record that is on such a flight whenever it looks
+// includeInReappend adds the records of a failed commit to the re-append round that they missed while in
+// flight. Otherwise a record that keeps probing a dead leader would hold back the checkpoint.
+func (s *scheduler) includeInReappend(f *task) {
+	m := &s.reappend
+	if s.leaving() { // the survey would miss a record that is in flight every time it runs
 		m.until, m.joining = s.track.frontier, false
 	}
 	if f.items[0].seq < m.until && !slices.Contains(m.left, f.from) {
@@ -36,11 +36,10 @@ func (s *scheduler) missed(f *flight) {
 	}
 }
 
-// waits reports whether its records may not leave for a while.
-func (d *destination) waits() bool { return d.stuck || !d.well() }
+// blocked reports whether d's records may have to wait for a while.
+func (d *destination) blocked() bool { return d.stuck || !d.healthy() }
 
-// survey is what the dispatcher looks for in all its destinations, once a second while
-// it has any work.
+// survey summarizes all destinations. The dispatcher takes one every second while it has work.
 type survey struct {
 	at           time.Time // of the next one
 	oldest       int64     // accept time of the oldest record not done, Unix ms; 0 = none
@@ -48,8 +47,9 @@ type survey struct {
 	destinations int
 }
 
-// look takes a survey, if it is time for one.
-func (s *scheduler) look(now time.Time) {
+// surveyIfDue takes a survey if one is due. It also drops idle deleted topics and decides whether to start
+// a re-append round.
+func (s *scheduler) surveyIfDue(now time.Time) {
 	if s.track.open == 0 {
 		s.survey.oldest, s.survey.runs = 0, 0
 	}
@@ -70,11 +70,11 @@ func (s *scheduler) look(now time.Time) {
 				v.runs += d.queue.runs
 				waits += d.queue.bytes
 				older(d.queue.first().at)
-				if d.waits() {
+				if d.blocked() {
 					stuck = append(stuck, d)
 				}
 			}
-			idle = idle && d.queue.len() == 0 && d.home == nil && d.away == nil && d.hung == 0 && !d.reading
+			idle = idle && d.queue.len() == 0 && d.ownCommit == nil && d.reroutedCommit == nil && d.hung == 0 && !d.reading
 		}
 		v.destinations += len(t.destinations)
 		if s.refresh(t); idle && t.view == nil {
@@ -83,11 +83,11 @@ func (s *scheduler) look(now time.Time) {
 			s.report.metrics.forget(name)
 		}
 	}
-	for _, f := range s.load.flights {
+	for _, f := range s.load.tasks {
 		older(f.oldest)
 	}
 	s.survey = v
-	m := &s.moving
+	m := &s.reappend
 	m.runs = min(m.runs, v.runs)
 	switch {
 	case len(m.left) > 0 || len(stuck) == 0:
@@ -101,21 +101,21 @@ func (s *scheduler) look(now time.Time) {
 	}
 }
 
-// leaving reports whether what waits goes to another node, for this one is not to come back.
-func (s *scheduler) leaving() bool { return s.leaves != nil && s.leaves() }
+// leaving reports whether this node is draining, so that waiting records are forwarded to another node.
+func (s *scheduler) leaving() bool { return s.draining != nil && s.draining() }
 
-// move returns the next records to be appended to the WAL again, of one destination after
-// the other, so that the copies of each lie side by side. Between two such turns the disk is
-// left to producers for a few times what the last one took.
-func (s *scheduler) move(now time.Time) *flight {
-	m, o := &s.moving, s.owners[0]
+// nextReappend returns the next re-append task, or nil. It takes one destination after another, so that
+// the copies of each are adjacent. Between two such tasks the disk is left to producers for a few times as
+// long as the last one took.
+func (s *scheduler) nextReappend(now time.Time) *task {
+	m, o := &s.reappend, s.owners[0]
 	if m.busy || now.Before(m.at) || o.full() {
 		return nil
 	}
-	f, records, bytes := &flight{owner: o, move: true, handOn: s.leaving()}, uint64(0), int64(0)
+	f, records, bytes := &task{owner: o, reappend: true, forward: s.leaving()}, uint64(0), int64(0)
 	for len(m.left) > 0 && records < readRecords && bytes < readBytes {
 		d := m.left[len(m.left)-1]
-		if !d.waits() || d.queue.len() == 0 || d.queue.first().seq >= m.until || m.joining && d.queue.first().long() {
+		if !d.blocked() || d.queue.len() == 0 || d.queue.first().seq >= m.until || m.joining && d.queue.first().long() {
 			m.left = m.left[:len(m.left)-1]
 			continue
 		}
@@ -131,14 +131,14 @@ func (s *scheduler) move(now time.Time) *flight {
 	return nil
 }
 
-// lost notes records that could not be read. Next time the last of them come first.
-func (s *scheduler) lost(it item, now time.Time) {
+// noteUnreadable schedules unreadable records for a retry. The most recent failures are retried first.
+func (s *scheduler) noteUnreadable(it item, now time.Time) {
 	s.retryAt, s.progress.exemptAll = now.Add(unreadableRetry), true
 	s.unread = append([]item{it}, s.unread...)
 }
 
-// lose ends records that were set aside.
-func (s *scheduler) lose(damaged []item) {
+// finishDamaged marks quarantined records as done.
+func (s *scheduler) finishDamaged(damaged []item) {
 	for _, it := range damaged {
 		for i := range it.n {
 			s.track.done(it.seq + i)
@@ -147,45 +147,46 @@ func (s *scheduler) lose(damaged []item) {
 	}
 }
 
-// retry returns records that a turn had no room for, or else those that could not be read, to be tried again.
-func (s *scheduler) retry(now time.Time) *flight {
+// retry returns a task for the records that did not fit into an earlier WAL task, or else for the
+// unreadable records if their retry is due.
+func (s *scheduler) retry(now time.Time) *task {
 	if rest := s.rest; len(rest) > 0 {
 		s.rest = nil
-		return s.started(&flight{owner: s.owners[0], buffers: buffers{items: rest}}, now)
+		return s.started(&task{owner: s.owners[0], buffers: buffers{items: rest}}, now)
 	}
 	if len(s.unread) == 0 || now.Before(s.retryAt) {
 		return nil
 	}
-	f := &flight{owner: s.owners[0], again: true, buffers: buffers{items: s.unread}}
+	f := &task{owner: s.owners[0], again: true, buffers: buffers{items: s.unread}}
 	s.unread = nil
 	return s.started(f, now)
 }
 
-// turned takes the result of a turn at the WAL.
-func (s *scheduler) turned(r *result, now time.Time) {
-	f := r.flight
-	if f.move {
-		s.moving.busy = false
+// finishWALTask processes the result of a WAL task.
+func (s *scheduler) finishWALTask(r *result, now time.Time) {
+	f := r.task
+	if f.reappend {
+		s.reappend.busy = false
 	}
-	if f.move && !f.handOn { // a node that leaves has no producers to leave its disk to
-		s.moving.at = now.Add(restFactor * now.Sub(f.launched))
+	if f.reappend && !f.forward { // a draining node has no producers that need the disk
+		s.reappend.at = now.Add(cooldownFactor * now.Sub(f.launched))
 	}
 	if r.err != nil {
-		s.moving.left = nil // the checkpoint stands a while longer
-		s.moving.yields = now.Add(commitBudget)
+		s.reappend.left = nil // the checkpoint waits for the next round
+		s.reappend.yields = now.Add(commitBudget)
 		for _, it := range r.got {
-			s.moving.doubted = max(s.moving.doubted, it.at)
+			s.reappend.maybeCopiedAt = max(s.reappend.maybeCopiedAt, it.at)
 		}
-		s.report.warn("produce dispatcher: records that wait could not be appended to a WAL again", "", "another_node", f.handOn, "err", r.err)
+		s.report.warn("produce dispatcher: records that wait could not be appended to a WAL again", "", "another_node", f.forward, "err", r.err)
 	}
 	if f.from == nil {
-		s.mixed(r, now)
+		s.finishMixedTask(r, now)
 		return
 	}
 	back := make([]item, 0, len(r.got)+len(r.rest))
 	for _, it := range r.got {
 		if it.rec == nil {
-			s.lost(it, now)
+			s.noteUnreadable(it, now)
 			continue
 		}
 		it.rec.reread = true
@@ -202,26 +203,26 @@ func (s *scheduler) turned(r *result, now time.Time) {
 	s.putBack(f.from, back, now)
 }
 
-// readOn returns a turn at the WAL for the records from the frontier to seq to: what came
-// faster than it was dispatched, or is left of an earlier process.
-func (s *scheduler) readOn(to uint64, now time.Time) *flight {
+// readAhead returns a task that reads the records from the frontier towards seq to. These arrived faster
+// than they were dispatched, or were left by an earlier process.
+func (s *scheduler) readAhead(to uint64, now time.Time) *task {
 	s.load.ahead = true
 	n := min(to-s.track.frontier, readRecords)
-	return s.started(&flight{owner: s.owners[0], ahead: true, buffers: buffers{items: []item{{seq: s.track.frontier, n: n}}}}, now)
+	return s.started(&task{owner: s.owners[0], ahead: true, buffers: buffers{items: []item{{seq: s.track.frontier, n: n}}}}, now)
 }
 
-// mixed takes records of any destinations: those at the frontier, some that could not be
-// read before, and some that were appended to the WAL again, if that succeeded.
-func (s *scheduler) mixed(r *result, now time.Time) {
-	ahead, moved := r.flight.ahead, r.flight.move && r.err == nil
+// finishMixedTask processes a WAL task whose records may belong to any destination: a read at the
+// frontier, a retry, or a re-append.
+func (s *scheduler) finishMixedTask(r *result, now time.Time) {
+	ahead, moved := r.task.ahead, r.task.reappend && r.err == nil
 	switch {
 	case ahead:
 		s.load.ahead = false // the rest is read next time
-	case !r.flight.again:
+	case !r.task.again:
 		for _, it := range r.rest {
-			if it.rec != nil { // memory does not count it since the flight left
+			if it.rec != nil { // its memory was uncharged when the task started
 				s.addMemory(it.rec)
-				s.leave(&it)
+				s.evict(&it)
 			}
 			s.rest = append(s.rest, it)
 		}
@@ -229,14 +230,14 @@ func (s *scheduler) mixed(r *result, now time.Time) {
 		s.unread = append(r.rest, s.unread...)
 		s.retryAt = now // unless some could not be read again
 	}
-	s.lose(r.damaged)
+	s.finishDamaged(r.damaged)
 	for _, it := range r.got {
 		switch {
 		case it.rec == nil:
 			for n := it.n; ahead && n > 0; n-- {
 				s.track.take()
 			}
-			s.lost(it, now)
+			s.noteUnreadable(it, now)
 		case ahead:
 			if it.seq < s.ownFrom {
 				s.progress.of(it.rec.identity()).recovered.add(amount{1, it.bytes})

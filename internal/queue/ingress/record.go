@@ -21,8 +21,8 @@ type record struct {
 	topic     string // the topic record's own string, never a request buffer
 	partition int32
 	urgent    bool // a producer waits for its commit; not known of one that was read from the WAL
-	tried     bool // a commit of it failed, and may have stored it all the same
-	reread    bool // it was read back from the WAL for its partition, and counts against that bound
+	tried     bool // a commit of it failed, but may have stored it
+	reread    bool // read back from the WAL for its partition, so it counts against rereadBytes
 }
 
 // Size returns the exact number of bytes AppendTo appends.

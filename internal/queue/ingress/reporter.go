@@ -7,8 +7,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/telemetry"
 )
 
-// reporter counts what happens to records and tells it in the log, once a minute per topic
-// and message.
+// reporter counts dispatch events and logs them, at most once a minute per topic and message.
 type reporter struct {
 	metrics *metrics
 	log     *slog.Logger
@@ -26,20 +25,20 @@ func (r *reporter) warn(msg, topic string, args ...any) {
 	r.lines.Warn(r.log, topic+" "+msg, msg, args...)
 }
 
-// rerouting tells that records go to another partition than their own.
-func (r *reporter) rerouting(f *flight) {
+// rerouting logs that records are rerouted to another partition.
+func (r *reporter) rerouting(f *task) {
 	msg := "rerouting produce records for stuck partition owner"
 	switch {
 	case f.from.dead:
 		msg = "rerouting produce records for unavailable partition owner"
-	case f.from.lacking:
+	case f.from.rerouteNow:
 		msg = "rerouting produce records of a partition with too few copies in sync"
 	}
 	r.warn(msg, f.from.topic.name, "partition", f.from.partition, "to_partition", f.at.partition, "owner", f.from.owner.node)
 }
 
-// failed tells that a commit was refused or failed.
-func (r *reporter) failed(f *flight, res *result) {
+// failed logs a rejected or failed commit.
+func (r *reporter) failed(f *task, res *result) {
 	msg := "produce dispatcher: a commit failed; its records stay in the WAL and are tried again"
 	if res.outcome() == refused {
 		msg = "owner refused produce records accepted for another topic incarnation; checking them again"

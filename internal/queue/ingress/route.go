@@ -6,8 +6,8 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// view is the topic as this replica shows it, nil where that has no such partition: the replica is
-// behind, or the records are of a life of the topic that had more.
+// view returns the topic from the local metadata, or nil if the metadata has no such partition. In that
+// case the metadata is behind, or the records belong to a deleted incarnation.
 func (d *destination) view() *model.TopicView {
 	if v := d.topic.view; v != nil && int(d.partition) < v.Partitions {
 		return v
@@ -15,27 +15,27 @@ func (d *destination) view() *model.TopicView {
 	return nil
 }
 
-// route finds where records of f.from may go now, and returns how many at most. 0 means
-// nowhere before from.again.
-func (s *scheduler) route(f *flight, now time.Time) (limit uint64) {
+// route sets the target of f and returns the most records that it may carry. Zero means that nothing can
+// be sent before f.from.again.
+func (s *scheduler) route(f *task, now time.Time) (limit uint64) {
 	d := f.from
-	to, node, alive, err := s.where.Owner(d.topic.name, int(d.partition))
-	if err != nil || to == nil { // not a failure: there is nobody who could have one
+	to, node, alive, err := s.placement.Owner(d.topic.name, int(d.partition))
+	if err != nil || to == nil { // not a failure: there is no leader that could have failed
 		d.pause = min(max(2*d.pause, unownedRetryMin), unownedRetryMax)
 		d.again = now.Add(d.pause)
 		return 0
 	}
 	d.pause = 0
 	d.owner = s.ownerOf(node)
-	d.seen(alive, now)
+	d.noteLiveness(alive, now)
 	f.at, f.to, f.owner = d, to, d.owner
 	if d.rerouting(now) {
 		return s.reroute(f, now)
 	}
 	switch {
-	case d.home != nil || d.hung > 0:
+	case d.ownCommit != nil || d.hung > 0:
 		d.again = now.Add(recheckEvery) // the owner may be reported dead meanwhile
-	case d.well():
+	case d.healthy():
 		return ^uint64(0)
 	case d.retriable(now):
 		f.budget = probeBudget
@@ -49,42 +49,42 @@ func (s *scheduler) route(f *flight, now time.Time) (limit uint64) {
 	return 0
 }
 
-// reroute finds a place for records of a partition whose owner is dead or fails: one
-// record a second goes there all the same, to find out when the owner is back; the others
-// go to the next partition of the topic that is well.
-func (s *scheduler) reroute(f *flight, now time.Time) (limit uint64) {
+// reroute picks a target for the records of a partition whose leader is dead or failing. One record a
+// second still goes to that partition, to detect its recovery. The others go to the topic's next healthy
+// partition.
+func (s *scheduler) reroute(f *task, now time.Time) (limit uint64) {
 	d := f.from
-	if d.home == nil && d.retriable(now) && !d.owner.full() {
+	if d.ownCommit == nil && d.retriable(now) && !d.owner.full() {
 		f.budget = probeBudget
 		return 1
 	}
-	if d.away == nil {
-		if s.detour(f, now, (*health).well) {
+	if d.reroutedCommit == nil {
+		if s.pickAlternative(f, now, (*health).healthy) {
 			s.report.rerouting(f)
 			return ^uint64(0)
 		}
-		if s.detour(f, now, func(h *health) bool { return h.retriable(now) }) {
+		if s.pickAlternative(f, now, func(h *health) bool { return h.retriable(now) }) {
 			f.budget = probeBudget
 			return 1
 		}
 	}
 	d.again = now.Add(recheckEvery)
-	if d.home == nil && d.retryAt.After(now) {
+	if d.ownCommit == nil && d.retryAt.After(now) {
 		d.again = d.retryAt
 	}
 	return 0
 }
 
-// detour sends f to the next partition, counting up and wrapping, whose owner is alive and
-// which is as asked.
-func (s *scheduler) detour(f *flight, now time.Time, able func(*health) bool) bool {
+// pickAlternative points f at the next partition, counting up and wrapping around, whose leader is alive
+// and whose health satisfies able.
+func (s *scheduler) pickAlternative(f *task, now time.Time, able func(*health) bool) bool {
 	t, count := f.from.topic, f.from.topic.view.Partitions
 	for i := 1; i < count; i++ {
 		p := int32((int(f.from.partition) + i) % count)
 		if d := t.destinations[p]; d != nil && !able(&d.health) {
 			continue
 		}
-		if to, node, alive, err := s.where.Owner(t.name, int(p)); err == nil && to != nil && alive {
+		if to, node, alive, err := s.placement.Owner(t.name, int(p)); err == nil && to != nil && alive {
 			f.at, f.to, f.owner = s.destination(t, p), to, s.ownerOf(node)
 			return true
 		}

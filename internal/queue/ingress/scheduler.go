@@ -11,52 +11,52 @@ import (
 // dispatcher feeds it records, results and the time, and asks what to do next.
 // One goroutine owns it, so it has no locks.
 type scheduler struct {
-	dir      Directory
-	where    Placement
-	node     string      // this node
-	origin   uint64      // of the records that this process accepted
-	leaves   func() bool // see Options.Draining
-	topics   map[string]*topicState
-	owners   []*owner // members commits went to, and the WAL's own files first
-	waiting  dueHeap  // destinations for which something is tried at a time
-	track    *tracker
-	confirm  *confirmations
-	report   *reporter
-	waits    *waits
-	bounds   bounds
-	progress progress // since the dispatcher last told the admission
-	ownFrom  uint64   // first seq that this process accepted
-	load     load
-	moving   moving
-	survey   survey
-	rest     []item    // records of any destinations that a turn at the WAL had no room for
-	unread   []item    // records that could not be read from the WAL
-	retryAt  time.Time // when they are tried again
+	dir       Directory
+	placement Placement
+	node      string      // this node
+	origin    uint64      // of the records that this process accepted
+	draining  func() bool // see Options.Draining
+	topics    map[string]*topicState
+	owners    []*owner // the WAL's pseudo-owner, then the nodes that commits went to
+	waiting   dueHeap  // destinations that wait for a retry time
+	track     *tracker
+	confirm   *confirmations
+	report    *reporter
+	waits     *commitWaiters
+	bounds    bounds
+	progress  progress // since the dispatcher last told the admission
+	ownFrom   uint64   // first seq that this process accepted
+	load      load
+	reappend  reappendState
+	survey    survey
+	rest      []item    // records of any destination that did not fit into a WAL task
+	unread    []item    // records that could not be read from the WAL
+	retryAt   time.Time // when they are tried again
 }
 
-// load is what the dispatcher has in its hands.
+// load is the dispatcher's current use of memory and slots.
 type load struct {
 	records   int       // in memory, hung commits aside
 	bytes     int64     // in memory, hung commits included
 	reread    int64     // bytes of records read back for their partitions; records and bytes leave them out
 	throttled bool      // producers wait for admission
-	slots     int       // flights, hung ones not
-	flights   []*flight // under way, hung ones included
-	next      time.Time // earliest time a flight turns hung; zero = none
-	free      []buffers // of flights that landed, to be used again
+	slots     int       // tasks in flight, not counting hung ones
+	tasks     []*task   // under way, hung ones included
+	next      time.Time // earliest time at which a commit counts as hung; zero = none
+	free      []buffers // of finished tasks, for reuse
 	ahead     bool      // the records at the frontier are being read
 }
 
-func newScheduler(dir Directory, where Placement, node string, first uint64, report *reporter, waits *waits) *scheduler {
+func newScheduler(dir Directory, where Placement, node string, first uint64, report *reporter, waits *commitWaiters) *scheduler {
 	return &scheduler{
-		dir: dir, where: where, node: node, topics: map[string]*topicState{},
+		dir: dir, placement: where, node: node, topics: map[string]*topicState{},
 		owners: []*owner{{node: walNode}},
 		track:  newTracker(first), confirm: newConfirmations(), report: report, waits: waits,
-		moving: moving{every: moveEvery}, bounds: newBounds(math.MaxInt64),
+		reappend: reappendState{every: reappendEvery}, bounds: newBounds(math.MaxInt64),
 	}
 }
 
-// topic returns the state of a topic name, its view as of now.
+// topic returns the state of a topic name, with an up-to-date view.
 func (s *scheduler) topic(name string) *topicState {
 	t := s.topics[name]
 	if t == nil {
@@ -88,7 +88,7 @@ func (s *scheduler) destination(t *topicState, partition int32) *destination {
 	return d
 }
 
-// ownerOf returns what is known of a member.
+// ownerOf returns the state of a node, and creates it if needed.
 func (s *scheduler) ownerOf(node string) *owner {
 	if i := slices.IndexFunc(s.owners, func(o *owner) bool { return o.node == node }); i >= 0 {
 		return s.owners[i]
@@ -98,7 +98,7 @@ func (s *scheduler) ownerOf(node string) *owner {
 	return o
 }
 
-// room reports whether another record may be taken on.
+// room reports whether the dispatcher may pick up another record.
 func (s *scheduler) room() bool {
 	return s.load.records < heldMax(s.survey.destinations) && s.survey.runs < s.bounds.runs
 }
@@ -107,16 +107,16 @@ func (s *scheduler) room() bool {
 // way to free memory: records that do not fit would have to be read a second time.
 func (s *scheduler) roomAhead() bool { return s.load.bytes <= s.bounds.heldBytes || s.load.slots == 0 }
 
-// enqueue queues a record for the partition it was accepted for. It stays in memory if it
-// may leave soon; else the WAL has it.
+// enqueue queues a record for the partition it was accepted for. The record stays in memory if it can be
+// sent soon; otherwise it is kept only in the WAL.
 func (s *scheduler) enqueue(seq uint64, rec *record, now time.Time) { s.place(seq, rec, false, now) }
 
-// place is enqueue. A record that was just read at the frontier stays in memory even if its
-// queue is full: then the next read waits instead.
+// place implements enqueue. A record that was just read at the frontier stays in memory even if its queue
+// is full, and the next read waits instead.
 func (s *scheduler) place(seq uint64, rec *record, read bool, now time.Time) {
 	d := s.destination(s.topic(rec.topic), rec.partition)
 	it := item{seq: seq, n: 1, bytes: int64(rec.Size()), at: rec.AcceptedAt, tried: rec.tried}
-	s.moving.taken += it.bytes
+	s.reappend.taken += it.bytes
 	n := d.queue.len()
 	if d.owner != nil && !d.rerouting(now) && d.owner.clogged() {
 		s.shed(d)
@@ -124,7 +124,8 @@ func (s *scheduler) place(seq uint64, rec *record, read bool, now time.Time) {
 	if d.stuck {
 		s.progress.of(rec.identity()).stuck.add(amount{1, it.bytes})
 	}
-	// Behind records that only the WAL has, it would hold its memory until they are all committed.
+	// A record queued behind WAL-only records is not kept in memory, where it would stay until they are
+	// all committed.
 	if !d.stuck && d.queue.runs == 0 && (read || n < queueCap(s.survey.destinations) && s.load.bytes <= s.bounds.heldBytes) {
 		it.rec = rec
 		s.addMemory(rec)
@@ -166,19 +167,19 @@ func (s *scheduler) releaseMemory(rec *record) {
 func (s *scheduler) done(it item) {
 	s.track.done(it.seq)
 	s.progress.of(it.rec.identity()).done.add(amount{1, int64(it.rec.Size())})
-	s.leave(&it)
+	s.evict(&it)
 }
 
-// leave forgets the bytes of a record in memory: the WAL has it, as long as it matters.
-func (s *scheduler) leave(it *item) {
+// evict drops a record from memory. The WAL keeps it for as long as it is needed.
+func (s *scheduler) evict(it *item) {
 	s.releaseMemory(it.rec)
 	it.tried = it.rec.tried
 	it.rec.release()
 	it.rec = nil
 }
 
-// shed leaves the records of d to the WAL, as nothing of it can leave soon: any number of
-// partitions may be stuck, and they take no memory from the others.
+// shed marks d as stuck and evicts its records, because none can be sent soon. So stuck partitions,
+// however many, take no memory from the others.
 func (s *scheduler) shed(d *destination) {
 	if d.stuck {
 		return
@@ -187,16 +188,16 @@ func (s *scheduler) shed(d *destination) {
 	s.progress.exempt(d)
 	for _, it := range d.queue.popRecords(^uint64(0)) {
 		if it.rec != nil {
-			s.leave(&it)
+			s.evict(&it)
 		}
 		d.queue.push(it)
 	}
 }
 
-// schedule puts d where it belongs after its queue or its flights changed.
+// schedule puts d into the right heap after its queue or its tasks changed.
 func (s *scheduler) schedule(d *destination, now time.Time) {
 	switch {
-	case d.queue.len() == 0 || d.reading || d.home != nil && !d.home.hung && !d.rerouting(now):
+	case d.queue.len() == 0 || d.reading || d.ownCommit != nil && !d.ownCommit.hung && !d.rerouting(now):
 		d.unschedule()
 	case d.again.After(now):
 		s.shed(d)
@@ -210,8 +211,7 @@ func (s *scheduler) schedule(d *destination, now time.Time) {
 	}
 }
 
-// queueAt has d wait for its turn at an owner. Where that may take long, the WAL alone keeps
-// its records.
+// queueAt queues d at an owner. If the wait may be long, d's records are evicted.
 func (s *scheduler) queueAt(o *owner, d *destination, due time.Time) {
 	if o.clogged() {
 		s.shed(d)
@@ -226,18 +226,18 @@ func (s *scheduler) putBack(d *destination, items []item, now time.Time) {
 	s.schedule(d, now)
 }
 
-// turn returns the destination whose turn it is, nil if nothing may leave now.
-func (s *scheduler) turn(now time.Time) (first *destination) {
+// nextDue returns the destination to serve next, or nil if nothing may be sent now.
+func (s *scheduler) nextDue(now time.Time) (first *destination) {
 	if d := s.waiting.top(); d != nil && !d.heapDue.After(now) {
 		return d
 	}
 	for _, o := range s.owners {
 		d := o.ready.top()
-		if d == nil || now.Before(o.restUntil) && !d.urgent || o.full() && !s.buried(o, d) {
+		if d == nil || now.Before(o.cooldownUntil) && !d.urgent || o.full() && !s.newlyDead(o, d) {
 			continue
 		}
 		if s.load.slots > 0 && d.heapDue.After(now) {
-			continue // else nothing is in flight it could wait for
+			continue // linger, but only while another task is in flight
 		}
 		if first == nil || d.heapDue.Before(first.heapDue) {
 			first = d
@@ -246,15 +246,15 @@ func (s *scheduler) turn(now time.Time) (first *destination) {
 	return first
 }
 
-// buried reports whether membership says that a member is dead whose turn d waits for:
-// then d has to look elsewhere now.
-func (s *scheduler) buried(o *owner, d *destination) bool {
-	_, node, alive, err := s.where.Owner(d.topic.name, int(d.partition))
+// newlyDead reports whether membership has just declared dead the owner at which d is queued. If so, d
+// must be rerouted without waiting for a slot there.
+func (s *scheduler) newlyDead(o *owner, d *destination) bool {
+	_, node, alive, err := s.placement.Owner(d.topic.name, int(d.partition))
 	return err == nil && node == o.node && !alive && !d.dead
 }
 
-// wakeAt is when the scheduler has something to do next without being fed; zero
-// = never. With every record done it is zero: idle costs nothing.
+// wakeAt returns when the scheduler next has work without new input; zero means never. It is zero when
+// every record is done, so an idle node runs no timer.
 func (s *scheduler) wakeAt(now time.Time) time.Time {
 	at := s.load.next
 	sooner := func(t time.Time) {
@@ -275,14 +275,14 @@ func (s *scheduler) wakeAt(now time.Time) time.Time {
 	for _, o := range s.owners {
 		if d := o.ready.top(); d != nil && !o.full() {
 			if s.load.slots == 0 {
-				sooner(later(now, o.restUntil))
+				sooner(later(now, o.cooldownUntil))
 			} else {
-				sooner(later(d.heapDue, o.restUntil))
+				sooner(later(d.heapDue, o.cooldownUntil))
 			}
 		}
 	}
-	if len(s.moving.left) > 0 && !s.moving.busy && !s.owners[0].full() {
-		sooner(later(now, s.moving.at))
+	if len(s.reappend.left) > 0 && !s.reappend.busy && !s.owners[0].full() {
+		sooner(later(now, s.reappend.at))
 	}
 	return at
 }
@@ -294,7 +294,7 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// answered takes the leader's answer about an identity.
+// answered processes the Raft leader's response on whether an incarnation is deleted.
 func (s *scheduler) answered(k identity, isGone bool, now time.Time) {
 	s.confirm.answered(k, isGone, now)
 	if t := s.topics[k.topic]; isGone && t != nil {

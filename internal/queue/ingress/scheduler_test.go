@@ -19,11 +19,11 @@ type desk struct {
 	w     *world
 	s     *scheduler
 	now   time.Time
-	reads []*flight // turns at the WAL that were started
+	reads []*task // turns at the WAL that were started
 }
 
 func newDesk(t *testing.T, w *world) *desk {
-	return &desk{t: t, w: w, s: newScheduler(w, w, self, 1, newReporter(newMetrics(), slog.New(slog.DiscardHandler), clock.Real()), newWaits()), now: epoch}
+	return &desk{t: t, w: w, s: newScheduler(w, w, self, 1, newReporter(newMetrics(), slog.New(slog.DiscardHandler), clock.Real()), newCommitWaiters()), now: epoch}
 }
 
 func (d *desk) fresh(topic string, partition int32, payload []byte) {
@@ -33,7 +33,7 @@ func (d *desk) fresh(topic string, partition int32, payload []byte) {
 }
 
 // launchAll starts everything that is due and returns the commits.
-func (d *desk) launchAll() (fs []*flight) {
+func (d *desk) launchAll() (fs []*task) {
 	for f := d.s.launch(d.now); f != nil; f = d.s.launch(d.now) {
 		if f.at == nil {
 			d.reads = append(d.reads, f)
@@ -44,8 +44,8 @@ func (d *desk) launchAll() (fs []*flight) {
 	return fs
 }
 
-func (d *desk) land(f *flight, err error) {
-	d.s.landed(&result{flight: f, err: err, ended: d.now}, d.now)
+func (d *desk) land(f *task, err error) {
+	d.s.finishTask(&result{task: f, err: err, ended: d.now}, d.now)
 }
 
 // deliver commits everything that is or becomes due within a second, reading what the WAL
@@ -64,7 +64,7 @@ func (d *desk) deliver() (n int) {
 // landReads ends the turns at the WAL, which find all they were to read.
 func (d *desk) landReads() {
 	for _, f := range d.reads {
-		r := &result{flight: f, ended: d.now}
+		r := &result{task: f, ended: d.now}
 		for _, it := range f.items {
 			for i := range it.n {
 				rec := &record{topic: f.from.topic.name, partition: f.from.partition}
@@ -72,7 +72,7 @@ func (d *desk) landReads() {
 				r.got = append(r.got, item{seq: it.seq + i, n: 1, bytes: int64(rec.Size()), rec: rec})
 			}
 		}
-		d.s.landed(r, d.now)
+		d.s.finishTask(r, d.now)
 	}
 	d.reads = nil
 }
@@ -171,8 +171,8 @@ func TestMillionsMayWait(t *testing.T) {
 		}
 		d.launchAll()
 		d.fresh("well", 0, nil)
-		d.now = d.now.Add(restMax)
-		d.s.look(d.now)
+		d.now = d.now.Add(cooldownMax)
+		d.s.surveyIfDue(d.now)
 		if fs := d.launchAll(); len(fs) != 1 || !d.s.room() {
 			t.Fatalf("%d commits with %d records waiting", len(fs), d.s.track.open)
 		} else {
@@ -200,12 +200,12 @@ func TestRunsBound(t *testing.T) {
 			q.push(item{seq: d.s.track.take(), n: 1})
 		}
 		d.now = d.now.Add(surveyEvery)
-		d.s.look(d.now)
+		d.s.surveyIfDue(d.now)
 	}
-	if fill(runsMax / 2); len(d.s.moving.left) != 0 || !d.s.room() {
+	if fill(runsMax / 2); len(d.s.reappend.left) != 0 || !d.s.room() {
 		t.Fatalf("%d runs are too many already", q.len())
 	}
-	if fill(runsMax/2 + 1); len(d.s.moving.left) != 1 || !d.s.room() {
+	if fill(runsMax/2 + 1); len(d.s.reappend.left) != 1 || !d.s.room() {
 		t.Fatalf("%d runs are not put together", q.len())
 	}
 	if fill(runsMax); d.s.room() {
@@ -376,7 +376,7 @@ func TestTurnsOfTheDead(t *testing.T) {
 			gone += len(f.recs)
 			d.land(f, nil)
 		}
-		d.now = d.now.Add(restMax)
+		d.now = d.now.Add(cooldownMax)
 	}
 	if gone != 40-first {
 		t.Errorf("%d of %d records went to the living", gone, 40-first)
@@ -430,7 +430,7 @@ func TestStuckPartitionsTakeNoMemory(t *testing.T) {
 	}
 	for range 3 {
 		d.now = d.now.Add(surveyEvery)
-		d.s.look(d.now)
+		d.s.surveyIfDue(d.now)
 		d.launchAll()
 	}
 	if d.s.load.records != 0 || d.s.load.bytes != 0 || !d.s.room() {
@@ -512,7 +512,7 @@ func TestReroutedRecordsLeaveWhileOthersFollow(t *testing.T) {
 		w.own("t", p, "n1")
 	}
 	d := newDesk(t, w)
-	var there []*flight // probes of n1, none of which is answered
+	var there []*task // probes of n1, none of which is answered
 	for range 10 * second {
 		d.now = d.now.Add(time.Second / second)
 		d.landReads()
@@ -544,8 +544,8 @@ func TestRestOfAMoveLeavesMemoryOnce(t *testing.T) {
 	w.create("t", idA, 3)
 	d := newDesk(t, w)
 	d.fresh("t", 0, []byte("held"))
-	f := &flight{owner: d.s.owners[0], move: true, buffers: buffers{items: d.s.topic("t").destinations[0].queue.popRecords(1)}}
-	d.s.landed(&result{flight: d.s.started(f, d.now), rest: f.items}, d.now)
+	f := &task{owner: d.s.owners[0], reappend: true, buffers: buffers{items: d.s.topic("t").destinations[0].queue.popRecords(1)}}
+	d.s.finishTask(&result{task: d.s.started(f, d.now), rest: f.items}, d.now)
 	if f = d.s.retry(d.now); f == nil || f.again || d.s.load.records != 0 || d.s.load.bytes != 0 {
 		t.Errorf("%+v with %d records and %d bytes in memory", f, d.s.load.records, d.s.load.bytes)
 	}

@@ -109,8 +109,8 @@ func TestStopIsBoundedWhileTheDiskHangs(t *testing.T) {
 				hang(v)
 				began := time.Now()
 				in.StopDispatch()
-				if took := time.Since(began); took != stopMoveBudget {
-					t.Errorf("the stop took %v, want %v", took, stopMoveBudget)
+				if took := time.Since(began); took != stopReappendBudget {
+					t.Errorf("the stop took %v, want %v", took, stopReappendBudget)
 				}
 				close(v.letGo)
 				mustClose(t, in)

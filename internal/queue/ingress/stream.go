@@ -12,7 +12,7 @@ import (
 const (
 	originMax    = 256        // bytes
 	sourceTimeTo = 1000 << 32 // Unix ms: what model.StreamSource holds
-	keylessRun   = 64         // offsets whose messages without keys share a partition, and so a commit
+	keylessRun   = 64         // keyless messages of this many consecutive offsets share a partition, and so a commit
 )
 
 // Stream says that the messages of a batch are copies from an ordered source, such as a partition of
@@ -23,12 +23,12 @@ type Stream struct {
 	Positions []SourcePosition // by message
 }
 
-// SourcePosition is where and when a message was stored at its source; -1 = not said.
+// SourcePosition is the offset and time at which a message was stored at its source; -1 means not given.
 type SourcePosition struct{ Offset, TimeMS int64 }
 
-// CommitStream commits those messages that their partitions do not have yet. Like messages with
-// idempotency keys they go past the WAL and to no other partition. After an error some may be stored.
-// Errors are those of AcceptMany, model.ErrTopicChanged and ErrStreamUnsettled.
+// CommitStream commits the messages that their partitions do not have yet. Like messages with idempotency
+// keys, they bypass the WAL and are never rerouted. After an error some may be stored. Errors are those of
+// AcceptMany, model.ErrTopicChanged and ErrStreamUnsettled.
 func (in *Ingress) CommitStream(ctx context.Context, topic string, s Stream, ms []Message) error {
 	in.accepting.Add(1)
 	defer in.accepting.Add(-1)
@@ -55,7 +55,7 @@ func (in *Ingress) CommitStream(ctx context.Context, topic string, s Stream, ms 
 	for i, at := range s.Positions {
 		r := &records[i]
 		r.Source = model.StreamSource(origin, at.TimeMS, at.Offset)
-		if len(r.Key) == 0 { // a repeat has to come to the same one
+		if len(r.Key) == 0 { // a duplicate must reach the same partition
 			r.partition = int32((origin + uint64(at.Offset/keylessRun)) % uint64(view.Partitions))
 		}
 		to[r.partition] = append(to[r.partition], i)

@@ -5,9 +5,9 @@ import "math/bits"
 // blockRecords is how many seqs one block of the tracker covers.
 const blockRecords = 4096
 
-// tracker knows which of the records that were taken from the WAL are not done. The
-// first of them is the checkpoint. It costs a bit for each record of the stretches that
-// hold one that is not done, and nothing for the rest.
+// tracker records which of the records picked up from the WAL are not done. The first of them is the
+// checkpoint. It uses one bit per record in blocks that contain an unfinished record, and no memory for
+// other blocks.
 //
 // Invariant: base <= frontier, and either they are equal or base is not done.
 type tracker struct {
@@ -15,7 +15,7 @@ type tracker struct {
 	frontier uint64 // first seq not taken
 	open     int    // records not done
 	blocks   map[uint64]*block
-	free     *block // the last one that emptied, for the next that is needed
+	free     *block // the last block that emptied, kept for reuse
 }
 
 // block has a bit for each record that is not done.
@@ -76,6 +76,6 @@ func (t *tracker) advance() {
 	}
 }
 
-// whole reports whether nothing above the checkpoint is done: a restart there repeats
-// no commit.
-func (t *tracker) whole() bool { return uint64(t.open) == t.frontier-t.base }
+// gapless reports whether no record above the checkpoint is done, so that a restart would repeat no
+// commit.
+func (t *tracker) gapless() bool { return uint64(t.open) == t.frontier-t.base }

@@ -30,8 +30,8 @@ func TestDSP1TrackerAgainstModel(t *testing.T) {
 			if len(open) > 0 {
 				base = open[0]
 			}
-			if tr.base != base || tr.open != len(open) || tr.whole() != (uint64(len(open)) == tr.frontier-base) {
-				t.Fatalf("base %d, %d open, whole %v; want %d and %d up to %d", tr.base, tr.open, tr.whole(), base, len(open), tr.frontier)
+			if tr.base != base || tr.open != len(open) || tr.gapless() != (uint64(len(open)) == tr.frontier-base) {
+				t.Fatalf("base %d, %d open, whole %v; want %d and %d up to %d", tr.base, tr.open, tr.gapless(), base, len(open), tr.frontier)
 			}
 		}
 	})

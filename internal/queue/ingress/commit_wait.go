@@ -11,7 +11,7 @@ import (
 	"github.com/narad-mq/narad/internal/storage/wal"
 )
 
-// Place is where a message was committed.
+// Place is the partition and offset at which a message was committed.
 type Place struct {
 	Partition int
 	Offset    int64
@@ -21,8 +21,8 @@ type Place struct {
 type waiter struct {
 	places []Place // by message
 	seqs   []uint64
-	left   int           // messages not committed yet; 0 once it is over
-	done   chan struct{} // closed when it is over; err and places stay as they are then
+	left   int           // messages not committed yet; 0 once the wait has ended
+	done   chan struct{} // closed when the wait ends; err and places do not change afterwards
 	err    error
 }
 
@@ -30,31 +30,32 @@ func newWaiter(messages int) *waiter {
 	return &waiter{places: make([]Place, messages), seqs: make([]uint64, messages), left: messages, done: make(chan struct{})}
 }
 
-// awaited is a record on its way into the WAL for whose commit a producer waits. From there on
-// it is a record like any other, and waits knows its seq: so it may be left to the file, or be
-// appended again.
+// awaited wraps a record that is being appended to the WAL while a producer waits for its commit. Once the
+// record is durable, commitWaiters tracks it by seq and the wrapper is dropped. So the dispatcher may
+// evict or re-append it like any other record.
 type awaited struct {
 	*record
 	claim
 }
 
-// claim is one message of a waiter.
+// claim identifies one message of a waiter.
 type claim struct {
 	by *waiter
 	i  int
 }
 
-// waits knows who waits for which records of the WAL.
-type waits struct {
-	mu     sync.Mutex // guards all below, and every waiter that is not over
+// commitWaiters maps WAL seqs to the producers that wait for their commits.
+type commitWaiters struct {
+	mu     sync.Mutex // guards the fields below, and every waiter that still waits
 	claims map[uint64]claim
-	closed bool // nothing is committed any more
+	closed bool // the dispatcher has stopped
 }
 
-func newWaits() *waits { return &waits{claims: map[uint64]claim{}} }
+func newCommitWaiters() *commitWaiters { return &commitWaiters{claims: map[uint64]claim{}} }
 
-// stored notes the seqs of awaited records, and leaves the records alone in entries.
-func (w *waits) stored(first uint64, entries []wal.Entry) {
+// stored notes the seqs of the awaited records in entries, and replaces each wrapper with its plain
+// record.
+func (w *commitWaiters) stored(first uint64, entries []wal.Entry) {
 	for i, e := range entries {
 		if a, ok := e.(*awaited); ok {
 			a.urgent = true
@@ -64,23 +65,23 @@ func (w *waits) stored(first uint64, entries []wal.Entry) {
 	}
 }
 
-func (w *waits) claim(seq uint64, c claim) {
+func (w *commitWaiters) claim(seq uint64, c claim) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
-	case c.by.left == 0: // over: a copy of its record was under way
+	case c.by.left == 0: // the wait ended while the record was being re-appended
 	case w.closed:
 		w.finish(c.by, errStopped)
 	default:
-		delete(w.claims, c.by.seqs[c.i]) // of the record that this one is a copy of
+		delete(w.claims, c.by.seqs[c.i]) // the original's seq, if this is a re-appended copy
 		c.by.seqs[c.i] = seq
 		w.claims[seq] = c
 	}
 }
 
-// copied is the entry that appends rec again, a copy of the record with that seq: whoever waits
-// for the one waits for the other from then on.
-func (w *waits) copied(seq uint64, rec *record) wal.Entry {
+// copied returns the entry that re-appends rec, a copy of the record at seq. Once that entry is stored, a
+// producer that waited for the original waits for the copy.
+func (w *commitWaiters) copied(seq uint64, rec *record) wal.Entry {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if c, ok := w.claims[seq]; ok {
@@ -89,8 +90,8 @@ func (w *waits) copied(seq uint64, rec *record) wal.Entry {
 	return rec
 }
 
-// committed tells that items are in a partition; offset answers where each is.
-func (w *waits) committed(items []item, partition int32, offset func(i int) int64) {
+// committed notifies the waiters that items are in a partition. offset returns the offset of item i.
+func (w *commitWaiters) committed(items []item, partition int32, offset func(i int) int64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.claims) == 0 {
@@ -109,8 +110,8 @@ func (w *waits) committed(items []item, partition int32, offset func(i int) int6
 	}
 }
 
-// discarded tells that a record will never be committed.
-func (w *waits) discarded(seq uint64, why error) {
+// discarded fails the waiter of a record that will never be committed.
+func (w *commitWaiters) discarded(seq uint64, why error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if c, ok := w.claims[seq]; ok {
@@ -118,8 +119,8 @@ func (w *waits) discarded(seq uint64, why error) {
 	}
 }
 
-// end has a waiter wait no longer, unless it is over already.
-func (w *waits) end(by *waiter, why error) {
+// end fails a waiter with why, unless its wait has already ended.
+func (w *commitWaiters) end(by *waiter, why error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if by.left > 0 {
@@ -128,7 +129,7 @@ func (w *waits) end(by *waiter, why error) {
 }
 
 // finish is end, with mu held.
-func (w *waits) finish(by *waiter, why error) {
+func (w *commitWaiters) finish(by *waiter, why error) {
 	for _, seq := range by.seqs {
 		delete(w.claims, seq)
 	}
@@ -136,8 +137,8 @@ func (w *waits) finish(by *waiter, why error) {
 	close(by.done)
 }
 
-// close ends all who wait: nothing is committed before the next start.
-func (w *waits) close() {
+// close fails all waiters, because nothing is committed before the next start.
+func (w *commitWaiters) close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.closed = true
@@ -148,7 +149,7 @@ func (w *waits) close() {
 	}
 }
 
-func (w *waits) isClosed() bool {
+func (w *commitWaiters) isClosed() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.closed
@@ -159,11 +160,13 @@ var (
 	errTooLate = fmt.Errorf("%w: nothing was heard for %v", model.ErrCommitUnknown, commitWaitMax)
 )
 
-// Commit is Accept that returns once consumers can get the message, and where it is. Besides
-// what Accept refuses, model.ErrNotEnoughReplicas and ErrShuttingDown stored nothing.
-// model.ErrCommitUnknown after commitWaitMax, or when the node stops, leaves the outcome open, as
-// the context's error does. ErrTopicNotFound and ErrTopicChanged may also say that the topic was
-// deleted meanwhile, and the message with it.
+// Commit is like Accept, but returns only when consumers can get the message, and reports its position.
+//
+// Nothing was stored after the rejections that Accept lists, model.ErrNotEnoughReplicas or
+// ErrShuttingDown. The outcome is unknown after the context's error and after model.ErrCommitUnknown,
+// which is returned when commitWaitMax passes or the node stops. For a message with an idempotency key,
+// that timeout is ErrKeyUnsettled. ErrTopicNotFound and ErrTopicChanged may also mean that the topic was
+// deleted meanwhile, together with the message.
 func (in *Ingress) Commit(ctx context.Context, topic string, m Message) (Place, error) {
 	in.accepting.Add(1)
 	defer in.accepting.Add(-1)
@@ -174,8 +177,9 @@ func (in *Ingress) Commit(ctx context.Context, topic string, m Message) (Place, 
 	return in.commitOne(ctx, view, m)
 }
 
-// CommitMany is AcceptMany that returns once consumers can get all messages, and where they are,
-// in order. Errors are as for AcceptMany and Commit.
+// CommitMany is like AcceptMany, but returns only when consumers can get all messages, and reports their
+// positions in order. Errors are as for AcceptMany and Commit. After an error, part of the batch may be
+// stored.
 func (in *Ingress) CommitMany(ctx context.Context, topic string, ms []Message) ([]Place, error) {
 	in.accepting.Add(1)
 	defer in.accepting.Add(-1)
@@ -190,7 +194,7 @@ func (in *Ingress) commitOne(ctx context.Context, view *model.TopicView, m Messa
 	places, err := in.commit(ctx, view, []Message{m})
 	var refused *MessageError
 	if errors.As(err, &refused) {
-		err = refused.Err // there is no other
+		err = refused.Err // a single message needs no index
 	}
 	if err != nil {
 		return Place{}, err
@@ -233,7 +237,7 @@ func (in *Ingress) commit(ctx context.Context, view *model.TopicView, ms []Messa
 		entries[n] = &waiting[n]
 	}
 	if err := in.log.AppendMany(ctx, entries); err != nil {
-		in.waits.end(w, err) // some may be durable, and known
+		in.waits.end(w, err) // some records may be durable and registered already
 		return nil, err
 	}
 	late, err := in.await(ctx, w)
@@ -246,7 +250,7 @@ func (in *Ingress) commit(ctx context.Context, view *model.TopicView, ms []Messa
 	return places, nil
 }
 
-// await returns what becomes of a waiter whose messages are in the WAL.
+// await waits for the commits of a waiter whose messages are in the WAL, for at most commitWaitMax.
 func (in *Ingress) await(ctx context.Context, w *waiter) ([]Place, error) {
 	timer := in.clock.NewTimer(commitWaitMax)
 	defer timer.Stop()
@@ -263,13 +267,12 @@ func (in *Ingress) await(ctx context.Context, w *waiter) ([]Place, error) {
 	return w.places, nil
 }
 
-// takesCommits reports whether any partition of the topic has as many copies in sync as a commit
-// needs.
+// takesCommits reports whether any partition of the topic has enough in-sync replicas to commit.
 func takesCommits(view *model.TopicView) bool {
 	return len(view.Sets) < view.Partitions || slices.ContainsFunc(view.Sets, func(s *model.ReplicaSet) bool { return inSync(view, s) })
 }
 
-// inSync reports whether a partition with these copies takes commits, as far as this node knows.
+// inSync reports whether a partition with replica set s can commit, as far as this node knows.
 func inSync(view *model.TopicView, s *model.ReplicaSet) bool {
 	return s == nil || len(s.InSync) >= view.MinCopiesOf(s)
 }

@@ -6,15 +6,14 @@ import (
 	"github.com/narad-mq/narad/internal/storage/wal"
 )
 
-// handover carries fresh records from the WAL's sync goroutine to the
-// dispatcher in memory. It is bounded: when it is full, what arrives is dropped
-// and read from the file later; nothing blocks and nothing is lost.
+// freshQueue passes newly synced records from the WAL's sync goroutine to the dispatcher in memory. It is
+// bounded: when it is full, new records are dropped and read from the file later, so nothing blocks and
+// nothing is lost.
 //
-// What it holds is one unbroken run of seqs that ends at next. A group that does
-// not start at next is dropped, so one dropped group drops all later ones until
-// the dispatcher has caught up from the file and attaches again.
-type handover struct {
-	wake     chan struct{} // one token: something became durable
+// It holds one contiguous range of seqs that ends at next. A group that does not start at next is dropped.
+// So after one drop all later groups are dropped too, until the dispatcher has caught up from the file.
+type freshQueue struct {
+	wake     chan struct{} // capacity 1: signals that records became durable
 	bytesMax int64
 
 	mu      sync.Mutex // guards everything below; held for a few stores
@@ -22,7 +21,7 @@ type handover struct {
 	records int
 	bytes   int64
 	next    uint64 // where the next group has to start
-	end     uint64 // first seq that is not durable, as far as told
+	end     uint64 // first seq not known to be durable
 	closed  bool
 }
 
@@ -32,31 +31,30 @@ type group struct {
 	entries []wal.Entry
 }
 
-func newHandover(bytesMax int64) *handover {
-	return &handover{wake: make(chan struct{}, 1), bytesMax: bytesMax}
+func newFreshQueue(bytesMax int64) *freshQueue {
+	return &freshQueue{wake: make(chan struct{}, 1), bytesMax: bytesMax}
 }
 
-// held returns the bytes that the handover holds.
-func (h *handover) held() int64 {
+// held returns the size of the queued records in bytes.
+func (h *freshQueue) held() int64 {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return h.bytes
 }
 
-// start says where the WAL's durable part ends before anything fresh arrives;
-// everything below next is in the file.
-func (h *handover) start(next uint64) {
+// start sets the end of the WAL before the first push. Everything below next is in the file.
+func (h *freshQueue) start(next uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.next, h.end = next, next
 }
 
 // push is the WAL's OnDurable: it never blocks.
-func (h *handover) push(first uint64, entries []wal.Entry) {
+func (h *freshQueue) push(first uint64, entries []wal.Entry) {
 	bytes := sizeOf(entries)
 	h.mu.Lock()
 	h.end = first + uint64(len(entries))
-	fits := h.records+len(entries) <= handoverRecordsMax && h.bytes+bytes <= h.bytesMax
+	fits := h.records+len(entries) <= freshQueueRecordsMax && h.bytes+bytes <= h.bytesMax
 	if first == h.next && fits && !h.closed {
 		h.groups = append(h.groups, group{first, entries})
 		h.records += len(entries)
@@ -70,10 +68,9 @@ func (h *handover) push(first uint64, entries []wal.Entry) {
 	}
 }
 
-// take returns the group that holds seq frontier. Without one, file says up to
-// where the records from frontier on have to be read from the file; file ==
-// frontier means there is nothing to read at all.
-func (h *handover) take(frontier uint64) (g group, file uint64) {
+// take returns the group that contains seq frontier. If there is none, the records from frontier up to
+// file must be read from disk; file == frontier means that there is nothing to read.
+func (h *freshQueue) take(frontier uint64) (g group, file uint64) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for len(h.groups) > 0 {
@@ -89,7 +86,7 @@ func (h *handover) take(frontier uint64) (g group, file uint64) {
 			return g, frontier
 		}
 	}
-	// Empty: whatever starts at frontier is welcome again.
+	// The queue is empty, so accept a group that starts at frontier again.
 	h.next = frontier
 	return group{}, max(h.end, frontier)
 }
@@ -103,7 +100,7 @@ func sizeOf(entries []wal.Entry) (n int64) {
 }
 
 // close drops what is held and everything that arrives later.
-func (h *handover) close() {
+func (h *freshQueue) close() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.closed, h.groups, h.records, h.bytes = true, nil, 0, 0

@@ -13,18 +13,18 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
 
-// A message with an idempotency key may come again through any node, so no WAL can tell whether it is
-// stored: only the partition that the key leads to. The message goes there and nowhere else, and the
-// producer waits. That nobody knows what became of a try does no harm here; it is made again.
+// A message with an idempotency key may be retried through any node, so no WAL can tell whether it is
+// stored; only its partition can. The message therefore goes straight to that partition, is never
+// rerouted, and the producer waits. An attempt with an unknown outcome is safe to retry.
 
-// Pauses between the tries.
+// Backoff between attempts.
 const (
 	keyedPauseMin = 10 * time.Millisecond
 	keyedPauseMax = 250 * time.Millisecond
 )
 
-// commitWithKeys commits the records that have idempotency keys, and answers which have none. After an
-// error some of the others may be stored.
+// commitWithKeys commits the records that have idempotency keys, and returns the indexes of those without.
+// After an error, some of the records with keys may be stored.
 func (in *Ingress) commitWithKeys(ctx context.Context, view *model.TopicView, records []record, places []Place) (without []int, err error) {
 	var to map[int32][]int
 	first := map[model.Source]int{}
@@ -49,7 +49,7 @@ func (in *Ingress) commitWithKeys(ctx context.Context, view *model.TopicView, re
 	return without, in.commitPinned(ctx, view, records, to, places)
 }
 
-// commitPinned commits records that may go to no other partition; to has their indexes by partition.
+// commitPinned commits records that must not be rerouted. to lists their indexes by partition.
 func (in *Ingress) commitPinned(ctx context.Context, view *model.TopicView, records []record, to map[int32][]int, places []Place) error {
 	ctx, cancel := context.WithTimeout(ctx, commitWaitMax)
 	defer cancel()
@@ -63,8 +63,8 @@ func (in *Ingress) commitPinned(ctx context.Context, view *model.TopicView, reco
 	return calls.Wait()
 }
 
-// commitKeyed commits records with keys to their partition, again until it is known that they are
-// stored.
+// commitKeyed commits records with keys to their partition. It retries until they are known to be stored,
+// the error is permanent or ctx ends.
 func (in *Ingress) commitKeyed(ctx context.Context, key model.PartitionKey, records []record, which []int, places []Place) error {
 	for pause := keyedPauseMin; len(which) > 0; pause = min(2*pause, keyedPauseMax) {
 		var recs []model.Record
@@ -73,14 +73,14 @@ func (in *Ingress) commitKeyed(ctx context.Context, key model.PartitionKey, reco
 			if size += peer.CommitSize(&r); len(recs) > 0 && size > peer.CommitBytesMax {
 				break
 			}
-			r.AcceptedAt = 0 // nobody was promised anything: an owner may refuse it for want of room
+			r.AcceptedAt = 0 // not acknowledged yet, so the leader may reject it for lack of disk space
 			recs = append(recs, r)
 		}
 		offsets, err := in.tryKeyed(ctx, key, recs)
 		switch {
 		case errors.Is(err, model.ErrIncarnation):
 			return model.ErrTopicChanged
-		case isSettled(err):
+		case isPermanent(err):
 			return err
 		case err != nil:
 			if clock.Sleep(ctx, in.clock, pause) {
@@ -109,8 +109,8 @@ func (in *Ingress) commitKeyed(ctx context.Context, key model.PartitionKey, reco
 
 var errStops = fmt.Errorf("%w: this node commits nothing any more", model.ErrShuttingDown)
 
-// isSettled reports whether another try would end the same way.
-func isSettled(err error) bool {
+// isPermanent reports whether a retry would fail the same way.
+func isPermanent(err error) bool {
 	for _, final := range []error{
 		errStops, model.ErrKeyBusy, model.ErrTopicNotFound, model.ErrTopicChanged, model.ErrInvalid, model.ErrTooLarge, model.ErrDiskReserve,
 	} {
@@ -121,9 +121,9 @@ func isSettled(err error) bool {
 	return false
 }
 
-// tryKeyed is storeKeyed that ends with ctx: a disk that hangs has no time limit.
+// tryKeyed runs storeKeyed but returns when ctx ends, because a commit on a hung disk never times out.
 func (in *Ingress) tryKeyed(ctx context.Context, key model.PartitionKey, recs []model.Record) ([]int64, error) {
-	to, _, alive, err := in.where.Owner(key.Topic, key.Partition)
+	to, _, alive, err := in.placement.Owner(key.Topic, key.Partition)
 	if err != nil {
 		return nil, err
 	}
@@ -149,8 +149,8 @@ func (in *Ingress) tryKeyed(ctx context.Context, key model.PartitionKey, recs []
 	}
 }
 
-// storeKeyed has records stored, or else answers where those are that were stored before, see
-// partition.Partition.Find.
+// storeKeyed commits records and returns their offsets. If the partition reports duplicates, it returns
+// the offsets of the records stored earlier instead; see partition.Partition.Find.
 func storeKeyed(ctx context.Context, to Owner, key model.PartitionKey, recs []model.Record) ([]int64, error) {
 	first, err := to.Commit(ctx, key.Topic, key.Partition, recs)
 	offsets, sources := make([]int64, len(recs)), make([]model.Source, len(recs))

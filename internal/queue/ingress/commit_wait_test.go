@@ -246,7 +246,7 @@ func TestStopEndsWhoStillStores(t *testing.T) {
 
 // Who leaves while a copy of its record is on its way into the WAL leaves nothing behind.
 func TestLeavingWhileARecordIsAppendedAgain(t *testing.T) {
-	w, by := newWaits(), newWaiter(1)
+	w, by := newCommitWaiters(), newWaiter(1)
 	w.stored(7, []wal.Entry{&awaited{&record{}, claim{by, 0}}})
 	again := w.copied(7, &record{})
 	w.end(by, context.Canceled)
@@ -333,7 +333,7 @@ func TestWaitedForRecordsComeBackFromTheFile(t *testing.T) {
 		w.node(self).set(func(n *node) { n.block = func(context.Context, string, int) { <-release } })
 		var waiting []*outcomeOf
 		var sent [][]Message
-		for b := range 80 { // more than the handover holds
+		for b := range 80 { // more than the freshQueue holds
 			ms := make([]Message, 1000)
 			for i := range ms {
 				ms[i] = Message{Payload: text("%d-%d", b, i), Partition: i % 3}
@@ -450,7 +450,7 @@ func TestP24TooFewCopiesInSync(t *testing.T) {
 			if p, err := in.Commit(t.Context(), "some", m); err != nil || p.Partition == 1 {
 				t.Fatalf("at %+v, %v", p, err)
 			}
-			after(togetherFor)
+			after(stickyFor)
 		}
 		if a, b := len(w.node(self).stored("some", 0)), len(w.node(self).stored("some", 2)); a != b {
 			t.Errorf("%d and %d messages in the two that can", a, b)

@@ -10,40 +10,41 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// numbers gives each record that this process accepts a source of its own.
-type numbers struct {
+// dedupIDs gives each record that this process accepts a unique dedup id (model.Source).
+type dedupIDs struct {
 	origin uint64
 	last   atomic.Uint64
 }
 
-func newNumbers() *numbers {
+func newDedupIDs() *dedupIDs {
 	var b [8]byte
 	rand.Read(b[:])
-	return &numbers{origin: model.NumberSource(binary.BigEndian.Uint64(b[:]), 0).Origin}
+	return &dedupIDs{origin: model.NumberSource(binary.BigEndian.Uint64(b[:]), 0).Origin}
 }
 
-func (n *numbers) next() model.Source { return model.NumberSource(n.origin, n.last.Add(1)) }
+func (n *dedupIDs) next() model.Source { return model.NumberSource(n.origin, n.last.Add(1)) }
 
-// mayBeStored reports whether an earlier try may have stored a record, by this process or by one
-// before it, or whether the WAL may have it twice.
+// mayBeStored reports whether this process or an earlier one may already have committed a record, or
+// whether the WAL may contain it twice.
 func (s *scheduler) mayBeStored(r *record) bool {
-	return r.tried || r.Source.Origin != s.origin || r.AcceptedAt <= s.moving.doubted
+	return r.tried || r.Source.Origin != s.origin || r.AcceptedAt <= s.reappend.maybeCopiedAt
 }
 
-// commit stores the records of a flight, but for those that an earlier try has stored.
-func (f *flight) commit(ctx context.Context, r *result) {
+// commit stores the records of a task, except those that an earlier attempt stored.
+func (f *task) commit(ctx context.Context, r *result) {
 	if f.since == 0 {
 		r.first, r.err = f.to.Commit(ctx, f.from.topic.name, int(f.at.partition), f.recs)
 		return
 	}
 	if f.commitRest(ctx, r); errors.Is(r.err, model.ErrRepeated) {
-		// An earlier try came after the search. As a failure it would send the records to another partition too.
+		// An earlier attempt completed after the lookup. Retry here, because reporting a failure could
+		// reroute the records to a second partition.
 		f.commitRest(ctx, r)
 	}
 }
 
-// commitRest asks the owner what it has, and stores the other records.
-func (f *flight) commitRest(ctx context.Context, r *result) {
+// commitRest asks the leader which records it has, and commits the others.
+func (f *task) commitRest(ctx context.Context, r *result) {
 	topic, partition := f.from.topic.name, int(f.at.partition)
 	sources := make([]model.Source, len(f.recs))
 	for i := range f.recs {
@@ -54,7 +55,7 @@ func (f *flight) commitRest(ctx context.Context, r *result) {
 		return
 	}
 	recs := make([]model.Record, 0, len(f.recs))
-	place := map[model.Source]int64{} // in recs. A process that was killed may leave a record and its copy in the WAL
+	place := map[model.Source]int64{} // index in recs; a killed process may leave both a record and its copy in the WAL
 	for i, s := range sources {
 		if _, again := place[s]; !again && offsets[i] < 0 {
 			place[s] = int64(len(recs))
@@ -72,7 +73,7 @@ func (f *flight) commitRest(ctx context.Context, r *result) {
 	r.offsets = offsets
 }
 
-// offset is where the partition has the flight's record i.
+// offset returns the partition offset of the task's record i.
 func (r *result) offset(i int) int64 {
 	if r.offsets != nil {
 		return r.offsets[i]

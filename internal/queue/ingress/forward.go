@@ -8,33 +8,34 @@ import (
 	"github.com/narad-mq/narad/internal/storage/wal"
 )
 
-// A node that is being decommissioned may have records whose owner is dead and whose topic has no
-// other partition. They go into the WAL of a node that stays, and are its own from there on.
+// A node that is being decommissioned may hold records whose partition leader is dead and whose topic has
+// no other partition. It forwards them to the WAL of a remaining node, which is responsible for them from
+// then on.
 
-// passOn has another node store records.
-func (d *dispatcher) passOn(items []item) error {
+// forwardRecords stores records in another node's WAL.
+func (d *dispatcher) forwardRecords(items []item) error {
 	var records [][]byte
 	for _, it := range items {
 		if it.rec != nil {
-			it.rec.tried = true // where the answer is lost both nodes have it, and either may deliver it first
+			it.rec.tried = true // if the response is lost, both nodes have the record and either may deliver it first
 			records = append(records, it.rec.AppendTo(nil))
 		}
 	}
 	ctx, cancel := context.WithTimeout(d.ctx, commitBudget)
 	defer cancel()
-	if err := d.handOn(ctx, records); err != nil {
+	if err := d.forward(ctx, records); err != nil {
 		return err
 	}
 	d.logger.Info("accepted records that cannot go to their owners are with another node now", "records", len(records))
 	return nil
 }
 
-// TakeOn makes records durable that another node accepted and hands on, all of them or none.
-// Errors are those of AcceptMany.
+// TakeOn stores records that a draining node accepted and forwarded, all or nothing. Errors are as for
+// AcceptMany.
 func (in *Ingress) TakeOn(ctx context.Context, records [][]byte) error {
 	in.accepting.Add(1)
 	defer in.accepting.Add(-1)
-	if in.leaves != nil && in.leaves() {
+	if in.draining != nil && in.draining() {
 		return model.ErrNodeDraining
 	}
 	entries := make([]wal.Entry, len(records))

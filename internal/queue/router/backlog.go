@@ -20,7 +20,7 @@ type Place struct {
 	Offset    int64 `json:"offset"`
 }
 
-// Offsets is a place in each partition that answered.
+// Offsets holds an offset for each partition that responded.
 type Offsets struct {
 	Offsets []Place `json:"offsets"`
 	Missing []int   `json:"missing_partitions,omitempty"`
@@ -29,13 +29,14 @@ type Offsets struct {
 // Page is a page of a peek.
 type Page struct {
 	Messages []model.Peeked
-	Next     *Place // nil = this is the last one
-	Missing  []int  // partitions that it passed over
+	Next     *Place // nil = this is the last page
+	Missing  []int  // partitions that were skipped because they failed
 }
 
-// visitAll visits partitions side by side. It answers those that failed, and why the first did.
+// visitAll runs do on the partitions from first up to end, concurrently. It returns the partitions that
+// failed and the error of the first.
 func (r *Router) visitAll(ctx context.Context, view *model.TopicView, first, end int, do visitor) (failed []int, why error) {
-	t, errs := r.newTour(view), make([]error, end)
+	t, errs := r.newTopicRequest(view), make([]error, end)
 	var calls errgroup.Group
 	calls.SetLimit(partitionsAtOnce)
 	for p := first; p < end; p++ {
@@ -53,14 +54,14 @@ func (r *Router) visitAll(ctx context.Context, view *model.TopicView, first, end
 	return failed, cmp.Or(errs...)
 }
 
-// Peek looks at the unsettled messages of one partition or of all (-1), from a place on (Q-31). A
-// partition that does not answer is an error only where it alone was asked for.
+// Peek returns a page of the unsettled messages of one partition or of all (-1), starting at from (Q-31).
+// A partition that does not respond causes an error only if it is the single partition requested.
 func (r *Router) Peek(ctx context.Context, view *model.TopicView, partition int, from Place, q model.PeekRequest) (page Page, err error) {
 	first, end, err := span(view, partition)
 	if err != nil {
 		return page, err
 	}
-	t := r.newTour(view)
+	t := r.newTopicRequest(view)
 	q.Bytes = model.PeekBytesMax
 	for p := max(first, from.Partition); p < end && page.Next == nil; p++ {
 		if q.From = 0; p == from.Partition {
@@ -89,7 +90,7 @@ func (r *Router) Peek(ctx context.Context, view *model.TopicView, partition int,
 	return page, ctx.Err()
 }
 
-// Offsets finds a time in one partition or in all (-1) (Q-35); errors are as with Peek.
+// Offsets looks up the offset for a time in one partition or in all (-1) (Q-35). Errors are as for Peek.
 func (r *Router) Offsets(ctx context.Context, view *model.TopicView, partition int, at int64) (Offsets, error) {
 	found, err := r.places(ctx, view, partition, func(ctx context.Context, b peer.QueueManager, id model.PartitionID) (int64, error) {
 		return b.OffsetAt(ctx, id, at)
@@ -100,8 +101,8 @@ func (r *Router) Offsets(ctx context.Context, view *model.TopicView, partition i
 	return found, err
 }
 
-// Seek has one partition or all (-1) deliver from a time on (Q-35). Each does so by itself:
-// model.ErrIncomplete names those that may not have.
+// Seek makes one partition or all (-1) deliver from the given time on (Q-35). Each partition seeks
+// independently, and model.ErrIncomplete names those that may not have done so.
 func (r *Router) Seek(ctx context.Context, view *model.TopicView, partition int, at int64) (Offsets, error) {
 	found, err := r.places(ctx, view, partition, func(ctx context.Context, b peer.QueueManager, id model.PartitionID) (int64, error) {
 		return b.Seek(ctx, id, at)
@@ -131,8 +132,8 @@ func (r *Router) places(ctx context.Context, view *model.TopicView, partition in
 	return found, err
 }
 
-// Purge empties one partition or all (-1) (Q-32); errors are as with Seek, and come with what is
-// known to be done.
+// Purge empties one partition or all (-1) (Q-32). Errors are as for Seek. Even with an error, sum holds
+// what is known to be purged.
 func (r *Router) Purge(ctx context.Context, view *model.TopicView, partition int, q model.PurgeRequest) (sum model.Purged, err error) {
 	first, end, err := span(view, partition)
 	if err != nil {
@@ -144,7 +145,7 @@ func (r *Router) Purge(ctx context.Context, view *model.TopicView, partition int
 		tries := &each[id.Partition]
 		tries.Messages += done.Messages
 		tries.FreedBytes += done.FreedBytes
-		tries.Kept = done.Kept // each try counts them anew
+		tries.Kept = done.Kept // each attempt counts these from zero
 		return err
 	})
 	for _, done := range each {
@@ -155,8 +156,8 @@ func (r *Router) Purge(ctx context.Context, view *model.TopicView, partition int
 	return sum, r.incomplete(view, missing, err)
 }
 
-// incomplete is the error of a change that some partitions did not confirm. Of the cause a client
-// is told what any refusal would tell it.
+// incomplete builds the error for a change that some partitions did not confirm. It reveals only as much
+// of the cause as any API error would.
 func (r *Router) incomplete(view *model.TopicView, missing []int, why error) error {
 	if len(missing) == 0 {
 		return why

@@ -8,19 +8,20 @@ import (
 	"github.com/narad-mq/narad/internal/queue/broker"
 )
 
-// The leases of a batch run while more owners are asked, and one that hangs takes 500 ms (WAIT-2).
+// A batch's leases are already running while more leaders are asked, and a leader that hangs costs 500 ms
+// (WAIT-2).
 const (
-	// fillFor is the time after which no further owner is asked for a batch that has messages.
+	// fillFor is the time after which no further leader is asked to fill a batch that has messages.
 	fillFor = 500 * time.Millisecond
-	// fillLeaseMin is the shortest visibility timeout that can spare both.
+	// fillLeaseMin is the shortest visibility timeout that leaves time for both fillFor and a hung leader.
 	fillLeaseMin = 2 * time.Second
 )
 
-// fillPause is how long no batch is filled after all owners together could not fill one. Consumers
-// keep up then, and asking everybody each time would cost round trips for next to nothing.
+// fillPause is how long filling is suspended after all leaders together could not fill a batch. Consumers
+// are keeping up then, so asking every leader each time would cost round trips and gain little.
 const fillPause = 100 * time.Millisecond
 
-// room is how many more messages a batch takes, if they are as large as those it has (CB-3).
+// room estimates how many more messages fit into a batch, from the average size of those it has (CB-3).
 func room(got []model.Delivery, most int) int {
 	if len(got) == 0 || len(got) == most {
 		return most - len(got)
@@ -35,7 +36,7 @@ func room(got []model.Delivery, most int) int {
 
 func sizeOf(d *model.Delivery) int { return len(d.Key) + len(d.Payload) }
 
-// join adds the messages of another owner to a batch, and gives back those past its end (CB-3).
+// join adds another leader's messages to a batch, and releases those beyond the batch's size limit (CB-3).
 func (r *Router) join(ctx context.Context, topic string, got, more []model.Delivery) []model.Delivery {
 	if len(got) == 0 {
 		return more
@@ -49,8 +50,9 @@ func (r *Router) join(ctx context.Context, topic string, got, more []model.Deliv
 	return got[:n]
 }
 
-// fillHere adds what this node has to a batch of other owners, which stands whatever that meets.
-func (r *Router) fillHere(ctx context.Context, req broker.ConsumeRequest, got []model.Delivery) []model.Delivery {
+// fillLocally adds this node's messages to a batch from other leaders. A local error leaves the batch
+// unchanged.
+func (r *Router) fillLocally(ctx context.Context, req broker.ConsumeRequest, got []model.Delivery) []model.Delivery {
 	if req.Max, req.Wait = room(got, req.Max), 0; req.Max == 0 {
 		return got
 	}

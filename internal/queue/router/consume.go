@@ -10,18 +10,17 @@ import (
 )
 
 const (
-	// silentFor is how long consumes pass by an owner that stalled or failed.
-	silentFor = time.Second
-	// askWarnEvery limits the lines about an owner that fails consumes.
+	// skipUnreachableFor is how long consumes skip a leader that did not respond.
+	skipUnreachableFor = time.Second
+	// askWarnEvery limits how often a leader's failed consumes are logged.
 	askWarnEvery = time.Minute
 )
 
-// Consume takes messages from the queue of a topic. Partition -1 takes from any.
-// An empty result without an error means nothing came within the wait. A topic
-// none of whose wanted partitions has an owner that lives holds the request for its wait
-// instead of answering at once, so that a poll loop does not spin (C-19). Errors of a
-// pinned consume at another node: ErrOwnerDown, ErrOwnerUnreachable, and what the owner
-// answers.
+// Consume takes messages from a topic's queue. Partition -1 means any partition. An empty result without
+// an error means that nothing arrived within the wait. If none of the requested partitions has a live
+// leader, Consume holds the request for its wait instead of returning at once, so that a poll loop does
+// not spin (C-19). A pinned consume at another node may fail with ErrOwnerDown, ErrOwnerUnreachable or the
+// leader's own error.
 func (r *Router) Consume(ctx context.Context, req broker.ConsumeRequest) ([]model.Delivery, error) {
 	began := r.Clock.Now()
 	got, owned, err := r.consume(ctx, req)
@@ -32,8 +31,7 @@ func (r *Router) Consume(ctx context.Context, req broker.ConsumeRequest) ([]mode
 	return got, err
 }
 
-// consume serves req; owned is false when none of the partitions it wants has an owner that
-// lives.
+// consume serves req. owned is false if none of the requested partitions has a live leader.
 func (r *Router) consume(ctx context.Context, req broker.ConsumeRequest) (got []model.Delivery, owned bool, err error) {
 	view, err := r.Table.topic(req.Topic)
 	if err != nil {
@@ -53,7 +51,8 @@ func (r *Router) consume(ctx context.Context, req broker.ConsumeRequest) (got []
 	return got, true, err
 }
 
-// consumeAny takes what the topic's leaders have now, else from whoever has something first.
+// consumeAny takes the messages that the topic's leaders have now. If there are none, it waits for the
+// first leader that gets some.
 func (r *Router) consumeAny(ctx context.Context, to *route, req broker.ConsumeRequest) ([]model.Delivery, error) {
 	c := r.Local.Consumer(req)
 	waiting := false
@@ -74,13 +73,13 @@ func (r *Router) consumeAny(ctx context.Context, to *route, req broker.ConsumeRe
 			return got, err
 		}
 		if len(got) > 0 {
-			return got, nil // never beside an error: nobody would give them back
+			return got, nil // never with an error, or nobody would release them
 		}
 		if req.Wait <= 0 {
 			return nil, ctx.Err()
 		}
 		c.Park()
-		if !waiting { // in the queue first, so that an owner's notice finds it
+		if !waiting { // park first, so that a leader's notification finds the consumer
 			waiting = true
 			r.tokens.join(req.Topic, c.Until)
 		} else {
@@ -91,7 +90,7 @@ func (r *Router) consumeAny(ctx context.Context, to *route, req broker.ConsumeRe
 			return got, err
 		}
 		if to := c.Referral(); to != nil {
-			if got := r.follow(ctx, req, to.Owner); len(got) == 1 && req.Max > 1 {
+			if got := r.followReferral(ctx, req, to.Owner); len(got) == 1 && req.Max > 1 {
 				return c.TopUp(got), nil
 			} else if len(got) > 0 {
 				return got, nil
@@ -100,9 +99,9 @@ func (r *Router) consumeAny(ctx context.Context, to *route, req broker.ConsumeRe
 	}
 }
 
-// follow asks the owner that announced a record, or all of them when owner is "". What it
-// yields shows that there is more to wait for: others that are parked get their turn at once.
-func (r *Router) follow(ctx context.Context, req broker.ConsumeRequest, owner string) (got []model.Delivery) {
+// followReferral asks the leader that announced a record, or all other leaders if owner is "". If that
+// yields messages there may be more, so other parked consumers get their turn at once.
+func (r *Router) followReferral(ctx context.Context, req broker.ConsumeRequest, owner string) (got []model.Delivery) {
 	if owner == "" {
 		if got = r.askOthers(ctx, req); len(got) > 0 {
 			r.Local.Refer(req.Topic, "")
@@ -129,10 +128,9 @@ func (r *Router) askOthers(ctx context.Context, req broker.ConsumeRequest) []mod
 	return got
 }
 
-// gather asks the leaders of a topic in the order of its rotation, each at most once, until the
-// batch is full (RT-2, CB-6). local takes from this node, and nil leaves this node out. An empty
-// result means that local has looked, so it may park. If the client leaves meanwhile, all
-// messages are given back.
+// gather asks a topic's leaders in rotation order, each at most once, until the batch is full (RT-2,
+// CB-6). local takes messages from this node; nil leaves this node out. After an empty result local has
+// been tried, so it may park. If the client leaves meanwhile, all messages are released.
 func (r *Router) gather(ctx context.Context, to *route, req broker.ConsumeRequest, local *broker.Consumer) (got []model.Delivery, err error) {
 	if err := req.Check(); err != nil {
 		return nil, err
@@ -148,7 +146,7 @@ func (r *Router) gather(ctx context.Context, to *route, req broker.ConsumeReques
 		}
 		localOnly := len(got) > 0 && (!fills || now-leasedAt >= int64(fillFor))
 		for i, o := range to.others {
-			skip[i+1] = skip[i+1] || localOnly || !o.Alive || r.isSilent(o)
+			skip[i+1] = skip[i+1] || localOnly || !o.Alive || r.isUnreachable(o)
 		}
 		want := room(got, req.Max)
 		i, ok := to.turns.next(now, want, skip)
@@ -164,7 +162,7 @@ func (r *Router) gather(ctx context.Context, to *route, req broker.ConsumeReques
 			got = r.join(ctx, req.Topic, got, r.askInTurn(ctx, to, i, want))
 			continue
 		case len(got) > 0:
-			got = r.fillHere(ctx, req, got)
+			got = r.fillLocally(ctx, req, got)
 		default:
 			if got, err = local.Take(ctx); err != nil {
 				return got, err
@@ -190,9 +188,9 @@ func (r *Router) askInTurn(ctx context.Context, to *route, i, want int) []model.
 	return got
 }
 
-// ask sends one consume that does not wait; see peer.Client.Take for backlogged. A leader that
-// does not respond has failed, and is skipped for a while. Records for a client that left
-// meanwhile are given back.
+// ask sends one consume that does not wait; see peer.Client.Take for backlogged. A leader that does not
+// respond counts as failed and is skipped for a while. If the client left meanwhile, the records are
+// released.
 func (r *Router) ask(ctx context.Context, o Target, q peer.ConsumeRequest) (got []model.Delivery, backlogged int, failed bool) {
 	got, backlogged, err := r.Peers.Take(ctx, o.Addr, q)
 	if ctx.Err() != nil {
@@ -200,8 +198,8 @@ func (r *Router) ask(ctx context.Context, o Target, q peer.ConsumeRequest) (got 
 		return nil, 0, false
 	}
 	if err != nil {
-		if failed = !refused(err); failed {
-			r.silent.Store(o.ID, r.Clock.Now().Add(silentFor))
+		if failed = !isErrorResponse(err); failed {
+			r.unreachable.Store(o.ID, r.Clock.Now().Add(skipUnreachableFor))
 		}
 		r.warn.Warn(r.Logger, o.ID, "owner did not serve a consume", "owner", o.ID, "topic", q.Topic, "err", err)
 		return nil, 0, failed
@@ -209,7 +207,7 @@ func (r *Router) ask(ctx context.Context, o Target, q peer.ConsumeRequest) (got 
 	return got, backlogged, false
 }
 
-func (r *Router) isSilent(o Target) bool {
-	until, ok := r.silent.Load(o.ID)
+func (r *Router) isUnreachable(o Target) bool {
+	until, ok := r.unreachable.Load(o.ID)
 	return ok && r.Clock.Now().Before(until.(time.Time))
 }

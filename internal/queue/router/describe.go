@@ -13,16 +13,16 @@ import (
 // Statuses and livenesses of a described partition.
 const (
 	statusOK            = "ok"
-	statusUnder         = "under_replicated" // fewer copies are in sync than the topic is to have
+	statusUnder         = "under_replicated" // fewer replicas are in sync than the topic requires
 	statusUnavailable   = "owner_unavailable"
-	statusWaiting       = "waiting_for_leader" // of several copies, and nobody leads them
+	statusWaiting       = "waiting_for_leader" // the partition is replicated and has no live leader
 	livenessDead        = "dead"
 	livenessUnreachable = "unreachable"
 	livenessUnknown     = "unknown"
 	livenessUnassigned  = "unassigned"
 )
 
-// statsMax bounds the owners that are asked for a description at once.
+// statsMax limits how many nodes are asked for statistics at once.
 const statsMax = 16
 
 // Details is a topic with the state of its partitions.
@@ -30,13 +30,13 @@ type Details struct {
 	View     *model.TopicView
 	Stats    []model.PartitionStats // in partition order
 	Partial  bool                   // some entry is a placeholder with zero numbers, or lacks its depth
-	Messages model.Depth            // the sum of the others
+	Messages model.Depth            // the sum over the entries that have a depth
 }
 
-// Describe reports a topic and its partitions, or the one asked for (-1 = all).
-// Assignment rows past the partition count add nothing. A partition whose owner cannot be
-// asked or does not answer in time, or whose directory cannot be read, is a placeholder:
-// reading a description never fails for the state of one partition (TG-2).
+// Describe reports a topic and one of its partitions, or all (-1). Assignments beyond the partition count
+// are ignored. A partition gets a placeholder entry if its leader cannot be asked or does not respond in
+// time, or if its directory cannot be read. So the state of one partition never fails the whole call
+// (TG-2).
 func (r *Router) Describe(ctx context.Context, topic string, partition int) (Details, error) {
 	view, err := r.Table.topicOrStub(topic)
 	if err != nil {
@@ -51,8 +51,8 @@ func (r *Router) Describe(ctx context.Context, topic string, partition int) (Det
 	return d, err
 }
 
-// DescribeAll is Describe for a page of topics, without Stats. An owner that does not answer is
-// waited for once.
+// DescribeAll is Describe for a page of topics, without Stats. Once a leader has failed to respond, it is
+// skipped for the remaining topics.
 func (r *Router) DescribeAll(ctx context.Context, views []*model.TopicView) ([]Details, error) {
 	all, silent := make([]Details, len(views)), new(sync.Map)
 	pending := r.countPending(ctx)
@@ -83,14 +83,14 @@ func span(view *model.TopicView, partition int) (first, end int, err error) {
 	return 0, view.Partitions, nil
 }
 
-// describeView asks no owner whose id is in silent, and adds those that do not answer.
+// describeView skips the leaders whose ids are in silent, and adds to it those that do not respond.
 func (r *Router) describeView(ctx context.Context, view *model.TopicView, partition int, silent *sync.Map) (Details, error) {
 	first, end, err := span(view, partition)
 	if err != nil {
 		return Details{}, err
 	}
 	d := Details{View: view, Stats: make([]model.PartitionStats, end-first)}
-	asked := make(map[string][]int) // owner that can be asked -> partitions
+	asked := make(map[string][]int) // reachable leader -> its partitions
 	for p := first; p < end; p++ {
 		if err := ctx.Err(); err != nil {
 			return Details{}, err
@@ -105,7 +105,7 @@ func (r *Router) describeView(ctx context.Context, view *model.TopicView, partit
 		return Details{}, err
 	}
 	for i := range d.Stats {
-		r.describeCopies(view, &d.Stats[i])
+		r.describeReplicas(view, &d.Stats[i])
 		if depth := d.Stats[i].Messages; depth != nil {
 			d.Messages.Add(*depth)
 		} else {
@@ -115,8 +115,8 @@ func (r *Router) describeView(ctx context.Context, view *model.TopicView, partit
 	return d, nil
 }
 
-// describeCopies adds what the replica of the metadata knows of a partition's copies.
-func (r *Router) describeCopies(view *model.TopicView, s *model.PartitionStats) {
+// describeReplicas adds a partition's replica set from the local metadata, and adjusts its status.
+func (r *Router) describeReplicas(view *model.TopicView, s *model.PartitionStats) {
 	set, inSync := view.SetOf(s.Index), 1
 	if set != nil {
 		s.Replicas, s.Epoch, inSync = set.Replicas, set.Epoch, len(set.InSync)
@@ -132,8 +132,8 @@ func (r *Router) describeCopies(view *model.TopicView, s *model.PartitionStats) 
 	}
 }
 
-// describe reports a partition this node owns, and else a placeholder: unreachable, until
-// its owner has answered, when that one can be asked.
+// describe returns the statistics of a partition that this node leads, and a placeholder for any other. If
+// the leader can be asked, the placeholder says unreachable until the response replaces it.
 func (r *Router) describe(view *model.TopicView, p int) model.PartitionStats {
 	owner := view.OwnerOf(p)
 	s := model.PartitionStats{Index: p, OwnerNode: owner, Status: statusUnavailable}
@@ -159,8 +159,8 @@ func (r *Router) describe(view *model.TopicView, p int) model.PartitionStats {
 	return s
 }
 
-// describeOthers asks owners for their partitions and puts the answers into stats, whose
-// first entry is partition first.
+// describeOthers asks other leaders about their partitions and writes the responses into stats. stats[0]
+// is partition first.
 func (r *Router) describeOthers(ctx context.Context, view *model.TopicView, asked map[string][]int, stats []model.PartitionStats, first int, silent *sync.Map) {
 	var calls errgroup.Group
 	calls.SetLimit(statsMax)
@@ -175,15 +175,15 @@ func (r *Router) describeOthers(ctx context.Context, view *model.TopicView, aske
 			}
 			got, err := r.Peers.Stats(ctx, r.Table.member(owner).Addr, view.Name, one)
 			if err != nil {
-				if !refused(err) {
+				if !isErrorResponse(err) {
 					silent.Store(owner, err)
 				}
 				r.Logger.Debug("owner did not describe its partitions",
 					slog.String("topic", view.Name), slog.String("owner", owner), slog.Any("err", err))
-				return nil // the placeholders stand
+				return nil // keep the placeholders
 			}
 			for _, s := range got {
-				// Only what it was asked for: an owner may have more by its own replica.
+				// Use only the requested partitions: by its own metadata, the node may lead more.
 				if p := s.Index; view.OwnerOf(p) == owner && p >= first && p-first < len(stats) {
 					s.OwnerNode, s.Status, s.OwnerLiveness = owner, statusOK, ""
 					stats[p-first] = s

@@ -222,7 +222,7 @@ func TestC18_HungLeaderHoldsUpOneConsumeAtATime(t *testing.T) {
 		c.fault("n0>n1", swallows)
 		c.any(0, 0)
 		c.any(0, 0)
-		pause(silentFor)
+		pause(skipUnreachableFor)
 		c.reset()
 		var consumers sync.WaitGroup
 		for range 10 {

@@ -8,18 +8,18 @@ import (
 	"github.com/narad-mq/narad/internal/queue/broker"
 )
 
-// Inbound is what this node does for others: it serves the partitions it owns, keeps tokens,
-// and takes notice from owners. It never asks a third node. It satisfies peer.Queue,
-// peer.Tokens and peer.Describer.
+// Inbound handles requests from other nodes. It serves the partitions that this node leads, registers
+// tokens and receives notifications from other leaders. It never calls a third node. It implements
+// peer.Queue, peer.Tokens and peer.Describer.
 type Inbound struct{ r *Router }
 
 // Inbound returns the serving side of the router.
 func (r *Router) Inbound() Inbound { return Inbound{r} }
 
-// Consume takes records from the partitions this node owns. It waits only for a consume
-// that says so, and no longer than this node would let its own clients wait; a stop that cuts
-// the wait short is ErrShuttingDown, for nothing would have the client ask again at once. A claim
-// ends what is kept back for it, whatever it finds, once it has taken what it can.
+// Consume takes records from the partitions that this node leads. It waits only if the request asks for
+// it, and no longer than this node's own clients may. If a stop cuts the wait short, it returns
+// ErrShuttingDown, because an empty result would make the client ask again at once. If the request is a
+// claim, the reservation made for it ends when Consume returns, whatever it found.
 func (in Inbound) Consume(ctx context.Context, q peer.ConsumeRequest) ([]model.Delivery, error) {
 	if q.Claim {
 		defer in.r.Local.EndClaim(q.Topic, q.Claimer)
@@ -44,15 +44,15 @@ func (in Inbound) Read(ctx context.Context, topic string, partition int, offset 
 	return in.r.Local.Read(ctx, topic, partition, offset)
 }
 
-// Settle settles a delivery of a partition this node owns.
+// Settle acks, nacks or extends a delivery from a partition that this node leads.
 func (in Inbound) Settle(ctx context.Context, topic string, handle model.Handle, op model.SettleOp) error {
 	return in.r.Local.Settle(ctx, topic, handle, op)
 }
 
-// Release puts back records that were taken here and reached nobody.
+// Release makes records available again that were leased here but reached no consumer.
 func (in Inbound) Release(topic string, hs []model.Handle) { in.r.Local.Release(topic, hs) }
 
-// RegisterTokens keeps a node's tokens for the topics of which this node owns something.
+// RegisterTokens stores another node's tokens for the topics of which this node leads a partition.
 func (in Inbound) RegisterTokens(node, callback string, tokens []peer.Token) {
 	for _, t := range tokens {
 		if t.Drop {
@@ -62,15 +62,15 @@ func (in Inbound) RegisterTokens(node, callback string, tokens []peer.Token) {
 	}
 }
 
-// Notify takes an owner's notice that it has a record of the topic, and reports whether a
-// consumer here will claim it. The token it cost is spent, whoever the notice finds.
+// Notify handles a leader's notification that it has a record of the topic, and reports whether a local
+// consumer will claim the record. The notification uses up the token either way.
 func (in Inbound) Notify(topic, owner string) bool {
 	in.r.tokens.spent(topic, owner)
 	return in.r.Local.Refer(topic, owner)
 }
 
-// PartitionStats describes the partitions of a topic that this node owns, or the one that
-// is asked for (-1 = all). ErrNotOwner when that is another's.
+// PartitionStats describes one partition, or all partitions of the topic that this node leads (-1). It
+// returns ErrNotOwner if another node leads the requested partition.
 func (in Inbound) PartitionStats(ctx context.Context, topic string, partition int) ([]model.PartitionStats, error) {
 	view, err := in.r.Table.topic(topic)
 	if err != nil {

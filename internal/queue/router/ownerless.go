@@ -11,17 +11,16 @@ import (
 	"github.com/narad-mq/narad/internal/queue/broker"
 )
 
-// placementPoll is how often the placement is looked at while a consume waits for an owner
-// (C-19).
+// placementPoll is how often the placement is checked while a consume waits for a leader (C-19).
 const placementPoll = 50 * time.Millisecond
 
-// ownerless wakes the consumes that wait for an owner when placement or members have
-// changed. However many wait, one goroutine looks, and only while any does.
+// ownerless wakes the consumes that wait for a partition to get a leader, whenever topics or members
+// change. One goroutine polls for all of them, and only while a consume waits.
 type ownerless struct {
 	r    *Router
-	poke chan struct{} // one slot: somebody waits
+	poke chan struct{} // capacity 1: signals that a consume waits
 
-	seen [2]uint64 // versions at the last look; run's
+	seen [2]uint64 // versions at the last poll; used only by run
 
 	mu      sync.Mutex // guards all below
 	waiting int
@@ -32,8 +31,8 @@ func newOwnerless(r *Router) *ownerless {
 	return &ownerless{r: r, poke: make(chan struct{}, 1), changed: make(chan struct{})}
 }
 
-// awaitOwner waits for a partition the request wants to get an owner that lives, then serves
-// it with what is left of the wait.
+// awaitOwner waits until a requested partition has a live leader, then serves the request with the rest of
+// its wait.
 func (r *Router) awaitOwner(ctx context.Context, req broker.ConsumeRequest, until time.Time) ([]model.Delivery, error) {
 	r.ownerless.join()
 	defer r.ownerless.leave()
@@ -74,14 +73,15 @@ func (w *ownerless) leave() {
 	w.waiting--
 }
 
-// next is closed by the next change. Obtain it, then look for an owner, then wait.
+// next returns a channel that the next change closes. To miss no change, call next, then check for a
+// leader, then wait.
 func (w *ownerless) next() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.changed
 }
 
-// run sleeps until somebody waits.
+// run sleeps until a consume waits, and then calls watch.
 func (w *ownerless) run() {
 	for {
 		select {
@@ -93,8 +93,8 @@ func (w *ownerless) run() {
 	}
 }
 
-// watch looks at the placement while anybody waits. It compares with the last look of all, so
-// that what changed before it began is noticed too.
+// watch polls the metadata versions while any consume waits. It compares them with the last poll, even
+// that of an earlier call, so it also notices changes made before it started.
 func (w *ownerless) watch() {
 	timer := w.r.Clock.NewTimer(placementPoll)
 	defer timer.Stop()

@@ -9,7 +9,7 @@ import (
 	"github.com/narad-mq/narad/internal/queue/ingress"
 )
 
-// Owner implements ingress.Placement: who takes the records of a partition.
+// Owner implements ingress.Placement: it returns the leader to which a partition's records are committed.
 func (r *Router) Owner(topic string, partition int) (owner ingress.Owner, id string, alive bool, err error) {
 	t, err := r.Table.Owner(topic, partition)
 	switch {
@@ -37,7 +37,7 @@ func (o otherOwner) Find(ctx context.Context, topic string, partition int, sourc
 	return o.peers.Find(ctx, o.addr, topic, partition, sources, since)
 }
 
-// HighWatermark is where a partition of a topic ends, as its owner says, whichever node that is.
+// HighWatermark asks a partition's leader, local or remote, for its high watermark.
 func (r *Router) HighWatermark(ctx context.Context, topic *model.TopicView, partition int) (int64, error) {
 	t, err := r.Table.Owner(topic.Name, partition)
 	switch {

@@ -12,18 +12,20 @@ import (
 	"github.com/narad-mq/narad/internal/queue/broker"
 )
 
-// movedGrace is how long a long poll stays at another node after its partition has left that. One that lives ends
-// the poll itself, and an answer that is on its way has leases which went along with the partition.
+// movedGrace is how long a forwarded long poll stays at a node that no longer leads its partition. A live
+// node ends the poll itself, and a response already in flight carries leases that moved with the
+// partition.
 const movedGrace = 500 * time.Millisecond
 
-// errNoOwner: a partition is not placed yet.
+// errNoOwner means that a partition has not been assigned a leader yet.
 var errNoOwner = errors.New("the partition has no owner")
 
-// consumePinned has the owner of one partition serve a consume. Where another node becomes the owner meanwhile, that
-// one gets what is left of the wait; and while one may, a failure is the answer only at the end of the wait (C-28).
+// consumePinned serves a consume of one partition at its leader. If the leader changes meanwhile, the new
+// leader gets the rest of the wait. While a failover is possible, a failure is returned only at the end of
+// the wait (C-28).
 func (r *Router) consumePinned(ctx context.Context, req broker.ConsumeRequest) (got []model.Delivery, owned bool, err error) {
 	until := r.Clock.Now().Add(req.Wait)
-	err = r.atOwner(ctx, req.Topic, req.Partition, patience{followMax, until}, func(view *model.TopicView) (err error) {
+	err = r.atOwner(ctx, req.Topic, req.Partition, leaderWait{followMax, until}, func(view *model.TopicView) (err error) {
 		req.Wait = max(until.Sub(r.Clock.Now()), 0)
 		switch view.OwnerOf(req.Partition) {
 		case "":
@@ -43,8 +45,8 @@ func (r *Router) consumePinned(ctx context.Context, req broker.ConsumeRequest) (
 	return got, true, err
 }
 
-// whileOwner has consume serve req, and ends that as ErrNotOwner a grace after the partition has got another owner
-// than in view.
+// whileOwner calls consume with req. If the partition's leader changes from the one in view, it cancels
+// the call after grace and returns ErrNotOwner.
 func (r *Router) whileOwner(ctx context.Context, view *model.TopicView, req broker.ConsumeRequest, grace time.Duration,
 	consume func(context.Context, broker.ConsumeRequest) ([]model.Delivery, error)) ([]model.Delivery, error) {
 	if req.Wait <= 0 {
@@ -65,9 +67,9 @@ func (r *Router) whileOwner(ctx context.Context, view *model.TopicView, req brok
 	return got, err
 }
 
-// forward has another node serve a pinned consume with its whole wait.
+// forward sends a pinned consume, with its whole wait, to the remote leader.
 func (r *Router) forward(ctx context.Context, view *model.TopicView, req broker.ConsumeRequest) ([]model.Delivery, error) {
-	owner, err := r.other(view, req.Partition)
+	owner, err := r.remoteOwner(view, req.Partition)
 	if err != nil {
 		return nil, err
 	}
@@ -84,16 +86,16 @@ func (r *Router) forward(ctx context.Context, view *model.TopicView, req broker.
 	return nil, r.ownerError(ctx, view, req.Partition, owner, model.ErrOwnerUnreachable, err)
 }
 
-// pins are the long polls that wait at the owner of one partition.
+// pins holds the long polls that wait at the leader of one specific partition.
 type pins struct {
 	mu      sync.Mutex // guards byTopic
 	byTopic map[string]map[*pin]struct{}
 }
 
 type pin struct {
-	view      *model.TopicView // that names the owner
+	view      *model.TopicView // names the leader at which the poll waits
 	partition int
-	end       func() // may wait; nil once it is called
+	end       func() // cancels the poll and may block; nil once called
 }
 
 func (all *pins) add(p *pin, t *Table) {
@@ -103,7 +105,7 @@ func (all *pins) add(p *pin, t *Table) {
 		all.byTopic[p.view.Name] = map[*pin]struct{}{}
 	}
 	all.byTopic[p.view.Name][p] = struct{}{}
-	p.endIfMoved(t) // TopicChanged may have passed
+	p.endIfMoved(t) // TopicChanged may have run before the pin was added
 }
 
 func (all *pins) remove(p *pin) {
@@ -114,7 +116,7 @@ func (all *pins) remove(p *pin) {
 	}
 }
 
-// endIfMoved: caller holds the lock of pins.
+// endIfMoved ends the poll if its partition has a new leader. Caller holds pins.mu.
 func (p *pin) endIfMoved(t *Table) {
 	if p.end != nil && t.moved(p.view, p.partition) {
 		go p.end()
@@ -122,7 +124,8 @@ func (p *pin) endIfMoved(t *Table) {
 	}
 }
 
-// TopicChanged is told of every change of a topic in the local replica.
+// TopicChanged must be called for every change of a topic in the local metadata. It ends the pinned long
+// polls whose partition has moved.
 func (r *Router) TopicChanged(name string, _ *model.TopicView) {
 	r.pins.mu.Lock()
 	defer r.pins.mu.Unlock()

@@ -83,7 +83,7 @@ func TestC18_DeadAndSilentOwners(t *testing.T) {
 			t.Fatalf("the silent owner is asked again at once: %v", a)
 		}
 		c.fault("n0>n2", 0)
-		pause(silentFor)
+		pause(skipUnreachableFor)
 		c.any(0, 0)
 		if c.calls("consume n2") != 1 {
 			t.Fatal("the owner is passed by for good")

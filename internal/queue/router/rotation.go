@@ -26,10 +26,10 @@ type rotation struct {
 // share is the state of one leader in a rotation. Times are on Router.now.
 type share struct {
 	id     string
-	leads  int   // partitions
+	leads  int   // number of partitions that it leads
 	weight int   // at least 1, so that a new backlog is found; 0 if this node leads no partition
 	credit int   // grows while others are asked; the leader with the most is next
-	after  int64 // until then it is asked last or, if it failed, not at all
+	after  int64 // until then the leader is asked last or, if it failed, not at all
 	failed bool  // the last request to it got no response
 }
 
@@ -90,7 +90,7 @@ func (r *rotation) next(now int64, want int, skip []bool) (int, bool) {
 		s := &r.shares[best]
 		s.credit -= total
 		if s.failed {
-			s.after = now + int64(silentFor) // only this consume waits to see whether it is back
+			s.after = now + int64(skipUnreachableFor) // only this consume waits to see whether it is back
 		}
 		return best, true
 	}

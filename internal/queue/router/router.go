@@ -1,12 +1,16 @@
-// Package router brings a request to the node that can serve it. It is the one place that
-// knows where a partition lives; callers never look at owners.
+// Package router sends each request to the node that can serve it. It is the only package on the request
+// path that looks up where a partition lives; its callers never do. The code calls a partition's leader
+// its owner.
 //
-// A request for one partition (pinned consume, replay, settlement) is served here or
-// forwarded to the partition's owner. A queue consume asks the topic's leaders, this node
-// among them, in rotation and without waiting; if none has a message, the consumer parks in
-// the broker's queue, and this node leaves tokens with the other owners, so that they tell
-// it when they have a record (WAIT-1 to WAIT-5). What other nodes ask of this one is served
-// by Inbound and never forwarded again.
+// A request for one partition (a pinned consume, a replay read, an ack, nack or extend) is served locally
+// or forwarded to the partition's leader.
+//
+// A consume from any partition asks the topic's leaders, including this node, in rotation and without
+// waiting. If none has a message, the consumer parks in the broker's queue and this node registers a token
+// with each other leader. A token asks that leader to notify this node when it has a record (WAIT-1 to
+// WAIT-5).
+//
+// Inbound serves the requests of other nodes, and never forwards them again.
 package router
 
 import (
@@ -24,7 +28,7 @@ import (
 	"github.com/narad-mq/narad/internal/queue/broker"
 )
 
-// Options is what a Router is made of; all but Pending is required.
+// Options configures a Router. All fields except Pending are required.
 type Options struct {
 	Table   *Table
 	Local   *broker.Broker
@@ -41,19 +45,19 @@ type Options struct {
 // Router routes consumes, replays, settlements and descriptions.
 type Router struct {
 	Options
-	tokens    *tokens
-	ownerless *ownerless
-	pins      pins
-	warn      *telemetry.Limiter
-	epoch     time.Time // now counts from here
-	silent    sync.Map  // owner id -> when consumes ask it again, time.Time
+	tokens      *tokens
+	ownerless   *ownerless
+	pins        pins
+	warn        *telemetry.Limiter
+	epoch       time.Time // now counts from here
+	unreachable sync.Map  // leader id -> time.Time until which consumes skip that leader
 
 	stopping context.Context // done from ReleaseWaiters on
 	stop     context.CancelFunc
 	workers  sync.WaitGroup
 }
 
-// New makes a router and starts what it does in the background; see Close.
+// New creates a router and starts its background goroutines. Close stops them.
 func New(o Options) *Router {
 	r := &Router{Options: o, warn: telemetry.NewLimiter(o.Clock, askWarnEvery), epoch: o.Clock.Now()}
 	r.stopping, r.stop = context.WithCancel(context.Background())
@@ -64,24 +68,24 @@ func New(o Options) *Router {
 	return r
 }
 
-// ReleaseWaiters ends the consumes that wait for an owner, or at one, now and from now on:
-// they return nothing, as if their wait were over. Part of a graceful stop.
+// ReleaseWaiters ends current and future consumes that wait for a partition to get a leader, or wait at a
+// remote leader. They return no messages, as if their wait had expired. It is part of a graceful stop.
 func (r *Router) ReleaseWaiters() { r.stop() }
 
-// Close ends what goes on in the background and waits for it. It is idempotent.
+// Close stops the background goroutines and waits for them. It is idempotent.
 func (r *Router) Close() error {
 	r.stop()
 	r.workers.Wait()
 	return nil
 }
 
-// now is monotonic, in nanoseconds.
+// now returns the monotonic time since epoch, in nanoseconds.
 func (r *Router) now() int64 { return int64(r.Clock.Now().Sub(r.epoch)) }
 
 // Read is a replay read: the message at offset, or false when offset lies at or
 // past the high watermark.
 func (r *Router) Read(ctx context.Context, topic string, partition int, offset int64) (m model.Message, ok bool, err error) {
-	err = r.atOwner(ctx, topic, partition, patience{handOver: followMax}, func(view *model.TopicView) (err error) {
+	err = r.atOwner(ctx, topic, partition, leaderWait{transfer: followMax}, func(view *model.TopicView) (err error) {
 		if partition < 0 || partition >= view.Partitions {
 			return errPartitionRange
 		}
@@ -89,7 +93,7 @@ func (r *Router) Read(ctx context.Context, topic string, partition int, offset i
 			m, ok, err = r.Local.Read(ctx, topic, partition, offset)
 			return err
 		}
-		owner, err := r.other(view, partition)
+		owner, err := r.remoteOwner(view, partition)
 		if err != nil {
 			return err
 		}
@@ -101,8 +105,9 @@ func (r *Router) Read(ctx context.Context, topic string, partition int, offset i
 	return m, ok, err
 }
 
-// other is the owner of a partition that this node does not own, as somebody to send to.
-func (r *Router) other(view *model.TopicView, p int) (Target, error) {
+// remoteOwner returns the leader of a partition that this node does not lead. It fails if there is no
+// leader, or the leader is dead or has no address.
+func (r *Router) remoteOwner(view *model.TopicView, p int) (Target, error) {
 	owner := view.OwnerOf(p)
 	if owner == "" {
 		return Target{}, fmt.Errorf("%w: %s/%d has no owner", model.ErrNotOwner, view.Name, p)
@@ -114,22 +119,23 @@ func (r *Router) other(view *model.TopicView, p int) (Target, error) {
 	return t, nil
 }
 
-// ownerError is what a failed request to an owner means: its refusal as it is, the end of
-// the caller's context, or as.
+// ownerError classifies a failed request to a leader. It returns the context's error if the caller left
+// before a response came, and ErrOwnerDown if as is ErrOwnerUnreachable and the leader says that it is
+// stopping. Other error responses and ErrUnavailable keep their meaning. Anything else is wrapped in as.
 func (r *Router) ownerError(ctx context.Context, view *model.TopicView, p int, owner Target, as, err error) error {
 	switch {
-	case ctx.Err() != nil && !refused(err):
+	case ctx.Err() != nil && !isErrorResponse(err):
 		return ctx.Err()
 	case as == model.ErrOwnerUnreachable && (errors.Is(err, peer.ErrTakesNone) || errors.Is(err, model.ErrShuttingDown)):
 		return fmt.Errorf("%w: %s/%d is owned by %q: %w", model.ErrOwnerDown, view.Name, p, owner.ID, errStopping)
-	case refused(err), errors.Is(err, model.ErrUnavailable):
+	case isErrorResponse(err), errors.Is(err, model.ErrUnavailable):
 		return fmt.Errorf("%s/%d at %q: %w", view.Name, p, owner.ID, err)
 	}
 	return fmt.Errorf("%w: %s/%d at %q: %w", as, view.Name, p, owner.ID, err)
 }
 
-// refused reports whether err is a node's answer, not the want of one.
-func refused(err error) bool {
+// isErrorResponse reports whether err is a node's response, rather than a failure to get one.
+func isErrorResponse(err error) bool {
 	var answer *peer.StatusError
 	return errors.As(err, &answer)
 }

@@ -10,16 +10,16 @@ import (
 	"github.com/narad-mq/narad/internal/queue/broker"
 )
 
-// Settle acks, extends or nacks one delivery, wherever its partition lives. A handle that
-// names a partition the topic lacks names no live lease, which the broker says and
-// counts. Errors of another node's partition: ErrOwnerDown and ErrAckNotDelivered when
-// nothing was applied, ErrAckUnanswered when that is not known, and what the owner answers.
+// Settle acks, extends or nacks one delivery at its partition's leader. A handle for a partition that the
+// topic does not have has no live lease; the broker reports and counts that. For a remote partition,
+// ErrOwnerDown and ErrAckNotDelivered mean that nothing was applied, and ErrAckUnanswered that the outcome
+// is unknown. The leader's own errors are passed on.
 func (r *Router) Settle(ctx context.Context, topic string, h model.Handle, op model.SettleOp) error {
-	return r.atOwner(ctx, topic, h.Partition, patience{handOver: followMax}, func(view *model.TopicView) error {
+	return r.atOwner(ctx, topic, h.Partition, leaderWait{transfer: followMax}, func(view *model.TopicView) error {
 		if r.isLocal(view, h) {
 			return r.Local.Settle(ctx, view.Name, h, op)
 		}
-		owner, err := r.other(view, h.Partition)
+		owner, err := r.remoteOwner(view, h.Partition)
 		if err == nil {
 			err = r.settleError(ctx, view, h, owner, r.Peers.Settle(ctx, owner.Addr, topic, h, op))
 		}
@@ -28,10 +28,10 @@ func (r *Router) Settle(ctx context.Context, topic string, h model.Handle, op mo
 	})
 }
 
-// SettleMany settles handles; errs[i] is what Settle would have said of handles[i]. Those
-// of one owner are settled in order, so a handle listed twice is settled once and then has
-// no lease; different owners are asked at the same time. The second result is for a topic
-// that cannot be resolved at all.
+// SettleMany settles several handles; errs[i] is what Settle would have returned for handles[i]. The
+// handles of one leader are settled in order, so a handle listed twice is acked or nacked once and then
+// has no lease. Different leaders are called concurrently. err is set only if the topic cannot be
+// resolved.
 func (r *Router) SettleMany(ctx context.Context, topic string, handles []model.Handle, op model.SettleOp) (errs []error, err error) {
 	view, err := r.Table.topic(topic)
 	if err != nil {
@@ -43,7 +43,7 @@ func (r *Router) SettleMany(ctx context.Context, topic string, handles []model.H
 		if r.isLocal(view, h) {
 			continue
 		}
-		owner, err := r.other(view, h.Partition)
+		owner, err := r.remoteOwner(view, h.Partition)
 		if err != nil {
 			errs[i] = err
 			r.countRefusal(err)
@@ -57,7 +57,7 @@ func (r *Router) SettleMany(ctx context.Context, topic string, handles []model.H
 			g = &group{owner: owner}
 			groups[owner.ID] = g
 		}
-		g.handles, g.places = append(g.handles, h), append(g.places, i)
+		g.handles, g.indexes = append(g.handles, h), append(g.indexes, i)
 	}
 	var wg sync.WaitGroup
 	for _, g := range groups {
@@ -74,23 +74,23 @@ func (r *Router) SettleMany(ctx context.Context, topic string, handles []model.H
 	wg.Wait()
 	for i, h := range handles {
 		if errors.Is(errs[i], model.ErrNotOwner) && view.SetOf(h.Partition) != nil {
-			errs[i] = r.Settle(ctx, topic, h, op) // the partition went to another node meanwhile
+			errs[i] = r.Settle(ctx, topic, h, op) // the partition's leader changed meanwhile
 		}
 	}
 	return errs, nil
 }
 
-// group is one owner's part of a batch.
+// group is the part of a batch that goes to one leader.
 type group struct {
 	owner   Target
 	handles []model.Handle
-	places  []int // of handles in the batch
+	indexes []int // indexes of handles in the batch
 }
 
-// settleGroup writes only its own places of errs.
+// settleGroup settles one group. It writes only that group's elements of errs.
 func (r *Router) settleGroup(ctx context.Context, view *model.TopicView, g *group, op model.SettleOp, errs []error) {
 	got, failed := r.Peers.SettleMany(ctx, g.owner.Addr, view.Name, g.handles, op)
-	for j, i := range g.places {
+	for j, i := range g.indexes {
 		err := failed
 		if err == nil {
 			err = got[j]
@@ -100,13 +100,14 @@ func (r *Router) settleGroup(ctx context.Context, view *model.TopicView, g *grou
 	}
 }
 
-// isLocal: a partition the topic lacks is for the broker to refuse.
+// isLocal reports whether the local broker handles h. That includes a partition that the topic does not
+// have, which the broker rejects.
 func (r *Router) isLocal(view *model.TopicView, h model.Handle) bool {
 	return h.Partition >= view.Partitions || view.OwnerOf(h.Partition) == r.Table.node
 }
 
-// settleError is what became of a settlement sent to its owner. Whether it may have been
-// applied is what clients go by.
+// settleError classifies the result of a remote settlement. Clients need to know whether it may have been
+// applied.
 func (r *Router) settleError(ctx context.Context, view *model.TopicView, h model.Handle, owner Target, err error) error {
 	if err == nil {
 		return nil
@@ -118,7 +119,7 @@ func (r *Router) settleError(ctx context.Context, view *model.TopicView, h model
 	return r.ownerError(ctx, view, h.Partition, owner, as, err)
 }
 
-// countRefusal counts the refusals that no owner has counted.
+// countRefusal counts the failed settlements that no leader has counted.
 func (r *Router) countRefusal(err error) {
 	switch {
 	case errors.Is(err, model.ErrOwnerDown), errors.Is(err, model.ErrAckNotDelivered):
@@ -128,19 +129,19 @@ func (r *Router) countRefusal(err error) {
 	}
 }
 
-// CountRejected counts a settlement refused before it reached the router.
+// CountRejected counts a settlement that was rejected before it reached the router.
 func (r *Router) CountRejected(reason string) { r.Local.CountRejected(reason) }
 
-// Release gives back deliveries that were cut from an answer or never written, so that they
-// are handed out again as if nobody had taken them. ctx may have ended: another owner is
-// asked all the same. What cannot be given back comes back when its lease is over.
+// Release returns deliveries that were cut from a response or never written, so that they are delivered
+// again as if nobody had taken them. It calls remote leaders even if ctx has ended. A delivery that cannot
+// be released is redelivered when its lease expires.
 func (r *Router) Release(ctx context.Context, topic string, ds []model.Delivery) {
 	if len(ds) == 0 {
 		return
 	}
 	view, err := r.Table.topic(topic)
 	if err != nil {
-		return // the leases went with the topic
+		return // the leases were deleted with the topic
 	}
 	own := make([]model.Handle, 0, len(ds))
 	var others map[string][]model.Handle // by owner
@@ -158,7 +159,7 @@ func (r *Router) Release(ctx context.Context, topic string, ds []model.Delivery)
 	}
 	r.Local.Release(topic, own)
 	for _, handles := range others {
-		owner, err := r.other(view, handles[0].Partition)
+		owner, err := r.remoteOwner(view, handles[0].Partition)
 		if err == nil {
 			err = r.Peers.Release(context.WithoutCancel(ctx), owner.Addr, topic, handles)
 		}

@@ -11,20 +11,20 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 )
 
-// routesMax bounds the topics a table remembers the owners of; past it, it starts anew.
+// routesMax limits the topics whose routes a Table caches. Beyond it the cache is cleared.
 const routesMax = 1 << 16
 
-// Directory is the local replica: package metastore.
+// Directory is this node's replica of the metadata; package metastore implements it.
 type Directory interface {
 	// Topic returns the current view; the same pointer until the topic changes.
 	Topic(name string) (*model.TopicView, bool)
 	Members() []model.Member
 	Version(catalog.Domain) uint64
-	// CaughtUp reports whether the replica has been current once since the start.
+	// CaughtUp reports whether the metadata has caught up at least once since the node started.
 	CaughtUp() bool
 }
 
-// Target is a member as a place to send requests to.
+// Target is a member to which requests can be sent.
 type Target struct {
 	ID    string
 	Addr  string // API address, host:port; "" = no member record
@@ -32,45 +32,45 @@ type Target struct {
 	Local bool   // this node
 }
 
-// Table says where partitions live, by the local replica alone. A lookup is one atomic
-// load and a compare of versions; what a change made stale is built again by the first
-// lookup after it. Heartbeats change nothing it holds.
+// Table finds the leaders of partitions, using only the local metadata. A lookup costs one atomic load and
+// a version comparison. The first lookup after a change rebuilds what became stale. Heartbeats do not
+// invalidate anything.
 type Table struct {
 	node    string
 	replica Directory
 
-	mu   sync.Mutex // serialises replacing now
+	mu   sync.Mutex // serialises the replacement of view
 	view atomic.Pointer[members]
 }
 
-// members is what one version of the member records says, and the routes built on it.
+// members is a snapshot of one version of the member records, with the routes built from it.
 type members struct {
 	version atomic.Uint64
 	list    []Target // ascending by id
 	byID    map[string]Target
 
 	routes sync.Map     // topic name -> *route
-	size   atomic.Int64 // entries of routes, about
+	size   atomic.Int64 // approximate number of entries in routes
 }
 
-// route is where one topic lives.
+// route lists the nodes that lead a topic's partitions.
 type route struct {
-	view   *model.TopicView // it holds for this view only
+	view   *model.TopicView // the route is valid only for this view
 	local  bool             // this node owns a partition
 	others []Target         // the other owners with an address, each once, ascending by id
 
 	turns   *rotation    // which leader a consume asks next; nil without others
-	fillDue atomic.Int64 // on Router.now: from when on others are asked for a batch that has messages already
+	fillDue atomic.Int64 // on Router.now: before this time, other leaders are not asked to fill a batch that has messages
 }
 
-// NewTable makes a table for the member node.
+// NewTable returns a table for the member whose id is node.
 func NewTable(node string, replica Directory) *Table {
 	return &Table{node: node, replica: replica}
 }
 
-// Owner is the member that owns a partition. Errors: ErrUnavailable until the replica was
-// current once, and for a partition without an owner; ErrTopicNotFound; ErrInvalid for a
-// partition out of range. A member without a record is neither alive nor has an address.
+// Owner returns the leader of a partition. It returns ErrUnavailable until the metadata has caught up once
+// and for a partition without a leader, ErrTopicNotFound for an unknown topic, and ErrInvalid for a
+// partition out of range. Another member without a record is not alive and has no address.
 func (t *Table) Owner(topic string, p int) (Target, error) {
 	v, err := t.topic(topic)
 	if err != nil {
@@ -89,7 +89,8 @@ func (t *Table) Owner(topic string, p int) (Target, error) {
 // Members are the members with a record, ascending by id; the slice is shared.
 func (t *Table) Members() []Target { return t.members().list }
 
-// topic is the view of a topic, once the replica's word counts.
+// topic returns the view of a topic. It fails until the local metadata has caught up, and for a remote
+// child.
 func (t *Table) topic(name string) (*model.TopicView, error) {
 	v, err := t.topicOrStub(name)
 	if err != nil {
@@ -116,7 +117,7 @@ func (t *Table) member(id string) Target {
 	return Target{ID: id, Alive: id == t.node, Local: id == t.node}
 }
 
-// route is where v's partitions live now.
+// route returns the current route for v, from the cache if possible.
 func (t *Table) route(v *model.TopicView) *route {
 	m := t.members()
 	known, ok := m.routes.Load(v.Name)
@@ -140,7 +141,7 @@ func (t *Table) route(v *model.TopicView) *route {
 		r.turns = newRotation(t.node, r, old)
 	}
 	if !ok && m.size.Add(1) > routesMax {
-		m.routes.Clear() // mostly topics that are gone
+		m.routes.Clear() // most entries are for deleted topics
 		m.size.Store(1)
 	}
 	m.routes.Store(v.Name, r)
@@ -161,12 +162,11 @@ func (t *Table) members() *members {
 	return t.renew()
 }
 
-// renew looks at the member records again. Records that differ only in what no route
-// depends on leave the snapshot as it is.
+// renew reloads the member records. It keeps the snapshot if nothing that routes depend on has changed.
 func (t *Table) renew() *members {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	version := t.replica.Version(catalog.DomainMembers) // first: what is read after is at least as new
+	version := t.replica.Version(catalog.DomainMembers) // read first, so that the records are at least this new
 	old := t.view.Load()
 	if old != nil && old.version.Load() == version {
 		return old
@@ -194,7 +194,8 @@ func (t *Table) renew() *members {
 
 func byID(a, b Target) int { return strings.Compare(a.ID, b.ID) }
 
-// moved reports whether a partition has another owner by now than in a view, in the same life of its topic.
+// moved reports whether a partition's leader has changed since view, within the same incarnation of its
+// topic.
 func (t *Table) moved(view *model.TopicView, p int) bool {
 	now, ok := t.replica.Topic(view.Name)
 	return ok && now.ID == view.ID && now.OwnerOf(p) != view.OwnerOf(p)

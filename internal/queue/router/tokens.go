@@ -11,48 +11,50 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
 
-// Cadences of delivery tokens (WAIT-3).
+// Intervals and limits for delivery tokens (WAIT-3).
 const (
-	roundEvery  = 500 * time.Millisecond // every owner of a topic with parked consumers holds a token of ours
-	renewAfter  = 5 * time.Second        // a registration is sent again after so long
-	shareWindow = 250 * time.Millisecond // a consumer that parks so soon after shares a registration
-	tokenGrace  = 250 * time.Millisecond // a token outlives the wait by so much
-	safetyEvery = 2 * time.Second        // a node without partitions of the topic probes its owners
-	fallbackMin = 100 * time.Millisecond // first pause of probing where tokens do not work
-	fallbackMax = time.Second            // last pause
-	refusedFor  = 2 * time.Minute        // an owner that refused a registration is not sent one
-	sendingMax  = 4                      // registrations under way to one owner
+	roundEvery  = 500 * time.Millisecond // how often missing tokens are sent for all topics with parked consumers
+	renewAfter  = 5 * time.Second        // a registration is sent again after this long
+	shareWindow = 250 * time.Millisecond // a consumer that parks this soon after a registration shares it
+	tokenGrace  = 250 * time.Millisecond // a token outlives the wait by this much
+	safetyEvery = 2 * time.Second        // how often a node that leads no partition of the topic probes its leaders
+	fallbackMin = 100 * time.Millisecond // first interval between probes when tokens do not work
+	fallbackMax = time.Second            // longest such interval
+	refusedFor  = 2 * time.Minute        // how long a leader that rejected a registration is sent no other
+	sendingMax  = 4                      // registrations in flight to one leader
 )
 
-// tokens keeps what this node's parked consumers need at other owners: for each topic one
-// token at each owner, shared by all of them. A consumer costs nothing here but its place
-// in a count; run sleeps while nobody is parked.
+// tokens maintains this node's tokens at other leaders. A token asks a leader to notify this node when it
+// has a record. There is one per topic and leader, shared by all parked consumers, so a consumer costs
+// only a counter increment here. A probe is the fallback: one parked consumer is woken to ask all leaders.
+// run sleeps while no consumer is parked.
 type tokens struct {
 	r    *Router
-	poke chan struct{} // one slot: a topic is due
+	poke chan struct{} // capacity 1: signals that a topic is due
 
 	mu      sync.Mutex // guards all below
 	topics  map[string]*waiting
-	dirty   map[string]struct{}  // topics to look at before the next round
-	busy    map[string]int       // registrations under way, by owner
-	refused map[string]time.Time // owners without tokens, until
-	round   time.Time            // when all topics are next looked at for tokens
-	early   time.Time            // when consumers of some topic are next sent to the owners
+	dirty   map[string]struct{}  // topics to check before the next round
+	busy    map[string]int       // registrations in flight, by leader
+	refused map[string]time.Time // leaders that rejected tokens, and until when they are sent none
+	round   time.Time            // when all topics are next checked for missing tokens
+	early   time.Time            // when the next probe of any topic is due
 }
 
-// waiting is a topic with parked consumers, or one that had some a moment ago.
+// waiting is the state of a topic that has parked consumers, or had some a moment ago.
 type waiting struct {
-	n     int               // consumers parked
-	last  time.Time         // when the last one came
-	until time.Time         // when the last of their waits is over
-	life  model.Incarnation // that sent is about
-	sent  map[string]sent
+	n           int               // consumers parked
+	last        time.Time         // when the latest consumer parked
+	until       time.Time         // when the longest wait ends
+	incarnation model.Incarnation // the incarnation that sent refers to
+	sent        map[string]sent
 
-	probe time.Time     // when the next of them is sent to all owners
-	pause time.Duration // between two such, where tokens do not work
+	probe time.Time     // when the next probe is due
+	pause time.Duration // between probes, when tokens do not work
 }
 
-// sent is a registration at one owner, from before it was sent until the owner spends it.
+// sent is a registration at one leader. It exists from just before it is sent until the leader uses the
+// token.
 type sent struct{ at, till time.Time }
 
 func newTokens(r *Router) *tokens {
@@ -63,7 +65,7 @@ func newTokens(r *Router) *tokens {
 	}
 }
 
-// join notes a consumer, which every owner has been asked for and which is in the queue.
+// join notes a consumer that has asked every leader and is now parked in the queue.
 func (t *tokens) join(topic string, until time.Time) {
 	now := t.r.Clock.Now()
 	t.mu.Lock()
@@ -87,27 +89,27 @@ func (t *tokens) join(topic string, until time.Time) {
 		w.until = until
 	}
 	if asleep || w.pause > 0 || t.lacksToken(topic, w, now) {
-		t.lookAt(topic)
+		t.markDirty(topic)
 	}
 }
 
-// rejoin notes that a consumer found nothing and waits again: the token that sent it is spent.
+// rejoin notes that a woken consumer found nothing and waits again. The token that woke it is used up.
 func (t *tokens) rejoin(topic string) {
 	now := t.r.Clock.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if w := t.topics[topic]; w != nil && t.lacksToken(topic, w, now) {
-		t.lookAt(topic)
+		t.markDirty(topic)
 	}
 }
 
-// lacksToken reports whether some owner is to be sent a token. Caller holds mu.
+// lacksToken reports whether any leader needs a token. Caller holds mu.
 func (t *tokens) lacksToken(topic string, w *waiting, now time.Time) bool {
 	return slices.ContainsFunc(t.holders(topic, w), func(o Target) bool { return t.needsToken(w, o, now) })
 }
 
-// leave notes that a consumer no longer waits. Tokens are not taken back: they lapse, or
-// cost one notice that is passed on.
+// leave notes that a consumer no longer waits. Tokens are not withdrawn: they expire, or cost one
+// notification that the leader then offers elsewhere.
 func (t *tokens) leave(topic string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -116,17 +118,17 @@ func (t *tokens) leave(topic string) {
 	}
 }
 
-// renew has the tokens of a topic looked after now, if somebody else waits for it.
+// renew checks a topic's tokens at once if another consumer still waits for it.
 func (t *tokens) renew(topic string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if w := t.topics[topic]; w != nil && w.n > 1 { // one of them is being served
-		t.lookAt(topic)
+		t.markDirty(topic)
 	}
 }
 
-// lookAt has a topic looked at without waiting for the next round. Caller holds mu.
-func (t *tokens) lookAt(topic string) {
+// markDirty makes run check a topic before the next round. Caller holds mu.
+func (t *tokens) markDirty(topic string) {
 	t.dirty[topic] = struct{}{}
 	select {
 	case t.poke <- struct{}{}:
@@ -143,8 +145,8 @@ func (t *tokens) spent(topic, owner string) {
 	}
 }
 
-// run keeps the tokens. It wakes twice a second while somebody is parked, and sooner when a
-// consumer parks or where tokens do not work.
+// run maintains the tokens. It wakes twice a second while a consumer is parked, and sooner when a consumer
+// parks or when tokens do not work.
 func (t *tokens) run() {
 	for {
 		wait, some := t.renewDue()
@@ -168,13 +170,13 @@ func (t *tokens) run() {
 	}
 }
 
-// renewDue does what is due and answers how long nothing more is; some is false when nobody
-// is parked.
+// renewDue sends the registrations and starts the probes that are due, and returns the time until the
+// next. some is false if no topic is tracked any more.
 func (t *tokens) renewDue() (wait time.Duration, some bool) {
 	now := t.r.Clock.Now()
 	todo := make(map[string][]peer.Token) // by owner
 	t.mu.Lock()
-	probing := t.look(now, todo)
+	probing := t.collectDue(now, todo)
 	for owner := range todo {
 		t.busy[owner]++
 	}
@@ -189,10 +191,9 @@ func (t *tokens) renewDue() (wait time.Duration, some bool) {
 	return wait, some
 }
 
-// look adds to todo the tokens to be sent, by owner, and answers the topics of which a
-// consumer is to probe. Between rounds it looks only at topics that ask for it. Caller
-// holds mu.
-func (t *tokens) look(now time.Time, todo map[string][]peer.Token) (probing []string) {
+// collectDue adds the tokens to send to todo, by leader, and returns the topics to probe. Between rounds
+// it checks only dirty topics, unless a probe is due. Caller holds mu.
+func (t *tokens) collectDue(now time.Time, todo map[string][]peer.Token) (probing []string) {
 	dirty := t.dirty
 	t.dirty = make(map[string]struct{})
 	round := !now.Before(t.round)
@@ -219,7 +220,7 @@ func (t *tokens) look(now time.Time, todo map[string][]peer.Token) (probing []st
 		if _, asks := dirty[topic]; asks || round {
 			t.addDue(topic, w, now, todo)
 		}
-		soon := round && w.pause == 0 && w.probe.Before(t.round) // rather now than late
+		soon := round && w.pause == 0 && w.probe.Before(t.round) // probe early rather than late
 		if (soon || !now.Before(w.probe)) && t.probeIsDue(topic, w, now) {
 			probing = append(probing, topic)
 		}
@@ -228,8 +229,8 @@ func (t *tokens) look(now time.Time, todo map[string][]peer.Token) (probing []st
 	return probing
 }
 
-// wakeForProbe has run wake for the next probe of a topic where tokens do not work; for
-// any other its rounds are enough. Caller holds mu.
+// wakeForProbe makes run wake for the next probe of a topic whose tokens do not work. For other topics the
+// regular rounds are enough. Caller holds mu.
 func (t *tokens) wakeForProbe(w *waiting) {
 	if w.pause > 0 {
 		t.early = earlier(t.early, w.probe)
@@ -256,8 +257,8 @@ func (w *waiting) isOver(now time.Time) bool {
 	return true
 }
 
-// addDue adds to todo the tokens that owners of topic lack, and notes them as sent: an
-// owner's notice can be here before its answer. Caller holds mu.
+// addDue adds the tokens that the topic's leaders lack to todo. It marks them as sent already, because a
+// leader's notification can arrive before its response. Caller holds mu.
 func (t *tokens) addDue(topic string, w *waiting, now time.Time, todo map[string][]peer.Token) {
 	if !w.until.After(now) || t.r.Table.member(t.r.Table.node).Addr == "" {
 		return
@@ -267,7 +268,7 @@ func (t *tokens) addDue(topic string, w *waiting, now time.Time, todo map[string
 			continue
 		}
 		if t.busy[o.ID] >= sendingMax {
-			t.dirty[topic] = struct{}{} // at the end of one of them
+			t.dirty[topic] = struct{}{} // check again when a registration ends
 			continue
 		}
 		w.sent[o.ID] = sent{at: now, till: w.until.Add(tokenGrace)}
@@ -275,8 +276,8 @@ func (t *tokens) addDue(topic string, w *waiting, now time.Time, todo map[string
 	}
 }
 
-// needsToken reports whether an owner is to be sent a token: it has none, the one it has ends
-// too early, or a consumer came too late to share it. Caller holds mu.
+// needsToken reports whether a leader must be sent a token: it has none, its token expires too early or is
+// due for renewal, or a consumer parked too late to share it. Caller holds mu.
 func (t *tokens) needsToken(w *waiting, o Target, now time.Time) bool {
 	if !o.Alive || t.refuses(o.ID, now) {
 		return false
@@ -285,8 +286,7 @@ func (t *tokens) needsToken(w *waiting, o Target, now time.Time) bool {
 	return !ok || w.last.After(s.at.Add(shareWindow)) || s.till.Before(w.until) || now.Sub(s.at) >= renewAfter
 }
 
-// probeIsDue moves the next probe of a topic on and reports whether this one is to be made.
-// Caller holds mu.
+// probeIsDue schedules a topic's next probe and reports whether to probe now. Caller holds mu.
 func (t *tokens) probeIsDue(topic string, w *waiting, now time.Time) bool {
 	if t.tokenless(topic, w, now) {
 		w.probe = now.Add(t.nextPause(w))
@@ -298,13 +298,14 @@ func (t *tokens) probeIsDue(topic string, w *waiting, now time.Time) bool {
 	return err == nil && !t.r.Table.route(view).local
 }
 
-// nextPause is the next pause of a topic where tokens do not work.
+// nextPause increases and returns the interval between probes of a topic whose tokens do not work.
 func (t *tokens) nextPause(w *waiting) time.Duration {
 	w.pause = min(max(2*w.pause, fallbackMin), fallbackMax)
 	return w.pause
 }
 
-// tokenless reports whether some owner that lives sends this node no notice. Caller holds mu.
+// tokenless reports whether some leader cannot notify this node, because it rejected tokens or this node
+// has no address. Caller holds mu.
 func (t *tokens) tokenless(topic string, w *waiting, now time.Time) bool {
 	others := t.holders(topic, w)
 	if len(others) > 0 && t.r.Table.member(t.r.Table.node).Addr == "" {
@@ -327,21 +328,22 @@ func (t *tokens) refuses(owner string, now time.Time) bool {
 	return ok
 }
 
-// holders are the owners that are to hold a token for w. A topic that was made again has
-// owners that never had one, whatever was sent to those of its last life. Caller holds mu.
+// holders returns the leaders that should hold a token for w. If the topic was recreated, it forgets the
+// tokens sent for the previous incarnation. Caller holds mu.
 func (t *tokens) holders(topic string, w *waiting) []Target {
 	view, err := t.r.Table.topic(topic)
 	if err != nil {
 		return nil
 	}
-	if w.life != view.ID {
-		w.life = view.ID
+	if w.incarnation != view.ID {
+		w.incarnation = view.ID
 		clear(w.sent)
 	}
 	return t.r.Table.route(view).others
 }
 
-// register sends an owner tokens. What fails is sent again at the next round.
+// register sends tokens to a leader. Failed registrations are retried in the next round, unless the leader
+// rejected them.
 func (t *tokens) register(owner string, list []peer.Token) {
 	err := t.r.Peers.RegisterTokens(t.r.stopping, t.r.Table.member(owner).Addr, t.r.Table.member(t.r.Table.node).Addr, list)
 	t.mu.Lock()
@@ -350,7 +352,7 @@ func (t *tokens) register(owner string, list []peer.Token) {
 		delete(t.busy, owner)
 	}
 	for topic := range t.dirty {
-		t.lookAt(topic)
+		t.markDirty(topic)
 		break
 	}
 	if err == nil {
@@ -360,7 +362,7 @@ func (t *tokens) register(owner string, list []peer.Token) {
 	refuses := errors.As(err, &answer) && answer.Status == http.StatusBadRequest
 	if refuses {
 		t.refused[owner] = t.r.Clock.Now().Add(refusedFor)
-		t.lookAt(list[0].Topic)
+		t.markDirty(list[0].Topic)
 	}
 	for _, sent := range list {
 		w := t.topics[sent.Topic]

@@ -36,7 +36,7 @@ func TestQ38PeekAndPurgeWaitForATakeover(t *testing.T) {
 				n.replica.older.Store("t", &before)
 				time.AfterFunc(step.after, func() { n.replica.older.Delete("t") })
 				began := time.Now()
-				if got := step.do(); got != step.want || time.Since(began).Truncate(time.Second) != min(step.after, takeoverWait) {
+				if got := step.do(); got != step.want || time.Since(began).Truncate(time.Second) != min(step.after, failoverWait) {
 					t.Errorf("fault %d, takeover after %s: %s after %s, want %s", gone, step.after, got, time.Since(began), step.want)
 				}
 			}

@@ -12,33 +12,33 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Bounds of telling the other members about a delete: about 17 s in all, detached from the
-// client. What they miss their own sweeps find.
+// Limits for notifying the other members of a deletion. That takes about 17 s at most, and the client does
+// not wait for it. A member that misses the notification finds the data in its own sweep.
 const (
-	tellQueueMax = 1024                    // deletes waiting
-	tellAtOnce   = 8                       // deletes being told
+	tellQueueMax = 1024                    // deletions in the queue
+	tellAtOnce   = 8                       // deletions being broadcast at once
 	tellPeersMax = 16                      // members asked at once about one delete
-	tellTries    = 3                       // of each member
-	tellBudget   = 5500 * time.Millisecond // of one try: what the member waits for its replica, and some
+	tellTries    = 3                       // attempts per member
+	tellBudget   = 5500 * time.Millisecond // per attempt: the member's purgeWait plus a margin
 	tellPause    = 250 * time.Millisecond  // between two tries
 )
 
-// Peers carries a purge to another node: *peer.Client. addr is its API address.
+// Peers sends a purge request to the node whose API address is addr. *peer.Client implements it.
 type Peers interface {
 	Purge(ctx context.Context, addr, topic string, id model.Incarnation) error
 }
 
 // BroadcastOptions configures a Broadcast.
 type BroadcastOptions struct {
-	Self    string // this node's member id: it is not told
+	Self    string // this node's member id, which is skipped
 	Members func() []model.Member
 	Peers   Peers
 	Clock   clock.Clock
 	Logger  *slog.Logger
 }
 
-// Broadcast tells the live members to purge what was deleted. It is best effort: the
-// commit of the delete is what counts, and every node sweeps for itself.
+// Broadcast tells the live members to purge a deleted topic. It is best effort: the deletion takes effect
+// when it commits, and every node also runs its own sweeps.
 type Broadcast struct {
 	o     BroadcastOptions
 	queue chan deletion
@@ -56,7 +56,7 @@ func NewBroadcast(o BroadcastOptions) *Broadcast {
 	return b
 }
 
-// Deleted hands over an incarnation whose delete committed. It never blocks.
+// Deleted queues the broadcast for an incarnation whose deletion has committed. It never blocks.
 func (b *Broadcast) Deleted(name string, id model.Incarnation) {
 	select {
 	case b.queue <- deletion{name, id}:
@@ -65,7 +65,7 @@ func (b *Broadcast) Deleted(name string, id model.Incarnation) {
 	}
 }
 
-// Close ends what is under way and waits for it. Idempotent.
+// Close cancels the broadcasts in progress and waits for them. It is idempotent.
 func (b *Broadcast) Close() error {
 	b.stop()
 	b.work.Wait()
@@ -105,7 +105,7 @@ func (b *Broadcast) tell(d deletion) {
 		slots <- struct{}{}
 		group.Go(func() {
 			defer func() { <-slots }()
-			if err := b.ask(m.Addr, d); err != nil {
+			if err := b.purgeMember(m.Addr, d); err != nil {
 				mu.Lock()
 				defer mu.Unlock()
 				missed, why = append(missed, m.ID), append(why, fmt.Errorf("%s: %w", m.ID, err))
@@ -118,8 +118,8 @@ func (b *Broadcast) tell(d deletion) {
 	}
 }
 
-// ask has one member purge, in a few tries.
-func (b *Broadcast) ask(addr string, d deletion) (err error) {
+// purgeMember asks one member to purge, with a few retries.
+func (b *Broadcast) purgeMember(addr string, d deletion) (err error) {
 	for try := range tellTries {
 		if try > 0 && !clock.Sleep(b.ctx, b.o.Clock, tellPause) {
 			return err

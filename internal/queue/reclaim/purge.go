@@ -11,14 +11,15 @@ import (
 	"github.com/narad-mq/narad/internal/storage/datadir"
 )
 
-// Purge removes the data of one deleted incarnation on this node, whoever asks: the
-// handler of a delete, or a peer. It waits up to 5 s for this node's replica to let go of
-// the incarnation. It returns nil when nothing of it is left here, model.ErrPurgeDeferred
-// when the replica still shows it, ErrKept when the leader did not confirm it gone, and
-// other errors when a step failed; the data is then still whole or findable by a sweep.
+// Purge removes the data of one deleted incarnation from this node, for the handler of a delete or for a
+// peer. It waits up to 5 s for the local metadata to show the deletion.
 //
-// An empty id comes from a peer of an older release, which names no incarnation: then
-// the one the directory is marked with is meant, and a directory without a marker stays.
+// It returns nil if nothing of the incarnation is left here, model.ErrPurgeDeferred if the metadata still
+// shows it, and ErrKept if the Raft leader did not confirm the deletion. Any other error means that a step
+// failed; the data is then intact, or a sweep will find it.
+//
+// A peer of an older release sends an empty id. Purge then uses the incarnation in the directory's marker,
+// and keeps a directory that has no marker.
 func (r *Reclaimer) Purge(ctx context.Context, name string, id model.Incarnation) error {
 	if err := model.PathElement(name); err != nil {
 		return fmt.Errorf("%w: %w", model.ErrInvalid, err)
@@ -36,20 +37,20 @@ func (r *Reclaimer) Purge(ctx context.Context, name string, id model.Incarnation
 	if _, err := model.ParseIncarnation(string(id)); err != nil {
 		return fmt.Errorf("%w: purge of %q: %w", model.ErrInvalid, name, err)
 	}
-	if err := r.awaitReplica(ctx, name, id); err != nil {
+	if err := r.awaitMetadata(ctx, name, id); err != nil {
 		return err
 	}
 	return r.purgeNow(ctx, name, id)
 }
 
-// awaitReplica waits until the replica shows no topic of that name and incarnation.
-func (r *Reclaimer) awaitReplica(ctx context.Context, name string, id model.Incarnation) error {
+// awaitMetadata waits until the local metadata shows no topic with that name and incarnation.
+func (r *Reclaimer) awaitMetadata(ctx context.Context, name string, id model.Incarnation) error {
 	if !r.shows(name, id) {
 		return nil
 	}
 	limit := r.clock.NewTimer(purgeWait)
 	defer limit.Stop()
-	poll := r.clock.NewTimer(replicaPoll)
+	poll := r.clock.NewTimer(metadataPoll)
 	defer poll.Stop()
 	for {
 		select {
@@ -57,7 +58,7 @@ func (r *Reclaimer) awaitReplica(ctx context.Context, name string, id model.Inca
 			if !r.shows(name, id) {
 				return nil
 			}
-			poll.Reset(replicaPoll)
+			poll.Reset(metadataPoll)
 		case <-limit.C():
 			r.log.Warn("purge deferred: the local metastore still shows the topic incarnation; its data stays until a later purge or sweep",
 				"topic", name, "purged_incarnation", id, "waited", purgeWait)

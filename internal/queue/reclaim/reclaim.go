@@ -1,20 +1,19 @@
-// Package reclaim is the only code that removes a topic's directory. Everything else sets
-// it aside and keeps it (retention removes old segments of a topic that lives); here it goes,
-// and only when all of this holds:
+// Package reclaim is the only code that removes a topic's directory. Other packages only quarantine a
+// directory by renaming it, although retention removes old segments of a live topic. A directory is
+// removed only when all of these conditions hold:
 //
-//  1. its incarnation marker names the incarnation that is to go;
-//  2. the leader confirmed, after a barrier, that this incarnation of the name is
-//     gone, and the local replica knows no topic of any name with that incarnation;
-//  3. it was set aside under its stale name, topics/<topic>.stale-<id>[.<ns>], so
-//     nothing serves it or creates files in it.
+//   - Its incarnation marker names the incarnation that is to be removed.
+//   - The Raft leader confirmed, after a barrier, that this incarnation is deleted, and the local
+//     metadata has no topic of any name with that incarnation.
+//   - It was renamed to its stale name, topics/<topic>.stale-<id>[.<ns>], so nothing serves it or
+//     creates files in it.
 //
-// Of a topic that lives, the copy of a partition goes that this node is not meant to hold any more
-// (RS-11): the leader says, after a barrier, that the partition's record does not name this node.
+// For a live topic, the package removes partition replicas that this node should no longer hold (RS-11).
+// The Raft leader must confirm, after a barrier, that the replica set does not name this node.
 //
-// A directory without a marker, with another marker, or whose confirmation could
-// not be had, is kept and counted. Within a directory the marker is removed last,
-// after everything else is durably gone, so that a crash in the middle leaves a
-// directory that still says whose it was, and the next sweep finishes it.
+// A directory is kept and counted if it has no marker, has a different marker, or its deletion could not
+// be confirmed. The marker is removed last, after everything else is durably gone. So a crash in the
+// middle leaves a directory that still names its incarnation, and the next sweep finishes the removal.
 package reclaim
 
 import (
@@ -35,8 +34,7 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// Confirmer is what the leader says of an incarnation; only metastore.Gone allows a
-// removal.
+// Confirmer asks the Raft leader whether an incarnation is deleted. Only metastore.Gone allows a removal.
 type Confirmer interface {
 	ConfirmGone(ctx context.Context, name string, id model.Incarnation) (metastore.Confirmation, error)
 }
@@ -48,16 +46,18 @@ type Retirer interface {
 	Retire(name string, id model.Incarnation) (stalePath string, err error)
 }
 
-// Copies are those of partitions on this node.
+// Copies looks up and retires the partition replicas on this node.
 type Copies interface {
-	// Assignment is where a partition is, as the leader has it behind a barrier.
+	// Assignment returns a partition's assignment as the Raft leader has it after a barrier.
 	Assignment(ctx context.Context, topic string, p int) (model.Assignment, error)
-	// RetireCopy closes this node's copy of a partition and renames its directory, which it
-	// returns; "" when there is none, or the replica shows that it is meant to be here.
+	// RetireCopy closes this node's replica of a partition, renames its directory and returns the new
+	// path. It returns "" if there is no replica, or if the local metadata says that the replica belongs
+	// here.
 	RetireCopy(topic string, id model.Incarnation, p int, confirmed uint64) (left string, err error)
 }
 
-// Directory is the local replica: what it still knows is not even asked about.
+// Directory is the local metadata. An incarnation that is still listed there is kept without asking
+// the Raft leader.
 type Directory interface {
 	Topic(name string) (*model.TopicView, bool)
 	Range(func(*model.TopicView) bool)
@@ -65,16 +65,16 @@ type Directory interface {
 
 // Bounds of the work in the background.
 const (
-	queueMax   = 1024 // purges waiting; past it a sweep finds the rest
-	sweepMax   = 1024 // directories one sweep removes; the next one goes on
+	queueMax   = 1024 // queued purges; a sweep finds any beyond this
+	sweepMax   = 1024 // directories that one sweep removes; the next sweep continues
 	retryFirst = time.Second
 	retryMax   = 30 * time.Second
 	sweepEvery = 30 * time.Second // while topics change (DEL-2)
 
-	purgeWait   = 5 * time.Second // for the replica to let go of what is to be purged
-	replicaPoll = 50 * time.Millisecond
-	closeMax    = 5 * time.Second // for the file operation under way
-	warnEvery   = time.Minute     // per topic or kind
+	purgeWait    = 5 * time.Second // for the local metadata to show the deletion
+	metadataPoll = 50 * time.Millisecond
+	closeMax     = 5 * time.Second // for the file operation in progress
+	warnEvery    = time.Minute     // per topic or kind
 )
 
 // Options configures a Reclaimer.
@@ -91,8 +91,8 @@ type Options struct {
 	Registry  prometheus.Registerer // nil = unregistered
 }
 
-// Reclaimer removes what is confirmed gone. One goroutine works; it sleeps without a timer
-// while no topic changes and nothing is left to do.
+// Reclaimer removes data whose deletion is confirmed. It has one background goroutine, which sleeps
+// without a timer while no topic changes and nothing is left to do.
 type Reclaimer struct {
 	fs        disk.FS
 	root      string // <data>/topics
@@ -106,8 +106,8 @@ type Reclaimer struct {
 	limiter   *telemetry.Limiter
 	inventory *inventory
 
-	work   chan struct{} // capacity 1: held by the one purge or sweep at a time
-	silent error         // why the leader cannot be asked, during this work; held with it
+	work      chan struct{} // capacity 1: the work lock, held by the running purge or sweep
+	leaderErr error         // why the Raft leader could not be asked in this purge or sweep; guarded by work
 
 	queue    chan deletion
 	sweepC   chan struct{} // capacity 1: a sweep is wanted at once
@@ -141,8 +141,8 @@ func New(o Options) (*Reclaimer, error) {
 	return r, nil
 }
 
-// Deleted hands over an incarnation whose delete committed. It never blocks: past
-// the queue's bound a sweep finds the directory.
+// Deleted queues the purge of an incarnation whose deletion has committed. It never blocks: if the queue
+// is full, a sweep finds the directory.
 func (r *Reclaimer) Deleted(name string, id model.Incarnation) {
 	select {
 	case r.queue <- deletion{name, id}:
@@ -168,16 +168,16 @@ func (r *Reclaimer) TopicChanged(string, *model.TopicView) {
 	}
 }
 
-// Close stops the goroutine, in the middle of a removal if need be, and waits for it, unless
-// the disk hangs. Idempotent.
+// Close stops the goroutine, even in the middle of a removal, and waits for it unless the disk hangs. It
+// is idempotent.
 func (r *Reclaimer) Close() error {
 	r.stop()
 	clock.Within(r.clock, closeMax, func() { <-r.done })
 	return nil
 }
 
-// run purges and sweeps until ctx ends. What fails is found again by the sweep that
-// follows after a pause, which doubles while nothing gets better.
+// run purges and sweeps until ctx ends. After a failure it schedules a sweep, with a backoff that doubles
+// while failures continue.
 func (r *Reclaimer) run(ctx context.Context) {
 	defer close(r.done)
 	pause := retryFirst
@@ -216,11 +216,11 @@ func (r *Reclaimer) run(ctx context.Context) {
 	}
 }
 
-// acquire takes the work; false when ctx ends first.
+// acquire takes the work lock. It returns the context's error if ctx ends first.
 func (r *Reclaimer) acquire(ctx context.Context) error {
 	select {
 	case r.work <- struct{}{}:
-		r.silent = nil
+		r.leaderErr = nil
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -230,20 +230,21 @@ func (r *Reclaimer) acquire(ctx context.Context) error {
 func (r *Reclaimer) release() { <-r.work }
 
 var (
-	// ErrKept: the data is not known to be that of an incarnation that is gone, so it
-	// stays.
+	// ErrKept means that the data was kept because it is not known to belong to a deleted incarnation.
 	ErrKept = errors.New("topic data kept")
-	// ErrUnconfirmed is an ErrKept that a later attempt may turn into a removal: the
-	// leader could not be asked.
+	// ErrUnconfirmed accompanies ErrKept when the Raft leader gave no definite response. A later attempt
+	// may remove the data.
 	ErrUnconfirmed = fmt.Errorf("%w: not confirmed", model.ErrUnavailable)
 )
 
-// keptForGood tells a decision from a failure: asking again would not change it.
+// keptForGood reports whether err is a decision to keep the data, which a retry would not change, rather
+// than a failure.
 func keptForGood(err error) bool {
 	return (errors.Is(err, ErrKept) || errors.Is(err, model.ErrCorrupt)) && !errors.Is(err, ErrUnconfirmed)
 }
 
-// purge reports whether there was anything to remove. Caller holds the work.
+// purge confirms the deletion of an incarnation, then retires and removes its directory. It reports
+// whether there was anything to remove. Caller holds the work lock.
 func (r *Reclaimer) purge(ctx context.Context, name string, id model.Incarnation, reason string) (removed bool, err error) {
 	if err := r.confirm(ctx, name, id); err != nil {
 		return false, err
@@ -255,24 +256,24 @@ func (r *Reclaimer) purge(ctx context.Context, name string, id model.Incarnation
 	if err != nil {
 		return false, fmt.Errorf("retire %s of incarnation %s: %w", name, id, err)
 	}
-	if stale == "" { // or an earlier attempt renamed it and got no further
+	if stale == "" { // an earlier attempt may have renamed it and then stopped
 		stale = datadir.StaleDir(path.Join(r.root, name), id)
 	}
 	return r.removeStale(ctx, stale, name, id, reason)
 }
 
-// confirm is nil only when the leader says gone and no topic here has the
-// incarnation under any name.
+// confirm returns nil only if the Raft leader says that the incarnation is deleted and no local topic of
+// any name has it.
 //
-// One question that stays without answer is enough for a sweep: a leader that cannot be
-// reached costs seconds each time.
+// After one failed request, the rest of the sweep does not ask again, because an unreachable leader costs
+// seconds each time.
 func (r *Reclaimer) confirm(ctx context.Context, name string, id model.Incarnation) error {
-	if r.silent != nil {
-		return r.silent
+	if r.leaderErr != nil {
+		return r.leaderErr
 	}
 	answer, err := r.confirmer.ConfirmGone(ctx, name, id)
 	if err != nil {
-		r.silent = fmt.Errorf("%w, %w: the leader cannot be asked: %w", ErrKept, ErrUnconfirmed, err)
+		r.leaderErr = fmt.Errorf("%w, %w: the leader cannot be asked: %w", ErrKept, ErrUnconfirmed, err)
 		r.limiter.Warn(r.log, "confirm/"+name, "leader confirm: the topic's data is kept for now", "topic", name, "topic_id", id, "err", err)
 		return fmt.Errorf("%w, %w: %q of incarnation %s: %w", ErrKept, ErrUnconfirmed, name, id, err)
 	}

@@ -13,13 +13,12 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// depthMax bounds the directories below a topic's: there is one level of partitions, and
-// nothing of ours below it.
+// depthMax limits the recursion below a topic's directory. Narad itself creates only one level, the
+// partitions.
 const depthMax = 8
 
-// removeStale removes a directory set aside, once its place, name and marker all
-// say that it is the incarnation just confirmed gone. It reports whether there was
-// one.
+// removeStale removes a quarantined directory if its location, name and marker all match the incarnation
+// that was just confirmed deleted. It reports whether it removed a directory.
 func (r *Reclaimer) removeStale(ctx context.Context, dir, name string, id model.Incarnation, reason string) (bool, error) {
 	topic, staleID, ok := datadir.ParseStale(path.Base(dir))
 	if path.Clean(path.Dir(dir)) != path.Clean(r.root) || !ok || topic != name || staleID != id {
@@ -60,8 +59,8 @@ func (r *Reclaimer) keepOtherFormat(dir string, cause error) error {
 	return fmt.Errorf("%w: %w", ErrKept, cause)
 }
 
-// checkMarker refuses a directory that does not say it is the incarnation's. An
-// empty one that says nothing is a removal that crashed before its last step.
+// checkMarker fails unless the directory's marker names the incarnation. It also accepts an empty
+// directory without a marker, which is left by a removal that crashed before its last step.
 func (r *Reclaimer) checkMarker(dir string, id model.Incarnation) error {
 	marker, err := datadir.ReadMarker(r.fs, dir)
 	if err != nil || marker == id {
@@ -92,8 +91,7 @@ func (r *Reclaimer) removeTree(ctx context.Context, dir string) (bytes int64, er
 	return bytes, r.fs.Remove(dir)
 }
 
-// removeEntries empties a directory, but for the marker at the top. ctx ends it
-// between two files.
+// removeEntries empties a directory, except for the marker at depth 0. It checks ctx between files.
 func (r *Reclaimer) removeEntries(ctx context.Context, dir string, depth int) (bytes int64, err error) {
 	if depth > depthMax {
 		return 0, fmt.Errorf("%w: %s is more than %d directories deep", ErrKept, dir, depthMax)
@@ -126,7 +124,7 @@ func (r *Reclaimer) removeEntries(ctx context.Context, dir string, depth int) (b
 	return bytes, nil
 }
 
-// treeSize sums the files below a directory; what cannot be read counts nothing.
+// treeSize sums the sizes of the files below a directory, and skips what cannot be read.
 func (r *Reclaimer) treeSize(dir string, depth int) (bytes int64) {
 	entries, err := r.fs.List(dir)
 	if err != nil || depth > depthMax {

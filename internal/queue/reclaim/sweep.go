@@ -15,15 +15,15 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// Swept is what a sweep did and left.
+// Swept counts what a sweep removed and what it kept.
 type Swept struct {
 	Removed          int   // directories removed
 	OrphanDirs       int   // directories of unknown topics left in place
-	QuarantinedDirs  int   // directories set aside and left in place
+	QuarantinedDirs  int   // quarantined directories left in place
 	QuarantinedBytes int64 // their size
 }
 
-// Bytes is the size of the copies the last sweep left set aside.
+// Bytes returns the size of the quarantined directories that the last sweep kept.
 func (r *Reclaimer) Bytes() int64 {
 	if s := r.inventory.last.Load(); s != nil {
 		return s.QuarantinedBytes
@@ -31,10 +31,10 @@ func (r *Reclaimer) Bytes() int64 {
 	return 0
 }
 
-// Sweep walks topics/ and removes what the leader confirms gone: stale directories,
-// and directories of incarnations no topic has any more (a delete whose purge did
-// not finish, or never reached this node). Everything else is kept and counted. The
-// error joins what failed or could not be confirmed; the rest was still done.
+// Sweep walks topics/ and removes what the Raft leader confirms is deleted: stale directories, and
+// directories of incarnations that no topic has any more because a purge did not finish or never reached
+// this node. It also removes replicas that this node should no longer hold. Everything else is kept and
+// counted. A failure does not stop the sweep; the error joins what failed or could not be confirmed.
 func (r *Reclaimer) Sweep(ctx context.Context) (Swept, error) {
 	if err := r.acquire(ctx); err != nil {
 		return Swept{}, err
@@ -67,7 +67,7 @@ func (r *Reclaimer) Sweep(ctx context.Context) (Swept, error) {
 		}
 	}
 	if first := r.inventory.last.Swap(&s) == nil; first {
-		r.listQuarantined()
+		r.logQuarantined()
 	}
 	return s, errors.Join(failed...)
 }
@@ -75,14 +75,14 @@ func (r *Reclaimer) Sweep(ctx context.Context) (Swept, error) {
 // failuresMax bounds the errors one sweep reports.
 const failuresMax = 16
 
-// errMore: the sweep reached its bound; another one goes on.
+// errMore means that the sweep reached sweepMax. The next sweep continues.
 var errMore = fmt.Errorf("more than %d directories to remove", sweepMax)
 
-// errMoved: an open set the directory aside after the sweep had listed it, under a name
-// the sweep has not seen; the next one finds it.
+// errMoved means that opening the topic quarantined the directory after the sweep had listed it. The next
+// sweep finds it under its new name.
 var errMoved = errors.New("directory was set aside meanwhile")
 
-// sweepDir judges one directory under topics/.
+// sweepDir decides whether to remove one directory under topics/, and does so.
 func (r *Reclaimer) sweepDir(ctx context.Context, e disk.Info, s *Swept) error {
 	dir := path.Join(r.root, e.Name)
 	marker, err := datadir.ReadMarker(r.fs, dir)
@@ -93,7 +93,7 @@ func (r *Reclaimer) sweepDir(ctx context.Context, e disk.Info, s *Swept) error {
 	view, live := r.topics.Topic(e.Name)
 	if live && !marker.Differs(view.ID) {
 		if view.Sets != nil && marker == view.ID {
-			return r.sweepCopies(ctx, dir, view, s)
+			return r.sweepReplicas(ctx, dir, view, s)
 		}
 		return nil
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/narad-mq/narad/internal/storage/datadir"
 )
 
-// Copy is a directory set aside: the data of a topic incarnation that is not known to be
-// gone. Nothing serves it.
+// Copy is a quarantined directory: the data of a topic incarnation whose deletion is not confirmed.
+// Nothing serves it.
 type Copy struct {
 	Topic   string
 	Dir     string // path from the root of the volume
@@ -18,15 +18,14 @@ type Copy struct {
 	ModTime time.Time
 }
 
-// listedMax bounds the copies that are named one by one when a node starts.
+// listedMax limits the quarantined directories that are logged individually when a node starts.
 const listedMax = 20
 
-// listQuarantined names what is set aside on this node, some of it at most, and how much
-// there is in all.
-func (r *Reclaimer) listQuarantined() {
+// logQuarantined logs up to listedMax quarantined directories, and the totals.
+func (r *Reclaimer) logQuarantined() {
 	list, err := r.Quarantined()
 	if err != nil {
-		return // the sweep said why
+		return // the sweep has reported the error
 	}
 	bytes := int64(0)
 	for i, c := range list {
@@ -41,8 +40,8 @@ func (r *Reclaimer) listQuarantined() {
 	}
 }
 
-// Quarantined lists the copies set aside on this node, ascending by name. It reads the
-// directory of topics and every copy's, so it is for people, not for a hot path.
+// Quarantined lists the quarantined directories on this node, ascending by name. It reads the topics
+// directory and walks each quarantined one, so it is for operators, not for a hot path.
 func (r *Reclaimer) Quarantined() ([]Copy, error) {
 	entries, err := r.fs.List(r.root)
 	if errors.Is(err, fs.ErrNotExist) {

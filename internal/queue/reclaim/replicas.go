@@ -12,8 +12,8 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// sweepCopies removes what this node holds of a topic's partitions and is not meant to.
-func (r *Reclaimer) sweepCopies(ctx context.Context, dir string, v *model.TopicView, s *Swept) error {
+// sweepReplicas removes the replicas of a topic's partitions that this node should no longer hold.
+func (r *Reclaimer) sweepReplicas(ctx context.Context, dir string, v *model.TopicView, s *Swept) error {
 	entries, err := r.fs.List(dir)
 	if err != nil {
 		return err
@@ -29,12 +29,12 @@ func (r *Reclaimer) sweepCopies(ctx context.Context, dir string, v *model.TopicV
 		case !partition || v.SetOf(p) == nil || v.SetOf(p).Names(r.node):
 			continue
 		default:
-			if left, err = r.giveUp(ctx, v, p); err != nil || left == "" {
+			if left, err = r.retireReplica(ctx, v, p); err != nil || left == "" {
 				failed = append(failed, err)
 				continue
 			}
 		}
-		if err := r.removeCopy(ctx, left, v.Name); err != nil {
+		if err := r.removeReplica(ctx, left, v.Name); err != nil {
 			failed = append(failed, err)
 			continue
 		}
@@ -43,22 +43,23 @@ func (r *Reclaimer) sweepCopies(ctx context.Context, dir string, v *model.TopicV
 	return errors.Join(failed...)
 }
 
-// giveUp takes a copy out of service once the leader confirms that it is not meant to be here.
-func (r *Reclaimer) giveUp(ctx context.Context, v *model.TopicView, p int) (left string, err error) {
+// retireReplica takes a replica out of service if the Raft leader confirms that it does not belong on this
+// node. It returns the renamed directory, or "" if the replica stays.
+func (r *Reclaimer) retireReplica(ctx context.Context, v *model.TopicView, p int) (left string, err error) {
 	a, err := r.copies.Assignment(ctx, v.Name, p)
 	if err != nil {
 		return "", fmt.Errorf("%w, %w: %s/%d: %w", ErrKept, ErrUnconfirmed, v.Name, p, err)
 	}
 	if set := v.SetOf(p); a.Set == nil || a.Set.Epoch < set.Epoch || a.Set.Names(r.node) {
-		return "", nil // another life, or meant to be here again
+		return "", nil // another incarnation, or the replica belongs here again
 	}
 	if len(a.Set.InSync) < v.MinCopiesOf(a.Set) {
-		return "", nil // it may yet be the best that is left (RS-15)
+		return "", nil // this may still be the best remaining replica (RS-15)
 	}
 	return r.copies.RetireCopy(v.Name, v.ID, p, a.Set.Epoch)
 }
 
-func (r *Reclaimer) removeCopy(ctx context.Context, dir, topic string) error {
+func (r *Reclaimer) removeReplica(ctx context.Context, dir, topic string) error {
 	if err := commitlog.CheckSegments(r.fs, dir); err != nil {
 		return r.keepOtherFormat(dir, err)
 	}

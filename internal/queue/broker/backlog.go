@@ -12,14 +12,15 @@ import (
 	"github.com/narad-mq/narad/internal/queue/partition"
 )
 
-// What follows is peer.QueueManager, for the partitions that this node owns.
+// The methods in this file implement peer.QueueManager for the partitions that this
+// node leads.
 
-// Peek looks at unsettled messages; see partition.Partition.Peek.
+// Peek lists unsettled messages; see partition.Partition.Peek.
 func (b *Broker) Peek(ctx context.Context, id model.PartitionID, q model.PeekRequest) (model.PeekPage, error) {
 	return withPartition(b, id, func(pt *partition.Partition) (model.PeekPage, error) { return pt.Peek(ctx, q) })
 }
 
-// OffsetAt finds a time in a log; see partition.Partition.OffsetAt.
+// OffsetAt returns the offset for a commit time; see partition.Partition.OffsetAt.
 func (b *Broker) OffsetAt(ctx context.Context, id model.PartitionID, at int64) (int64, error) {
 	return withPartition(b, id, func(pt *partition.Partition) (int64, error) {
 		if err := pt.ConfirmEnd(ctx); err != nil {
@@ -29,13 +30,14 @@ func (b *Broker) OffsetAt(ctx context.Context, id model.PartitionID, at int64) (
 	})
 }
 
-// Seek has a queue begin anew; see partition.Partition.Seek.
+// Seek restarts a queue at a commit time; see partition.Partition.Seek.
 func (b *Broker) Seek(ctx context.Context, id model.PartitionID, at int64) (int64, error) {
 	return withPartition(b, id, func(pt *partition.Partition) (int64, error) { return pt.Seek(ctx, at) })
 }
 
-// Purge empties a queue; see partition.Partition.Purge. Like retention it removes nothing by
-// metadata that may be stale: the topic may have a new child.
+// Purge empties a queue; see partition.Partition.Purge. Like retention, it deletes
+// no storage while the metadata may be stale, because the topic may have a new
+// child.
 func (b *Broker) Purge(ctx context.Context, id model.PartitionID, q model.PurgeRequest) (model.Purged, error) {
 	if q.Storage {
 		if err := b.awaitCurrent(ctx); err != nil {
@@ -43,14 +45,16 @@ func (b *Broker) Purge(ctx context.Context, id model.PartitionID, q model.PurgeR
 		}
 	}
 	return withPartition(b, id, func(pt *partition.Partition) (model.Purged, error) {
-		return pt.Purge(ctx, q, func() int64 { return b.needed(pt) })
+		return pt.Purge(ctx, q, func() int64 { return b.firstUncopied(pt) })
 	})
 }
 
-// currentPoll is how often a purge looks whether the metadata has caught up.
+// currentPoll is the polling interval while waiting for current metadata or for
+// confirmed leadership.
 const currentPoll = 20 * time.Millisecond
 
-// awaitCurrent waits for Options.Current, which an election or any entry under way denies for a moment.
+// awaitCurrent waits until Options.Current succeeds. An election or a pending Raft
+// entry makes it fail briefly.
 func (b *Broker) awaitCurrent(ctx context.Context) error {
 	for b.opts.Current != nil {
 		err := b.opts.Current()
@@ -64,8 +68,9 @@ func (b *Broker) awaitCurrent(ctx context.Context) error {
 	return nil
 }
 
-// needed is the first offset of a partition that some child has not copied.
-func (b *Broker) needed(pt *partition.Partition) int64 {
+// firstUncopied returns the first offset of a partition that some child topic has
+// not copied yet.
+func (b *Broker) firstUncopied(pt *partition.Partition) int64 {
 	v, ok := b.opts.Topics.Topic(pt.Key().Topic)
 	if !ok {
 		return 0
@@ -81,11 +86,12 @@ func (b *Broker) needed(pt *partition.Partition) int64 {
 	return first
 }
 
-// withPartition calls f with an owned partition, opened if need be, and again if that was closed
-// under it. One without files answers the zero value.
+// withPartition calls f with a partition that this node leads, opening it if
+// necessary, and retries if the log is closed during the call. For a partition
+// without files it returns the zero value.
 func withPartition[T any](b *Broker, id model.PartitionID, f func(*partition.Partition) (T, error)) (out T, err error) {
 	for range resolveTriesMax {
-		t, v, err := b.lookupLife(id.Topic, id.Incarnation)
+		t, v, err := b.lookupIncarnation(id.Topic, id.Incarnation)
 		if err != nil {
 			return out, err
 		}

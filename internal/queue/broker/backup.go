@@ -14,32 +14,34 @@ import (
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
-// extentWait is how long Extent waits for the copies to confirm what a leader inherited, and for that to be
-// sure that it leads.
+// extentWait is how long Extent waits for the followers to confirm the records that
+// a leader inherited, and for the leader to be sure that it still leads.
 const extentWait = 2 * time.Second
 
-// Extent is that of an owned partition; see peer.BackupSource. It ends at the high watermark:
-// a record behind that was not answered, and has left no WAL. Only that of a new leader may be below what
-// its predecessor has answered, so it waits until what was inherited is committed.
+// Extent returns the extent of a partition that this node leads; see
+// peer.BackupSource. The extent ends at the high watermark: a later record has not
+// been acknowledged, nor removed from any WAL. Only a new leader's high watermark
+// can be below what the previous leader acknowledged, so Extent waits until the
+// inherited records are committed.
 func (b *Broker) Extent(ctx context.Context, r peer.LogRange) (x peer.Extent, err error) {
-	pt, history, err := b.existing(r)
+	pt, history, err := b.openExisting(r)
 	if x.History = history; errors.Is(err, errNotOpened) {
 		return x, nil
 	}
 	if err != nil {
 		return x, err
 	}
-	x.Oldest = pt.Log().OldestOffset() // first: a cursor below it has lost those records here too
+	x.Oldest = pt.Log().OldestOffset() // read first: a cursor below it has lost those records here too
 	if x.Files, err = replica.ReadBeside(b.opts.FS, pt.Dir()); err != nil {
 		return x, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, extentWait)
 	defer cancel()
 	if l := pt.Leader(); l != nil {
-		if err := l.AwaitWitness(ctx); err != nil { // the files may be gone, or those of an earlier day
+		if err := l.AwaitWitness(ctx); err != nil { // the local files may be missing or restored from a backup
 			return x, err
 		}
-		for !l.Leads() { // another may have answered a seek since they were written
+		for !l.Leads() { // another leader may have acknowledged a seek since the files were written
 			if !clock.Sleep(ctx, b.opts.Clock, currentPoll) {
 				return x, fmt.Errorf("%w: %s may be led by another node by now", model.ErrNotOwner, pt.Key())
 			}
@@ -61,9 +63,10 @@ func (b *Broker) Extent(ctx context.Context, r peer.LogRange) (x peer.Extent, er
 	}
 }
 
-// Frames reads from an owned partition; see peer.BackupSource.
+// Frames reads log frames from a partition that this node leads; see
+// peer.BackupSource.
 func (b *Broker) Frames(_ context.Context, r peer.LogRange) (peer.Frames, error) {
-	pt, history, err := b.existing(r)
+	pt, history, err := b.openExisting(r)
 	if err != nil {
 		return peer.Frames{}, err
 	}
@@ -72,7 +75,8 @@ func (b *Broker) Frames(_ context.Context, r peer.LogRange) (peer.Frames, error)
 		return peer.Frames{Chunk: commitlog.Chunk{Next: min(aged.Oldest, r.Until)}, Expired: true, History: history}, nil
 	}
 	if l := pt.Leader(); l != nil && c.Lost {
-		// A backup waits for no copy: it says what it lacks.
+		// Try the followers once. A backup does not wait for them; it reports what is
+		// missing.
 		if lent, _ := l.Borrow(r.From, c.First()); len(lent.Frames) > 0 && lent.First() >= r.From && lent.Next <= c.First() {
 			c = lent
 		}
@@ -83,15 +87,16 @@ func (b *Broker) Frames(_ context.Context, r peer.LogRange) (peer.Frames, error)
 	return peer.Frames{Chunk: c, History: history}, err
 }
 
-// existing opens the partition of a range, if it has files, and says which log that is.
-func (b *Broker) existing(r peer.LogRange) (*partition.Partition, peer.History, error) {
-	t, v, err := b.lookupLife(r.Topic, r.Incarnation)
+// openExisting opens the partition of a range, if it has files, and returns the
+// history that identifies its log.
+func (b *Broker) openExisting(r peer.LogRange) (*partition.Partition, peer.History, error) {
+	t, v, err := b.lookupIncarnation(r.Topic, r.Incarnation)
 	if err != nil {
 		return nil, peer.History{}, err
 	}
 	history := peer.History{Volume: b.self()}
 	if set := v.SetOf(r.Partition); set != nil {
-		history = peer.History{Recovered: set.Recovered} // which also tells of the loss of its only volume (RS-3b)
+		history = peer.History{Recovered: set.Recovered} // also reveals the loss of the only replica's data directory (RS-3b)
 	}
 	pt, err := b.get(t, v, r.Partition, false)
 	return pt, history, err

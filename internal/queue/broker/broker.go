@@ -26,8 +26,8 @@ import (
 	"github.com/narad-mq/narad/internal/storage/position"
 )
 
-// Topics is the local replica as the broker reads it, on hot paths too. Views are compared
-// by pointer, so no version is needed.
+// Topics gives the broker this node's topic metadata. It is called on hot paths.
+// Views are compared by pointer, so they need no version number.
 type Topics interface {
 	// Topic returns the current view; the same pointer until the topic changes.
 	Topic(name string) (*model.TopicView, bool)
@@ -38,7 +38,7 @@ type Options struct {
 	FS       disk.FS
 	DataDir  string
 	Node     string   // this node's member id
-	Volume   model.ID // its data directory's
+	Volume   model.ID // id of this node's data directory
 	Topics   Topics
 	Clock    clock.Clock
 	Logger   *slog.Logger
@@ -46,36 +46,39 @@ type Options struct {
 	Codec    commitlog.Codec
 	Memory   memory.Budget // the broker uses Cache and Dedup; zero = unlimited
 
-	IdleEviction   time.Duration // close logs not used for so long; 0 = never
+	IdleEviction   time.Duration // close logs that were unused for this long; 0 = never
 	ColdWalk       time.Duration // look for expired segments of closed logs this often; 0 = never
-	OffsetInterval time.Duration // durability of acks; 0 = 1 s
+	OffsetInterval time.Duration // how often acks are made durable; 0 = 1 s
 	OpenFiles      int           // consumer files held open, and as many segments; 0 = position.FilesMax and commitlog.FilesMax
-	PutBack        func() bool   // was this volume put back, and CheckCopies has not ended since; nil = no
-	CaughtUp       func() bool   // has the replica been current since the start: before, nothing is owned; nil = yes
-	Current        func() error  // nil while the replica is known to be current: else nothing expires; nil = always
-	// Cursors answers how far the readers have come whose files lie beside a partition log:
-	// those of fan-out. nil = there are none.
+	PutBack        func() bool   // true if the data directory was restored from an older snapshot and CheckCopies has not finished; nil = false
+	CaughtUp       func() bool   // true once the metadata has caught up after the start; until then no partition is served; nil = true
+	Current        func() error  // returns an error unless the metadata is known to be current, which pauses retention; nil = always current
+	// Cursors returns the furthest offset that the fan-out cursors in a partition's
+	// directory have reached. nil = there are no cursors.
 	Cursors func(dir string) int64
-	// CheckCursors returns an error if one of those files has another version; nil = there are none.
+	// CheckCursors returns an error if a cursor file has another format version; nil
+	// = there are no cursors.
 	CheckCursors func(fsys disk.FS, dir string) error
-	// Needed answers the first offset of the partition in dir that a child has not copied; required
-	// where topics have children.
+	// Needed returns the first offset of the partition in dir that a child has not
+	// copied. It is required if any topic has children.
 	Needed func(fsys disk.FS, dir string, partition int, child *model.Topic) int64
-	// Rewind has a child begin no later than at end, where the log in dir ends as it is opened; nil = no
-	// child is copied to.
+	// Rewind makes sure that a child starts copying no later than at end. It is called
+	// when the log in dir is opened, with that log's end. nil = there is no fan-out.
 	Rewind func(fsys disk.FS, dir string, partition int, child *model.Topic, end int64, replicated bool) error
-	// TakeSpace is asked before copies for child topics are written; written ends what it gave.
-	// Nobody was promised them, so they leave the disk reserve alone. nil = there is room.
+	// TakeSpace reserves disk space before fan-out copies, or records for an
+	// out-of-sync follower, are written; calling written ends the reservation. No
+	// producer waits for these writes, so they must not use the disk reserve. nil =
+	// there is always room.
 	TakeSpace func(bytes int64) (written func(), err error)
-	Replicas  *replica.Node // keeps the copies of partitions; nil = there are none
-	Notifier  Notifier      // how other nodes are told of records, once they left tokens
+	Replicas  *replica.Node // replicates partitions; nil = no replication
+	Notifier  Notifier      // notifies the nodes that registered tokens of available records
 }
 
 // Broker is the node's data plane. Its methods are safe for concurrent use.
 type Broker struct {
 	opts      Options
 	logger    *slog.Logger
-	epoch     time.Time // now counts from here
+	epoch     time.Time // the zero point of Broker.now
 	cache     *commitlog.Cache
 	committer *position.Committer
 	metrics   *metrics
@@ -95,14 +98,14 @@ type Broker struct {
 
 	ctx     context.Context // done when Close begins
 	stop    context.CancelFunc
-	workers sync.WaitGroup // they end with ctx
-	visits  workers.Group  // they do too, but for those that wait for a disk
+	workers sync.WaitGroup // goroutines that end with ctx
+	visits  workers.Group  // goroutines that end with ctx unless they are blocked on a disk
 
-	halt atomic.Pointer[func(topic string, p int) (resume func())] // see HaltWith; nil = nobody reads beside logs
+	halt atomic.Pointer[func(topic string, p int) (resume func())] // see HaltWith; nil = there are no readers to pause
 
-	draining atomic.Bool // hands out nothing any more
-	released atomic.Bool // parks nobody any more
-	closed   atomic.Bool // opens nothing any more
+	draining atomic.Bool // no more records are delivered
+	released atomic.Bool // no more consumers are parked
+	closed   atomic.Bool // no more logs are opened
 	closing  sync.Once
 	closeErr error
 }
@@ -138,18 +141,19 @@ func Open(o Options) (*Broker, error) {
 	return b, nil
 }
 
-// now is the monotonic time that leases are judged by, in nanoseconds.
+// now returns the monotonic time used for leases, in nanoseconds.
 func (b *Broker) now() int64 { return int64(b.opts.Clock.Now().Sub(b.epoch)) }
 
-// WakeAll has parked consumers look again at what this node has.
+// WakeAll makes the pump check every topic that has parked consumers for available
+// records.
 func (b *Broker) WakeAll() {
 	for _, t := range b.names.Range {
 		b.wake(t.(*topic))
 	}
 }
 
-// ReleaseWaiters sends every parked consumer away with nothing, and all who come
-// later: the node is stopping (RUN-6).
+// ReleaseWaiters ends the wait of all current and future parked consumers with an
+// empty result. It is called when the node stops (RUN-6).
 func (b *Broker) ReleaseWaiters() {
 	b.released.Store(true)
 	for _, t := range b.names.Range {
@@ -157,10 +161,11 @@ func (b *Broker) ReleaseWaiters() {
 	}
 }
 
-// Close stops the data plane: consumers are sent away, the committer writes and levels
-// every consumer position, then each log is closed with its high watermark (RUN-6). It is
-// idempotent; a failed step does not stop the next. Partitions whose disk hangs are waited
-// for last, when all others are closed, and then left as a crash would leave them.
+// Close stops the data plane. It releases the parked consumers, closes the position
+// committer, which writes out every consumer position, and then closes each log,
+// which records its high watermark (RUN-6). Close is idempotent, and a failed step
+// does not stop the next. It waits last for partitions whose disk hangs, after all
+// others are closed, and then leaves them as a crash would.
 func (b *Broker) Close() error {
 	b.closing.Do(func() {
 		b.ReleaseWaiters()
@@ -183,25 +188,25 @@ func (b *Broker) Close() error {
 	return b.closeErr
 }
 
-// closersMax bounds the logs closed at once, and so how many may hang before they keep
-// others open. Each that was written costs two syncs, and syncs under way together share the
-// file system's journal commits.
+// closersMax limits how many logs are closed concurrently, and therefore how many
+// can hang before they block the rest. Closing a log that was written costs two
+// syncs, and concurrent syncs share the file system's journal commits.
 const closersMax = 64
 
-// closeNamesMax bounds the topics an error of Close names.
+// closeNamesMax limits how many topics are named in an error from Close.
 const closeNamesMax = 10
 
-// closeStallMax is how long Close waits while no log gets closed.
+// closeStallMax is how long Close waits without any log being closed.
 const closeStallMax = 5 * time.Second
 
-// closers close the logs of all topics at the same time.
+// closers closes the logs of all topics concurrently.
 type closers struct {
 	running sync.WaitGroup
 	slots   chan struct{}
 
 	mu   sync.Mutex          // guards below
-	errs []error             // of each log that was closed, nil included
-	open map[string]struct{} // topics with logs that are not
+	errs []error             // one per closed log, including nil
+	open map[string]struct{} // topics that still have open logs
 }
 
 func (b *Broker) closeLogs() error {
@@ -212,7 +217,7 @@ func (b *Broker) closeLogs() error {
 		c.mu.Lock()
 		c.open[t.name] = struct{}{}
 		c.mu.Unlock()
-		c.running.Go(func() { c.close(t.name, b.takeOut(t)) }) // the guard of a topic may be held by a visit that hangs
+		c.running.Go(func() { c.close(t.name, b.takeOut(t)) }) // in a goroutine, because a hung visit may hold the topic's guard
 	}
 	for closed := 0; !clock.Within(b.opts.Clock, closeStallMax, c.running.Wait); {
 		c.mu.Lock()
@@ -220,7 +225,7 @@ func (b *Broker) closeLogs() error {
 		closed = len(c.errs)
 		c.mu.Unlock()
 		if closed == before {
-			return c.left()
+			return c.stalledError()
 		}
 	}
 	return errors.Join(c.errs...)
@@ -244,8 +249,9 @@ func (c *closers) close(topic string, logs []io.Closer) {
 	delete(c.open, topic)
 }
 
-// left is the error of a close that leaves logs to the next start's recovery.
-func (c *closers) left() error {
+// stalledError returns the error for a Close that leaves logs open. The next start
+// recovers those logs.
+func (c *closers) stalledError() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	names := slices.Sorted(maps.Keys(c.open))
@@ -253,7 +259,8 @@ func (c *closers) left() error {
 	return errors.Join(append(c.errs, err)...)
 }
 
-// takeOut empties the slots of a topic. Nothing opens a log any more once the broker closes.
+// takeOut empties the slots of a topic and returns their open logs. The slots stay
+// empty, because a closing broker opens no logs.
 func (b *Broker) takeOut(t *topic) (open []io.Closer) {
 	t.guard.Lock()
 	defer t.guard.Unlock()

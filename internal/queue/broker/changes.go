@@ -7,10 +7,11 @@ import (
 	"github.com/narad-mq/narad/internal/storage/datadir"
 )
 
-// TopicChanged tells the broker what the replica has just applied; v is nil when the
-// topic was deleted. Caps reach live lease tables, and parked consumers look again: those
-// of a deleted or recreated topic end. It does no I/O, and correctness does not rest on
-// it: every request compares views by itself.
+// TopicChanged tells the broker about a metadata change that this node has just
+// applied; v is nil if the topic was deleted. New caps are applied to the open
+// lease tables and parked consumers are woken. The wait of consumers of a deleted
+// or recreated topic ends. TopicChanged does no I/O, and correctness does not
+// depend on it, because every request compares views itself.
 func (b *Broker) TopicChanged(name string, v *model.TopicView) {
 	t := b.entry(name)
 	switch {
@@ -18,18 +19,18 @@ func (b *Broker) TopicChanged(name string, v *model.TopicView) {
 	case v == nil || v.ID != t.id:
 		b.markGone(t)
 	case b.refresh(t):
-		b.wake(t) // a gained partition or a raised cap may have something
+		b.wake(t) // a new partition or a higher cap may make records available
 	}
 	if v != nil && v.Sets != nil {
-		b.roles.look(name)
+		b.roles.enqueue(name)
 	}
 }
 
-// Retire is the first step of purging one life of a topic: its logs are closed, its
-// consumer state is dropped, and its directory is renamed to the stale name it answers;
-// "" when there is no directory marked with id, which is all this touches. It removes
-// nothing. ErrUnavailable while the replica still shows that life: the purge has to come
-// back (DEL-1).
+// Retire is the first step of removing a topic incarnation. It closes the logs,
+// drops the consumer state, renames the directory to a stale name and returns that
+// path. It only touches a directory that is marked with id, and returns "" if there
+// is none. It deletes nothing. While the local metadata still shows the
+// incarnation, Retire returns ErrUnavailable and the caller must retry (DEL-1).
 func (b *Broker) Retire(name string, id model.Incarnation) (stalePath string, err error) {
 	if v, ok := b.opts.Topics.Topic(name); ok && !id.Differs(v.ID) {
 		return "", fmt.Errorf("%w: the local metastore still shows topic %s as %s", model.ErrUnavailable, name, v.ID)
@@ -38,7 +39,7 @@ func (b *Broker) Retire(name string, id model.Incarnation) (stalePath string, er
 	if err != nil {
 		return "", err
 	}
-	defer b.roles.look(name) // the next life may have waited for this
+	defer b.roles.enqueue(name) // the next incarnation may have been waiting for this
 	defer b.holdName(name, id)()
 	marker, err := b.marker(name, dir)
 	if err != nil {
@@ -53,11 +54,12 @@ func (b *Broker) Retire(name string, id model.Incarnation) (stalePath string, er
 	return stalePath, nil
 }
 
-// holdName closes the logs of a deleted life, and keeps any other from claiming the directory of its name until
-// the answer is called. A life that runs is not held up in what it has claimed already.
+// holdName closes the logs of a deleted incarnation and keeps any other incarnation
+// from claiming the topic's directory until release is called. A live incarnation
+// that has already claimed the directory is not blocked.
 func (b *Broker) holdName(name string, id model.Incarnation) (release func()) {
 	for {
-		dead := &topic{name: name, id: id, b: b} // where there is no entry: one that comes waits for this
+		dead := &topic{name: name, id: id, b: b} // placeholder if there is no entry; a new entry waits for it
 		dead.gone.Store(true)
 		dead.waiters.close(true)
 		e, _ := b.names.LoadOrStore(name, dead)
@@ -71,7 +73,7 @@ func (b *Broker) holdName(name string, id model.Incarnation) (release func()) {
 			t.guard.RLock()
 			t.marking.Lock()
 			release = func() { t.marking.Unlock(); t.guard.RUnlock() }
-			if t.marked { // the directory is its own for as long as the guard is shared
+			if t.marked { // the directory stays t's while the guard is read-locked
 				t.marking.Unlock()
 				release = t.guard.RUnlock
 			}
@@ -79,6 +81,6 @@ func (b *Broker) holdName(name string, id model.Incarnation) (release func()) {
 		if b.entry(name) == t {
 			return release
 		}
-		release() // replaced or dropped while waiting
+		release() // the entry was replaced or dropped while we waited
 	}
 }

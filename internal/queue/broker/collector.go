@@ -9,8 +9,9 @@ import (
 	"github.com/narad-mq/narad/internal/queue/partition"
 )
 
-// collector exports the per-partition gauges at scrape time, from memory alone. What has
-// to be read from disk is left to the inventory, which a scrape only wakes.
+// collector exports the per-partition gauges at scrape time, using only memory.
+// Values that must be read from disk come from the inventory, which a scrape
+// triggers but does not wait for.
 type collector struct {
 	b         *Broker
 	inventory *inventory
@@ -22,7 +23,7 @@ type collector struct {
 	openLogs, hung, restarts           *prometheus.Desc
 }
 
-// topicGauges are over the partitions of a topic that this node leads.
+// topicGauges aggregate the partitions of a topic that this node leads.
 type topicGauges struct{ bytes, behind, ready, leased, readyAge *prometheus.Desc }
 
 func newCollector(b *Broker) *collector {
@@ -79,11 +80,11 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	gauge(c.openLogs, c.b.openLogs.Load())
 	hung := int64(c.b.maintenance.hung(now))
 	gauge(c.hung, hung)
-	gauge(c.restarts, hung) // an alert on it is about the same fault
+	gauge(c.restarts, hung) // deprecated name; alerts on it detect the same fault
 }
 
-// Bytes is the size of the segments of every partition whose files were looked at. It
-// does no I/O.
+// Bytes returns the total segment size of the partitions that are open or whose
+// size is already known. It does no I/O.
 func (b *Broker) Bytes() (n int64) {
 	for _, e := range b.names.Range {
 		for _, s := range e.(*topic).all() {
@@ -151,14 +152,14 @@ func (c *collector) collectPartition(ch chan<- prometheus.Metric, g *partition.G
 	gauge(c.inflight, float64(g.InFlight))
 	gauge(c.ahead, float64(g.Gaps))
 	if !g.Loaded {
-		return // the frontier is not known yet: no lag rather than a wrong one
+		return // the frontier is not known yet; report no lag rather than a wrong value
 	}
 	gauge(c.lag, float64(g.Ready+g.Leased))
 	gauge(c.dropped, float64(g.Dropped))
 	gauge(c.age, float64(d.OldestUnsettledAgeMS)/1000)
 }
 
-// gaugesOf returns what exports gauges with the same labels.
+// gaugesOf returns a function that exports gauges with the given labels.
 func gaugesOf(ch chan<- prometheus.Metric, labels ...string) func(*prometheus.Desc, float64) {
 	return func(d *prometheus.Desc, v float64) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)

@@ -11,15 +11,15 @@ import (
 
 var errPartitionRange = fmt.Errorf("%w: partition out of range", model.ErrInvalid)
 
-// resolveTriesMax bounds how often one request resolves its log again after it found a
-// closed one (LSE-9).
+// resolveTriesMax limits how often a request looks up its log when it keeps finding
+// the log closed (LSE-9).
 const resolveTriesMax = 3
 
-// recordOverheadMax is what a record takes in a log at most besides its key and payload, alone
-// in its frame.
+// recordOverheadMax is the most bytes that a record takes in a log in addition to
+// its key and payload, which is when it has a frame to itself.
 const recordOverheadMax = 88
 
-// storedMax is what recs take on the disk at most.
+// storedMax returns an upper bound on the disk space that recs take.
 func storedMax(recs []model.Record) (bytes int64) {
 	for i := range recs {
 		bytes += int64(recordOverheadMax + len(recs[i].Key) + len(recs[i].Payload))
@@ -27,11 +27,12 @@ func storedMax(recs []model.Record) (bytes int64) {
 	return bytes
 }
 
-// Commit stores records in a partition this node owns; durable and visible when it
-// returns. Records that name an incarnation are refused with ErrIncarnation when the
-// topic's is another. Copies for a child topic, which never come together with accepted
-// records, are refused with ErrDiskReserve when the disk is almost full. ErrNotOwner also
-// covers a log that kept closing under the commit. With copies, the records of a failed commit may be stored.
+// Commit stores records in a partition that this node leads. They are durable and
+// visible when it returns. Records for another incarnation of the topic are
+// rejected with ErrIncarnation. Fan-out copies, which never share a batch with
+// produced records, are rejected with ErrDiskReserve when the disk is almost full.
+// ErrNotOwner is also returned if the log keeps closing during the commit. In a
+// replicated partition, the records of a failed commit may still be stored.
 func (b *Broker) Commit(ctx context.Context, name string, p int, recs []model.Record) (first int64, err error) {
 	if b.opts.TakeSpace != nil && len(recs) > 0 && recs[0].AcceptedAt == 0 {
 		written, err := b.opts.TakeSpace(storedMax(recs))
@@ -43,27 +44,27 @@ func (b *Broker) Commit(ctx context.Context, name string, p int, recs []model.Re
 	if b.opts.Replicas != nil {
 		b.opts.Replicas.Working()
 	}
-	err = b.with(name, p, func(_ *topic, pt *partition.Partition) error {
+	err = b.withOpenPartition(name, p, func(_ *topic, pt *partition.Partition) error {
 		first, err = pt.Commit(ctx, recs)
 		return err
 	})
 	return first, err
 }
 
-// Find answers the offsets of the records that came from sources, -1 for each that a partition
-// of this node does not have, as far as they were committed since a time (Unix ms); see
-// partition.Partition.Find.
+// Find returns the offset of the record with each given source (dedup id), or -1 if
+// the partition does not have it. It searches the records committed since the given
+// time (Unix ms); see partition.Partition.Find.
 func (b *Broker) Find(ctx context.Context, name string, p int, sources []model.Source, since int64) (offsets []int64, err error) {
-	err = b.with(name, p, func(_ *topic, pt *partition.Partition) error { // also one without records remembers it
+	err = b.withOpenPartition(name, p, func(_ *topic, pt *partition.Partition) error { // even an empty partition must remember the lookup
 		offsets, err = pt.Find(ctx, sources, since)
 		return err
 	})
 	return offsets, err
 }
 
-// with calls f for an open partition that this node owns, and again where its log was closed
-// under it.
-func (b *Broker) with(name string, p int, f func(*topic, *partition.Partition) error) error {
+// withOpenPartition calls f with a partition that this node leads, opening or
+// creating it if necessary, and retries if the log is closed during the call.
+func (b *Broker) withOpenPartition(name string, p int, f func(*topic, *partition.Partition) error) error {
 	for range resolveTriesMax {
 		t, v, err := b.lookup(name)
 		if err != nil {

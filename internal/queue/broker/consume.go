@@ -12,18 +12,17 @@ import (
 	"github.com/narad-mq/narad/internal/queue/partition"
 )
 
-// ScanBytesMax bounds the keys and payloads one scan reserves; the record that crosses
-// it is kept (CB-3).
+// ScanBytesMax limits the key and payload bytes that one scan reserves. The record
+// that crosses the limit is still delivered (CB-3).
 const ScanBytesMax = 4 << 20
 
-// avoidFor is how long consumers are served from other partitions after the disk of one
-// failed.
+// avoidFor is how long consumers skip a partition after a disk error.
 const avoidFor = 30 * time.Second
 
 // ConsumeRequest asks for records with a lease each.
 type ConsumeRequest struct {
 	Topic     string
-	Partition int           // -1 = any this node owns
+	Partition int           // -1 = any partition that this node leads
 	Max       int           // 1 to 100
 	Wait      time.Duration // how long to wait for the first record; 0 = not at all
 }
@@ -36,10 +35,10 @@ func (r *ConsumeRequest) Check() error {
 	return nil
 }
 
-// Consume leases and returns up to Max records of this node's partitions; nil and no error
-// mean that nothing became available within Wait, or that the node is stopping. When ctx
-// ends, what was being handed over is given back and the context's error returned. Errors:
-// those of Consumer.Take.
+// Consume leases and returns up to Max records from this node's partitions. No
+// records and no error mean that nothing became available within Wait, or that the
+// node is stopping. If ctx ends, reserved records are released and the context's
+// error is returned. Other errors are those of Consumer.Take.
 func (b *Broker) Consume(ctx context.Context, req ConsumeRequest) ([]model.Delivery, error) {
 	c := b.Consumer(req)
 	c.local = true
@@ -56,25 +55,27 @@ func (b *Broker) Consume(ctx context.Context, req ConsumeRequest) ([]model.Deliv
 	}
 }
 
-// Consumer is one consume in progress. Take looks at this node's partitions; Park puts the
-// consumer into the topic's queue, and Wait ends when something came for it.
+// Consumer is one consume request in progress. Take scans this node's partitions,
+// Park adds the consumer to the topic's wait queue, and Wait blocks until the
+// consumer is woken.
 type Consumer struct {
 	b      *Broker
 	req    ConsumeRequest
-	Until  time.Time // the end of its wait
-	local  bool      // it is never referred to another owner
+	Until  time.Time // the deadline of the wait
+	local  bool      // never referred to another partition leader
 	budget partition.Budget
 	got    []model.Delivery
 
-	topic    *topic        // as Take found it
-	seq      uint64        // of its wakes, before Take looked
-	retry    time.Duration // until the first partition that was passed over is tried again; 0 = there is none
-	front    bool          // it returns to its place in the queue
-	waiter   *waiter       // from Park to the end of Wait
-	referral *Referral     // what the last Wait ended with
+	topic    *topic        // the entry that Take looked up
+	seq      uint64        // the topic's wake sequence before Take scanned
+	retry    time.Duration // time until the first skipped partition is retried; 0 = none was skipped
+	front    bool          // has waited before, so it parks at the front of the queue
+	waiter   *waiter       // set from Park until Wait returns
+	referral *Referral     // the result of the last Wait
 }
 
-// Consumer begins a consume of any partition that may be referred to other owners (Refer).
+// Consumer starts a consume that may be referred to other partition leaders (see
+// Refer).
 func (b *Broker) Consumer(req ConsumeRequest) Consumer {
 	c := Consumer{b: b, req: req, budget: partition.Budget{Messages: req.Max, Bytes: ScanBytesMax}}
 	if req.Wait > 0 {
@@ -83,10 +84,10 @@ func (b *Broker) Consumer(req ConsumeRequest) Consumer {
 	return c
 }
 
-// Take leases what the partitions have now. Errors: ErrTopicNotFound, ErrInvalid for a
-// partition out of range, ErrNotOwner for a pinned partition of another node,
-// ErrUnavailable when a log kept closing, the context's, and for a partition asked for by
-// number I/O errors.
+// Take leases the records that are available now. It returns ErrTopicNotFound,
+// ErrInvalid for a partition out of range, ErrNotOwner for a pinned partition that
+// another node leads, ErrUnavailable if a log keeps closing, or the context's
+// error. I/O errors are returned only for a pinned partition.
 func (c *Consumer) Take(ctx context.Context) ([]model.Delivery, error) {
 	if err := c.req.Check(); err != nil {
 		return nil, err
@@ -107,7 +108,8 @@ func (c *Consumer) Take(ctx context.Context) ([]model.Delivery, error) {
 	return nil, fmt.Errorf("%w: a log of %s keeps closing", model.ErrUnavailable, c.req.Topic)
 }
 
-// TopUp adds what the partitions have to a record that came from another owner (CB-6).
+// TopUp fills the rest of the batch from local partitions after records were
+// received from another node (CB-6).
 func (c *Consumer) TopUp(got []model.Delivery) []model.Delivery {
 	c.got = got
 	for i := range got {
@@ -118,19 +120,21 @@ func (c *Consumer) TopUp(got []model.Delivery) []model.Delivery {
 	return c.got
 }
 
-// topUp: what was delivered stands, whatever this meets.
+// topUp ignores errors, because the records that are already leased must still be
+// delivered.
 func (c *Consumer) topUp() {
 	if v := c.topic.view.Load(); v != nil && c.budget.Messages > 0 && c.budget.Bytes > 0 {
 		_ = c.scan(c.topic, v)
 	}
 }
 
-// scan is one pass over the local partitions, without waiting. It stays on a partition
-// until that is dry, and opens closed ones only when it reaches them. One whose disk fails
-// is passed over like an owner that is away; only who asked for it by number is told.
+// scan makes one pass over the local partitions without waiting. It empties each
+// partition before moving to the next, and opens a closed partition only on
+// reaching it. A partition with a disk error is skipped, like one whose leader is
+// down. Only a consumer pinned to that partition gets the error.
 func (c *Consumer) scan(t *topic, v *model.TopicView) error {
 	if c.req.Partition != anyPartition {
-		return c.from(t, v, c.req.Partition)
+		return c.takeFrom(t, v, c.req.Partition)
 	}
 	c.retry = 0
 	n := len(v.Owners)
@@ -143,13 +147,13 @@ func (c *Consumer) scan(t *topic, v *model.TopicView) error {
 		if c.avoids(t, p) {
 			continue
 		}
-		err := c.from(t, v, p)
+		err := c.takeFrom(t, v, p)
 		full := c.budget.Messages <= 0 || c.budget.Bytes <= 0
 		t.slot(p).setDrained(!full)
 		if errors.Is(err, model.ErrNotOwner) {
-			continue // it has gone to another node since v
+			continue // leadership has moved since v was read
 		}
-		if err != nil && ofDisk(err) {
+		if err != nil && isDiskError(err) {
 			c.avoid(t, p, err)
 			continue
 		}
@@ -166,7 +170,7 @@ func (c *Consumer) scan(t *topic, v *model.TopicView) error {
 	return nil
 }
 
-// avoid has consumers pass over a partition whose disk fails, until it is tried again.
+// avoid makes consumers skip a partition for avoidFor after a disk error.
 func (c *Consumer) avoid(t *topic, p int, err error) {
 	t.slot(p).avoid.Store(c.b.now() + int64(avoidFor))
 	c.avoids(t, p)
@@ -175,7 +179,7 @@ func (c *Consumer) avoid(t *topic, p int, err error) {
 		"topic", t.name, "partition", p, "again_in", avoidFor, "err", err)
 }
 
-// avoids reports whether a partition is passed over, and notes until when.
+// avoids reports whether partition p is being skipped, and updates c.retry.
 func (c *Consumer) avoids(t *topic, p int) bool {
 	until := t.slot(p).avoid.Load()
 	if until == 0 {
@@ -188,9 +192,9 @@ func (c *Consumer) avoids(t *topic, p int) bool {
 	return left > 0
 }
 
-// ofDisk reports whether err is about the files of one partition, and not about the topic
-// or the node.
-func ofDisk(err error) bool {
+// isDiskError reports whether err concerns the files of one partition rather than
+// the topic or the node.
+func isDiskError(err error) bool {
 	for _, is := range []error{
 		model.ErrLogClosed, model.ErrNotOwner, model.ErrUnavailable, model.ErrShuttingDown, model.ErrTopicNotFound, model.ErrInvalid,
 	} {
@@ -201,7 +205,7 @@ func ofDisk(err error) bool {
 	return true
 }
 
-func (c *Consumer) from(t *topic, v *model.TopicView, p int) error {
+func (c *Consumer) takeFrom(t *topic, v *model.TopicView, p int) error {
 	pt, err := c.b.get(t, v, p, false)
 	if errors.Is(err, errNotOpened) {
 		return nil
@@ -213,26 +217,26 @@ func (c *Consumer) from(t *topic, v *model.TopicView, p int) error {
 	return err
 }
 
-// Park puts the consumer into the queue of the topic that Take found dry.
+// Park adds the consumer to the topic's wait queue after Take found no records.
 func (c *Consumer) Park() {
 	t := c.topic
 	c.waiter = c.b.newWaiter(c.req.Partition, c.req.Max, !c.local)
 	t.waiters.join(c.waiter, c.front)
 	if t.seq.Load() != c.seq && t.waiters.leave(c.waiter) {
-		// Something became available between Take and here, and the pump may have passed: it
-		// sees nothing of a log that is closed again.
+		// Records may have become available since Take, and the pump may have missed
+		// them: it cannot see a log that has been closed again.
 		c.waiter.again = true
 		c.waiter.wake <- struct{}{}
 		return
 	}
 	if c.b.released.Load() {
-		t.waiters.close(false) // the entry may be younger than ReleaseWaiters
+		t.waiters.close(false) // the entry may have been created after ReleaseWaiters ran
 	}
 }
 
-// Wait ends with records, with again when the consumer is to look once more, after it has
-// asked who it is referred to (Referral), or with nothing: its time is over, its client
-// left, or the node stops.
+// Wait blocks until one of three outcomes. It returns records; or again, which
+// tells the caller to follow Referral, if there is one, and call Take again; or
+// neither, when the wait timed out, the client left or the node is stopping.
 func (c *Consumer) Wait(ctx context.Context) (got []model.Delivery, again bool, err error) {
 	w, t := c.waiter, c.topic
 	until := c.Until
@@ -255,11 +259,11 @@ func (c *Consumer) Wait(ctx context.Context) (got []model.Delivery, again bool, 
 			<-w.wake
 		}
 	}
-	err = ctx.Err() // asked once: what was handed over has one end
+	err = ctx.Err() // read once, so that reservations are either delivered or released
 	switch {
 	case w.referral != nil:
 		if err != nil || !c.b.opts.Clock.Now().Before(c.Until) {
-			t.waiters.refer(w.referral) // no use for it any more: the next one's
+			t.waiters.refer(w.referral) // too late for this consumer; pass the referral to the next
 			return nil, false, err
 		}
 		c.referral = w.referral
@@ -273,10 +277,10 @@ func (c *Consumer) Wait(ctx context.Context) (got []model.Delivery, again bool, 
 	return nil, err == nil && w.again, err
 }
 
-// Referral is where Wait sent the consumer; nil = nowhere.
+// Referral returns the referral that ended the last Wait, or nil.
 func (c *Consumer) Referral() *Referral { return c.referral }
 
-// fetch reads what the pump reserved and tops it up.
+// fetch reads the records that the pump reserved and fills the rest of the batch.
 func (c *Consumer) fetch(pt *partition.Partition, leases []lease.Lease) (got []model.Delivery, again bool, err error) {
 	c.got, err = pt.Fetch(c.got, leases, &c.budget)
 	if errors.Is(err, model.ErrLogClosed) || err == nil && len(c.got) == 0 {
@@ -288,9 +292,9 @@ func (c *Consumer) fetch(pt *partition.Partition, leases []lease.Lease) (got []m
 	return c.got, false, err
 }
 
-// Read returns the record at an offset without a lease; false at or past the high
-// watermark. Errors: as for Consume, and AgedOutError or ErrDamaged for a record that
-// is gone.
+// Read returns the record at an offset without leasing it; ok is false at or past
+// the high watermark. Errors are those of Consume, and AgedOutError or ErrDamaged
+// for a record that is gone.
 func (b *Broker) Read(ctx context.Context, name string, p int, offset int64) (m model.Message, ok bool, err error) {
 	if offset < 0 {
 		return m, false, fmt.Errorf("%w: offset %d", model.ErrInvalid, offset)

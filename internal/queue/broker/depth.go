@@ -14,21 +14,23 @@ import (
 	"github.com/narad-mq/narad/internal/storage/position"
 )
 
-// ageReadMax is how long a description waits for the disk to say when a record was committed.
+// ageReadMax is how long to wait for a record's commit time to be read from disk.
 const ageReadMax = time.Second
 
-// ages remembers when the oldest ready and the oldest unsettled record of a partition were
-// committed, so that a queue that stands still is read once.
+// ages caches the commit times of a partition's oldest ready and oldest unsettled
+// records, so that a queue that does not move is read from disk only once.
 type ages struct {
 	ready, unsettled atomic.Pointer[stamp]
-	reads            singleflight.Group // by offset: a disk that hangs keeps one goroutine
+	reads            singleflight.Group // keyed by offset, so a hung read blocks only one goroutine
 }
 
-// stamp is the commit time of a record, and when that was last the oldest; Unix milliseconds.
+// stamp holds a record's commit time (at) and when it was last seen to be the
+// oldest record (seen), in Unix milliseconds.
 type stamp struct{ offset, at, seen int64 }
 
-// age is that of the record at offset in milliseconds, from memory. Where the queue has moved on
-// since the stamp, it is the age that its oldest record had then; without one, an estimate.
+// age returns the age in milliseconds of the record at offset, without I/O. If the
+// queue has advanced since the stamp was taken, it returns the age that the oldest
+// record had then. Without a stamp it estimates from the oldest segment.
 func (s *stamp) age(g *partition.Gauges, offset int64, now time.Time) int64 {
 	switch {
 	case offset >= g.HighWatermark || g.OldestSegmentAt.IsZero():
@@ -41,7 +43,7 @@ func (s *stamp) age(g *partition.Gauges, offset int64, now time.Time) int64 {
 	return max(0, now.UnixMilli()-s.at)
 }
 
-// depth is that of a partition in the state g. It does no I/O; see readAges.
+// depth returns the queue depth for the state g. It does no I/O; see readAges.
 func (a *ages) depth(g *partition.Gauges, now time.Time) model.Depth {
 	return model.Depth{
 		Ready: g.Ready, Leased: g.Leased,
@@ -50,7 +52,7 @@ func (a *ages) depth(g *partition.Gauges, now time.Time) model.Depth {
 	}
 }
 
-// readAges brings the ages of a partition up to the state g.
+// readAges updates the cached commit times of a partition for the state g.
 func (b *Broker) readAges(t *topic, p int, g *partition.Gauges) {
 	a := &t.slot(p).ages
 	read := func(offset int64) *stamp {
@@ -71,7 +73,8 @@ func (b *Broker) readAges(t *topic, p int, g *partition.Gauges) {
 	a.ready.Store(s)
 }
 
-// committedAt is the commit time of a record. It opens no log, and is no use of one that is open.
+// committedAt returns the commit time of a record. It does not open the log or
+// delay its idle eviction.
 func (b *Broker) committedAt(t *topic, p int, offset int64) (at int64, ok bool) {
 	a := &t.slot(p).ages
 	for _, s := range []*stamp{a.unsettled.Load(), a.ready.Load()} {
@@ -100,9 +103,10 @@ func (b *Broker) committedAt(t *topic, p int, offset int64) (at int64, ok bool) 
 	}
 }
 
-// gauges is the state of an owned partition: from memory when it is open, else from its files. It is
-// not Loaded where those do not say where the log ends, or what was settled. Only a copy that this
-// node has come to lead is opened for it: its files may lack both.
+// gauges returns the state of a partition that this node leads: from memory if it
+// is open, otherwise from its files. Loaded is false if the files do not show the
+// log end or the consumer position. The partition is opened only if this node has
+// just become its leader, because a follower's files may lack both.
 func (b *Broker) gauges(v *model.TopicView, p int) (partition.Gauges, error) {
 	t := b.entry(v.Name)
 	if t != nil && t.id == v.ID {
@@ -114,7 +118,7 @@ func (b *Broker) gauges(v *model.TopicView, p int) (partition.Gauges, error) {
 	switch {
 	case err != nil:
 		return partition.Gauges{}, err
-	case v.SetOf(p) != nil && (!clean || t != nil && t.handed(p)):
+	case v.SetOf(p) != nil && (!clean || t != nil && t.hasTransferredQueue(p)):
 		id := model.PartitionID{Topic: v.Name, Incarnation: v.ID, Partition: p}
 		return withPartition(b, id, func(pt *partition.Partition) (partition.Gauges, error) { return pt.Gauges(), nil })
 	case !clean:
@@ -132,7 +136,8 @@ func (b *Broker) gauges(v *model.TopicView, p int) (partition.Gauges, error) {
 	return partition.Gauges{Stats: st}, nil
 }
 
-// depth is that of a partition in the state g, with exact ages; nil = not known.
+// depth returns the queue depth for the state g with exact ages, or nil if it is
+// unknown.
 func (b *Broker) depth(v *model.TopicView, p int, g *partition.Gauges) *model.Depth {
 	if !g.Loaded || g.EndOpen {
 		return nil
@@ -140,7 +145,7 @@ func (b *Broker) depth(v *model.TopicView, p int, g *partition.Gauges) *model.De
 	if g.Ready+g.Leased == 0 {
 		return &model.Depth{}
 	}
-	t, _, err := b.lookupLife(v.Name, v.ID)
+	t, _, err := b.lookupIncarnation(v.Name, v.ID)
 	if err != nil {
 		return nil
 	}
@@ -149,7 +154,7 @@ func (b *Broker) depth(v *model.TopicView, p int, g *partition.Gauges) *model.De
 	return &d
 }
 
-// forget drops what is known of a partition that another node changes from now on.
+// forget drops the cached state of a partition that another node leads from now on.
 func (s *slot) forget() {
 	s.led.Store(false)
 	s.snapshot.Store(nil)

@@ -10,9 +10,9 @@ import (
 	"github.com/narad-mq/narad/internal/storage/datadir"
 )
 
-// Describe reads the state of one owned partition and leaves a closed log closed; see
-// gauges. A partition without files, or whose
-// directory belongs to another life of the name, is empty.
+// Describe returns the state of a partition that this node leads. It normally
+// leaves a closed log closed; see gauges. A partition is reported as empty if it
+// has no files or its directory belongs to another incarnation.
 func (b *Broker) Describe(v *model.TopicView, p int) (model.PartitionStats, error) {
 	out := model.PartitionStats{Index: p, OwnerNode: v.OwnerOf(p), Status: "ok"}
 	if p < 0 || p >= v.Partitions {
@@ -39,7 +39,7 @@ func (b *Broker) Describe(v *model.TopicView, p int) (model.PartitionStats, erro
 	return out, nil
 }
 
-// FirstUnsettled is that field of Describe alone, for which no record has to be read.
+// FirstUnsettled returns only that field of Describe, and so reads no records.
 func (b *Broker) FirstUnsettled(v *model.TopicView, p int) (int64, error) {
 	if err := b.owns(v, p); err != nil {
 		return 0, err
@@ -48,8 +48,9 @@ func (b *Broker) FirstUnsettled(v *model.TopicView, p int) (int64, error) {
 	return max(st.FirstUnsettled, st.OldestOffset), err
 }
 
-// logStats waits for an open or close of the partition that is under way. clean is false for a
-// closed log whose files do not vouch for its high watermark.
+// logStats returns the statistics of a log, after waiting for any open or close in
+// progress. clean is false for a closed log whose files do not confirm its high
+// watermark.
 func (b *Broker) logStats(v *model.TopicView, p int) (st commitlog.Stats, clean bool, err error) {
 	t := b.entry(v.Name)
 	if t == nil || t.id != v.ID || t.slot(p) == nil {
@@ -65,8 +66,9 @@ func (b *Broker) logStats(v *model.TopicView, p int) (st commitlog.Stats, clean 
 	return b.describeClosed(v.Name, v.ID, p)
 }
 
-// describeClosed reads a closed partition's files; clean says that its high watermark is
-// vouched for by a graceful close. Missing or foreign directories are empty and clean.
+// describeClosed reads a closed partition's files. clean means that a graceful
+// close recorded the high watermark. A directory that is missing or belongs to
+// another incarnation counts as empty and clean.
 func (b *Broker) describeClosed(name string, id model.Incarnation, p int) (st commitlog.Stats, clean bool, err error) {
 	ours, err := b.holdsFiles(name, id)
 	if err != nil || !ours {
@@ -86,7 +88,8 @@ func (b *Broker) holdsFiles(name string, id model.Incarnation) (bool, error) {
 	return err == nil && !marker.Differs(id), err
 }
 
-// describeFiles is describeClosed in a directory that holdsFiles has vouched for.
+// describeFiles is describeClosed for a directory that holdsFiles has already
+// checked.
 func (b *Broker) describeFiles(name string, p int) (st commitlog.Stats, clean bool, err error) {
 	dir, err := datadir.PartitionDir(b.opts.DataDir, name, p)
 	if err != nil {

@@ -2,16 +2,16 @@ package broker
 
 import "time"
 
-// Pace of AwaitSettled.
+// Timing of AwaitSettled.
 const (
-	drainPoll  = 10 * time.Millisecond // it looks this often for leases that are still out
-	drainQuiet = time.Second           // without one of them ending, nobody is about to settle any
+	drainPoll  = 10 * time.Millisecond // how often outstanding leases are counted
+	drainQuiet = time.Second           // stop waiting when the count has not changed for this long
 )
 
-// AwaitSettled hands out nothing more and waits while consumers settle what they hold, for
-// limit at most. It answers how many records are still out: those are delivered again after
-// the restart, for leases do not outlive the process. Part of a graceful stop, while acks
-// still arrive.
+// AwaitSettled stops deliveries and waits up to limit for consumers to settle their
+// leases. It returns the number of records that are still leased. Those are
+// redelivered after the restart, because leases do not survive the process. It is
+// called during a graceful stop, while acks are still served.
 func (b *Broker) AwaitSettled(limit time.Duration) (out int) {
 	b.draining.Store(true)
 	now := b.opts.Clock.Now()
@@ -29,7 +29,7 @@ func (b *Broker) AwaitSettled(limit time.Duration) (out int) {
 	return out
 }
 
-// leased is how many records are out with consumers.
+// leased returns the number of records that are leased to consumers.
 func (b *Broker) leased() (n int) {
 	for _, e := range b.names.Range {
 		for _, s := range e.(*topic).all() {

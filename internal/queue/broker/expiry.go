@@ -10,17 +10,18 @@ import (
 	"github.com/narad-mq/narad/internal/queue/partition"
 )
 
-// expireEvery is the grain of lease expiry: passes are at least this far apart, so a
-// record is back within V + 1 s of its last lease (LSE-5).
+// expireEvery is the minimum time between expiry passes, so a record is available
+// again within the visibility timeout plus 1 s of its last lease (LSE-5).
 const expireEvery = time.Second
 
-// expirer ends due leases, node-wide. It sleeps until the earliest expiry it was told
-// of and holds no timer while no lease is out. Leases settled meanwhile only make it
-// look in vain, once per partition and lease length.
+// expirer expires the leases of all partitions on the node. It sleeps until the
+// earliest scheduled deadline and holds no timer when there is none. Leases that
+// are settled in time cost only a needless check, once per partition and lease
+// duration.
 type expirer struct {
 	clk   clock.Clock
-	epoch time.Time     // the broker's; deadlines count from it
-	poke  chan struct{} // one slot: the earliest deadline moved forward
+	epoch time.Time     // Broker.epoch, the zero point of deadlines
+	poke  chan struct{} // capacity 1; signals a new earliest deadline
 
 	mu    sync.Mutex // guards due and first
 	due   map[*partition.Partition]int64
@@ -35,7 +36,8 @@ func newExpirer(clk clock.Clock, epoch time.Time) *expirer {
 
 func (g *expirer) now() int64 { return int64(g.clk.Now().Sub(g.epoch)) }
 
-// schedule has p expired at the time at, unless that happens earlier anyway.
+// schedule arranges a call of p.Expire at the time at, unless an earlier call is
+// already scheduled.
 func (g *expirer) schedule(p *partition.Partition, at int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -52,14 +54,14 @@ func (g *expirer) schedule(p *partition.Partition, at int64) {
 	}
 }
 
-// next is the earliest deadline.
+// next returns the earliest deadline.
 func (g *expirer) next() int64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.first
 }
 
-// take takes out the partitions that are due at now.
+// take removes and returns the partitions that are due at now.
 func (g *expirer) take(now int64) (due []*partition.Partition) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -102,7 +104,8 @@ func (g *expirer) run(ctx context.Context) {
 	}
 }
 
-// sleep waits until at or an earlier deadline; false = stop.
+// sleep waits until at, or until an earlier deadline is scheduled. It returns false
+// when ctx ends.
 func (g *expirer) sleep(ctx context.Context, at int64) bool {
 	timer := clock.TimerAt(g.clk, g.epoch.Add(time.Duration(at)))
 	defer timer.Stop()

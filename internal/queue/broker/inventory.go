@@ -10,13 +10,13 @@ import (
 // inventoryEvery is the shortest time between two inventory passes.
 const inventoryEvery = 5 * time.Second
 
-// inventory reads from disk what the gauges need and memory does not have: the stored
-// frontier of partitions whose queue nobody touched, and the commit time of the oldest
-// unacked record. It runs only after a scrape asked for it, so a node that nobody
-// scrapes does no work, and a scrape never waits for a disk.
+// inventory reads from disk the gauge inputs that are not in memory: the stored
+// frontier of partitions whose queue has not been used, and the commit time of the
+// oldest unacked record. It runs in the background after a scrape, so a node that
+// is not scraped does no work and a scrape never waits for a disk.
 type inventory struct {
 	b   *Broker
-	ask chan struct{} // one slot
+	ask chan struct{} // capacity 1
 }
 
 func newInventory(b *Broker) *inventory {
@@ -56,15 +56,15 @@ func (i *inventory) pass() {
 				return
 			}
 			if v.OwnerOf(p) == i.b.opts.Node {
-				i.look(t, v, p, s)
+				i.refresh(t, v, p, s)
 			}
 		}
 	}
 }
 
-// look refreshes what is known of one partition. Its result is dropped when the
-// partition was opened or closed meanwhile; the next pass looks again.
-func (i *inventory) look(t *topic, v *model.TopicView, p int, s *slot) {
+// refresh updates the cached state of one partition. The result is discarded if the
+// partition was opened or closed meanwhile; the next pass tries again.
+func (i *inventory) refresh(t *topic, v *model.TopicView, p int, s *slot) {
 	known, pt := s.snapshot.Load(), s.part.Load()
 	if pt != nil || known == nil || !known.Loaded {
 		g, err := i.b.gauges(v, p)

@@ -14,28 +14,28 @@ import (
 	"github.com/narad-mq/narad/internal/storage/datadir"
 )
 
-// Cadences and bounds of what the maintenance does.
+// Intervals and limits of maintenance.
 const (
-	roundEvery = time.Minute      // retention of open logs, idle eviction
-	visitsMax  = 16               // partitions visited at once
-	hungAfter  = time.Minute      // a visit that takes longer waits for a disk that does not answer
-	visitRest  = 30 * time.Minute // a partition whose visit panicked is left alone
+	roundEvery   = time.Minute      // retention of open logs, idle eviction
+	visitsMax    = 16               // partitions visited at once
+	hungAfter    = time.Minute      // a visit that takes longer is assumed to be blocked on a hung disk
+	panicBackoff = 30 * time.Minute // how long a partition is skipped after its visit panicked
 )
 
-// maintenance does what happens without a request: it deletes what retention lets go, in open
-// logs and in closed ones, and closes the logs that nobody uses.
+// maintenance does the background work: it applies retention to open and closed
+// logs, and closes idle logs.
 //
-// One goroutine goes round and finds out from memory which partitions need a visit. Each
-// visit has a goroutine of its own, for a disk that hangs does not give it back: such a
-// partition is passed over until it answers, and holds up no other as long as fewer than
-// visitsMax hang.
+// One goroutine decides, from memory, which partitions need work (a visit). Each
+// visit runs in its own goroutine, because a hung disk blocks it indefinitely. Such
+// a partition is skipped until its visit returns, and delays no other partition as
+// long as fewer than visitsMax visits hang.
 type maintenance struct {
 	b     *Broker
-	slots chan struct{} // one token per visit under way
+	slots chan struct{} // semaphore of running visits
 
 	mu      sync.Mutex                       // guards both maps
-	visited map[model.PartitionKey]time.Time // visits under way, and since when
-	avoided map[model.PartitionKey]time.Time // until when the maintenance stays away
+	visited map[model.PartitionKey]time.Time // start times of running visits
+	avoided map[model.PartitionKey]time.Time // partitions to skip, and until when
 }
 
 func newMaintenance(b *Broker) *maintenance {
@@ -60,7 +60,7 @@ func (k *maintenance) run() {
 	}
 }
 
-// hung is the number of visits that have taken too long.
+// hung returns the number of visits that have run for at least hungAfter.
 func (k *maintenance) hung(now time.Time) (n int) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -72,8 +72,9 @@ func (k *maintenance) hung(now time.Time) (n int) {
 	return n
 }
 
-// visit runs f for one partition as soon as a slot is free, unless the last visit to it
-// has not ended. A false answer ends the round: the node stops, or no slot came free.
+// visit runs f for one partition as soon as a slot is free, unless the partition's
+// previous visit is still running. It returns false to end the round, when the node
+// is stopping or no slot became free.
 func (k *maintenance) visit(key model.PartitionKey, f func() error) bool {
 	if !k.begin(key, k.b.opts.Clock.Now()) {
 		return true
@@ -88,8 +89,8 @@ func (k *maintenance) visit(key model.PartitionKey, f func() error) bool {
 				k.b.metrics.panics.Inc()
 				k.b.metrics.coldPanics.Inc()
 				k.b.logger.Error("retention panicked; partition left alone", "topic", key.Topic, "partition", key.Partition,
-					"rest", visitRest, "panic", r, "stack", string(debug.Stack()))
-				k.leaveAlone(key, k.b.opts.Clock.Now().Add(visitRest))
+					"rest", panicBackoff, "panic", r, "stack", string(debug.Stack()))
+				k.leaveAlone(key, k.b.opts.Clock.Now().Add(panicBackoff))
 			}
 			k.end(key)
 			<-k.slots
@@ -124,7 +125,7 @@ func (k *maintenance) end(key model.PartitionKey) {
 	delete(k.visited, key)
 }
 
-// acquire waits for one of the slots, but not for ever.
+// acquire waits up to hungAfter for a free slot.
 func (k *maintenance) acquire() bool {
 	select {
 	case <-k.b.ctx.Done():
@@ -154,7 +155,7 @@ func (k *maintenance) round(now time.Time) {
 		for p, s := range t.all() {
 			pt := s.part.Load()
 			if pt == nil {
-				k.restCopy(t, s, p)
+				k.closeIdleFollower(t, s, p)
 				continue
 			}
 			pt.FreeExpired()
@@ -170,8 +171,9 @@ func (k *maintenance) round(now time.Time) {
 	}
 }
 
-// restCopy closes a copy that its leader has sent nothing for the eviction time.
-func (k *maintenance) restCopy(t *topic, s *slot, p int) {
+// closeIdleFollower closes a follower replica that has received nothing from its
+// leader for the idle eviction time.
+func (k *maintenance) closeIdleFollower(t *topic, s *slot, p int) {
 	before := k.b.now() - int64(k.b.opts.IdleEviction)
 	if s.copy.Load() == nil || k.b.opts.IdleEviction <= 0 || s.used.Load() > before {
 		return
@@ -181,12 +183,13 @@ func (k *maintenance) restCopy(t *topic, s *slot, p int) {
 		if s.used.Load() > before {
 			return nil
 		}
-		return k.b.closeCopy(t, s)
+		return k.b.closeFollower(t, s)
 	})
 }
 
-// idle reports whether an open log may be closed: nobody used it lately, and retention can
-// do without it, because the cold walk will look after it or nothing in it can expire.
+// idle reports whether an open log may be closed: it has not been used recently,
+// and retention does not need it open, because the cold walk covers it or it has
+// nothing that can expire.
 func (k *maintenance) idle(t *topic, s *slot, pt *partition.Partition) bool {
 	if k.b.opts.IdleEviction <= 0 || s.used.Load() > k.b.now()-int64(k.b.opts.IdleEviction) || !pt.Idle() {
 		return false
@@ -198,7 +201,8 @@ func (k *maintenance) idle(t *topic, s *slot, pt *partition.Partition) bool {
 	return g.OldestOffset == g.HighWatermark
 }
 
-// sweepOpen deletes what has expired of an open partition, and closes it if it is idle.
+// sweepOpen deletes the expired segments of an open partition, and closes the
+// partition if it is idle.
 func (k *maintenance) sweepOpen(t *topic, s *slot, pt *partition.Partition, now time.Time, idle bool) error {
 	err := pt.Sweep(now)
 	if !idle {
@@ -211,9 +215,9 @@ func (k *maintenance) sweepOpen(t *topic, s *slot, pt *partition.Partition, now 
 	return errors.Join(err, cerr)
 }
 
-// retention is how long t's records are kept as of now; 0 = for ever. A setting counts
-// only while it is known to hold: what a node that is cut off would delete, the cluster may
-// have decided to keep.
+// retention returns how long t's records are kept; 0 means forever. It returns 0
+// unless the metadata is known to be current, because an isolated node could
+// otherwise delete records that the cluster has since decided to keep.
 func (b *Broker) retention(t *topic) time.Duration {
 	if b.opts.Current != nil && b.opts.Current() != nil {
 		return 0
@@ -225,14 +229,15 @@ func (b *Broker) retention(t *topic) time.Duration {
 	return maxAge(v)
 }
 
-// forgetGone forgets the entry of a deleted topic once all its logs are closed. One that nobody could close any
-// more might still write, into the directory of the name's next life.
+// forgetGone removes the entry of a deleted topic once all its logs are closed. An
+// open log without an entry could never be closed, and might write into the next
+// incarnation's directory.
 func (b *Broker) forgetGone(t *topic) {
 	if !t.gone.Load() {
 		return
 	}
 	for life := t; life != nil; life = life.earlier.Load() {
-		if !life.guard.TryLock() { // held across I/O: the next round will do
+		if !life.guard.TryLock() { // the guard is held across I/O; try again next round
 			return
 		}
 		defer life.guard.Unlock()
@@ -289,14 +294,14 @@ func (k *maintenance) sweepClosed(v *model.TopicView, p int, now time.Time) erro
 		return err
 	}
 	if t := k.b.entry(v.Name); t != nil && t.open(p) != nil {
-		return nil // a round's
+		return nil // round handles open logs
 	}
 	expired, err := commitlog.HasExpired(k.b.opts.FS, dir, maxAge(v), now)
 	if err != nil || !expired {
 		return err
 	}
 	if ours, err := k.b.holdsFiles(v.Name, v.ID); err == nil && !ours {
-		return nil // an earlier life's: the visits to all partitions would wait for one log of it that does not close
+		return nil // files of an earlier incarnation; if one of its logs hung on close, all visits would block
 	}
 	t, cur, err := k.b.lookup(v.Name)
 	if err != nil || k.b.retention(t) == 0 {

@@ -184,7 +184,7 @@ func TestPanicInOnePartitionIsContained(t *testing.T) {
 	r := newRig(t)
 	r.create(view("orders", 1))
 	k, key := r.b.maintenance, model.PartitionKey{Topic: "orders"}
-	for i, rest := range []time.Duration{0, visitRest - time.Second, time.Second} {
+	for i, rest := range []time.Duration{0, panicBackoff - time.Second, time.Second} {
 		r.clk.Advance(rest)
 		k.visit(key, func() error { panic("a bug") })
 		r.visited()

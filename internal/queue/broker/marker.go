@@ -11,9 +11,10 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// marker reads whose a topic's directory is; "" = nobody's. One marker that is damaged, or that
-// the disk does not give, locks no partition out: the segments know it too, and it is written
-// anew. The caller holds the topic's guard.
+// marker returns the incarnation that a topic's directory belongs to, or "" if
+// none. A damaged or unreadable marker does not make the partitions unavailable:
+// the segments also record the incarnation, and the marker is rewritten from them.
+// The caller holds the topic's guard.
 func (b *Broker) marker(name, dir string) (model.Incarnation, error) {
 	id, err := datadir.ReadMarker(b.opts.FS, dir)
 	if err == nil {
@@ -23,7 +24,7 @@ func (b *Broker) marker(name, dir string) (model.Incarnation, error) {
 	if !errors.Is(err, model.ErrCorrupt) && !disk.IsMediumError(err) {
 		return "", err
 	}
-	if id, lerr := b.lifeOf(dir); lerr != nil {
+	if id, lerr := b.incarnationOf(dir); lerr != nil {
 		return "", errors.Join(err, lerr)
 	} else if id != "" {
 		b.logger.Warn("a topic's marker cannot be read; it is written anew by what the segments say", "topic", name, "topic_id", id, "err", err)
@@ -32,8 +33,9 @@ func (b *Broker) marker(name, dir string) (model.Incarnation, error) {
 	return "", nil
 }
 
-// lifeOf is the life of the topic whose segments lie below its directory; "" if there are none.
-func (b *Broker) lifeOf(dir string) (model.Incarnation, error) {
+// incarnationOf returns the incarnation recorded in the segments under a topic's
+// directory, or "" if there are no segments.
+func (b *Broker) incarnationOf(dir string) (model.Incarnation, error) {
 	infos, err := b.opts.FS.List(dir)
 	if err != nil {
 		return "", err

@@ -13,7 +13,7 @@ import (
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
-// metrics are the broker's series.
+// metrics holds the broker's Prometheus metrics.
 type metrics struct {
 	reg     prometheus.Registerer // nil = unregistered
 	log     *commitlog.Metrics
@@ -58,7 +58,7 @@ func newMetrics(b *Broker) *metrics {
 		state:      newCollector(b),
 	}
 	m.passedOver = telemetry.Errors(reg).WithLabelValues("storage", "partition_unusable")
-	m.rejected = telemetry.Register(reg, m.rejected) // the router feeds it too
+	m.rejected = telemetry.Register(reg, m.rejected) // shared with the router
 	m.noLease = m.rejected.WithLabelValues(RejectNoLease)
 	if reg != nil {
 		reg.MustRegister(m.waited, m.empty, m.evicted, m.handedOver, m.coldSwept, m.panics, m.coldPanics, m.state)
@@ -66,7 +66,7 @@ func newMetrics(b *Broker) *metrics {
 	return m
 }
 
-// unregister takes out what reads the broker at scrape time.
+// unregister removes the collector that reads the broker at scrape time.
 func (m *metrics) unregister() {
 	if m.reg != nil {
 		m.reg.Unregister(m.state)
@@ -93,8 +93,8 @@ const (
 
 var outcomeNames = [outcomes]string{"hit", "timeout", "cancelled", "no_wait"}
 
-// waitMetrics are one topic's consume series. A series is made at its first
-// observation, and then kept at hand.
+// waitMetrics holds one topic's consume series. Each series is created at its first
+// observation and then cached.
 type waitMetrics struct {
 	m      *metrics
 	topic  string
@@ -102,14 +102,15 @@ type waitMetrics struct {
 	empty  atomic.Pointer[prometheus.Counter]
 }
 
-// CountConsume counts a consume of a client of this node, whoever served it.
+// CountConsume counts a consume request that a client sent to this node, whichever
+// node supplied the records.
 func (b *Broker) CountConsume(topic string, took time.Duration, records int, wait time.Duration, err error) {
 	if t, _, found := b.lookup(topic); found == nil {
 		t.waits.observe(took, records, wait, err)
 	}
 }
 
-// observe records one consume. A failed one counts only if its caller left.
+// observe records one consume. A failed consume counts only if its context ended.
 func (w *waitMetrics) observe(took time.Duration, records int, wait time.Duration, err error) {
 	outcome := outcomeHit
 	switch {

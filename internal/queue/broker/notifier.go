@@ -8,19 +8,21 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 )
 
-// notifier tells other nodes of records, outside the pump, and ends what is kept back for them
-// when its time is over. Each node has a queue and a few workers of its own, so that one that
-// hangs delays no other; a node that is told nothing costs nothing.
+// notifier sends announcements to other nodes on behalf of the pump, and releases
+// the held-back records when announcements expire. Each node has its own queue and
+// workers, so a hung node delays no other. A node without pending announcements
+// costs nothing.
 type notifier struct {
 	b    *Broker
-	poke chan struct{} // one slot: due is no longer empty
+	poke chan struct{} // capacity 1; signals that due is no longer empty
 
 	mu      sync.Mutex // guards all below
 	outputs map[string]*output
-	due     []*announcement // by end: all last equally long
+	due     []*announcement // sorted by expiry, because all have the same duration
 }
 
-// output is what is to be told to one node; it exists while something is.
+// output holds the unsent announcements for one node. It exists only while there
+// are announcements to send.
 type output struct {
 	queue   []*announcement // oldest first
 	workers int
@@ -30,8 +32,9 @@ func newNotifier(b *Broker) *notifier {
 	return &notifier{b: b, poke: make(chan struct{}, 1), outputs: make(map[string]*output)}
 }
 
-// announce has the node of a token told of a record, and answers what is kept back for it. nil
-// when too many wait to be told: the token is spent, and its node comes back with the next.
+// announce queues an announcement of one record for the token's node and returns
+// it. It returns nil if that node's queue is full. The token is used up either way,
+// and the node registers a new one.
 func (n *notifier) announce(t *topic, tk *token) *announcement {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -59,12 +62,12 @@ func (n *notifier) announce(t *topic, tk *token) *announcement {
 	return a
 }
 
-// send tells a node until nothing is left to be told.
+// send sends a node's announcements until its queue is empty.
 func (n *notifier) send(node string, o *output) {
 	for a := n.next(node, o); a != nil; a = n.next(node, o) {
 		left := time.Duration(a.until - n.b.now())
 		if left <= 0 {
-			continue // waited too long: it has ended or is about to
+			continue // expired while in the queue
 		}
 		ctx, cancel := context.WithTimeout(n.b.ctx, left)
 		claim, err := n.b.opts.Notifier.NotifyToken(ctx, a.addr, a.topic.name)
@@ -89,14 +92,14 @@ func (n *notifier) next(node string, o *output) *announcement {
 	return a
 }
 
-// end ends exactly this announcement, if it has not ended.
+// end releases the record held back by a, unless a has already ended.
 func (n *notifier) end(a *announcement) {
 	if a.topic.waiters.endAnnouncement(func(x *announcement) bool { return x == a }) {
 		n.b.pump.kick(a.topic)
 	}
 }
 
-// run ends the announcements whose time is over.
+// run ends announcements as they expire.
 func (n *notifier) run() {
 	for {
 		a := n.first()

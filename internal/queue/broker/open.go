@@ -11,12 +11,15 @@ import (
 	"github.com/narad-mq/narad/internal/storage/datadir"
 )
 
-// errNotOpened says that a partition has no files and the caller wanted none made.
+// errNotOpened means that a partition has no files and the caller asked not to
+// create any.
 var errNotOpened = errors.New("partition has no files")
 
-// get returns an owned partition, opened if need be. With create false a partition
-// whose directory does not exist is errNotOpened: it holds nothing, and looking at it
-// must not make directories. Unless it has other copies: only they can tell that it was not lost (RS-4c).
+// get returns a partition that this node leads, opening it if necessary. If create
+// is false and the partition has no directory, get returns errNotOpened, because
+// reading an empty partition must not create directories. A partition with other
+// replicas is always opened: only they can tell whether it is empty or its files
+// were lost (RS-4c).
 func (b *Broker) get(t *topic, v *model.TopicView, p int, create bool) (*partition.Partition, error) {
 	s := t.slot(p)
 	if s == nil || p >= v.Partitions {
@@ -26,7 +29,8 @@ func (b *Broker) get(t *topic, v *model.TopicView, p int, create bool) (*partiti
 		return nil, err
 	}
 	if b.opts.CaughtUp != nil && !b.opts.CaughtUp() {
-		// A view from before a restart may show partitions that went elsewhere since.
+		// A view from before a restart may show partitions whose leader has since
+		// changed.
 		return nil, fmt.Errorf("%w: ownership of %s/%d is not known yet", model.ErrUnavailable, t.name, p)
 	}
 	s.touch(b.now())
@@ -34,7 +38,7 @@ func (b *Broker) get(t *topic, v *model.TopicView, p int, create bool) (*partiti
 		return pt, nil
 	}
 	if hasSuccessors(v.SetOf(p)) {
-		return b.openOrGiveAway(t, s, p)
+		return b.openOrFailOver(t, s, p)
 	}
 	if !create && s.absent.Load() {
 		return nil, errNotOpened
@@ -42,12 +46,13 @@ func (b *Broker) get(t *topic, v *model.TopicView, p int, create bool) (*partiti
 	return b.open(t, s, p, create)
 }
 
-// openOrGiveAway opens a partition that another copy can lead if this disk does not let it (RS-7b).
-func (b *Broker) openOrGiveAway(t *topic, s *slot, p int) (*partition.Partition, error) {
+// openOrFailOver opens a replicated partition and tracks the outcome, so that
+// another replica becomes the leader if the open keeps failing or hangs (RS-7b).
+func (b *Broker) openOrFailOver(t *topic, s *slot, p int) (*partition.Partition, error) {
 	key := model.PartitionKey{Topic: t.name, Partition: p}
 	s.unopened.Watch(b.opts.Replicas, key, t.id, &s.seen)
 	pt, err := b.open(t, s, p, true)
-	if err == nil || elsewhere(err) {
+	if err == nil || noLongerServed(err) {
 		s.unopened.End(b.opts.Replicas, key, err == nil)
 	} else {
 		s.unopened.Failed()
@@ -55,18 +60,21 @@ func (b *Broker) openOrGiveAway(t *topic, s *slot, p int) (*partition.Partition,
 	return pt, err
 }
 
-// elsewhere reports whether an error says that a partition is not this node's to serve any more.
-func elsewhere(err error) bool {
+// noLongerServed reports whether err means that this node no longer serves the
+// partition.
+func noLongerServed(err error) bool {
 	return errors.Is(err, model.ErrLogClosed) || errors.Is(err, model.ErrShuttingDown) || errors.Is(err, model.ErrNotOwner)
 }
 
-// hasSuccessors reports whether another volume than the leader's has all that is committed.
+// hasSuccessors reports whether a replica other than the leader has all committed
+// records.
 func hasSuccessors(set *model.ReplicaSet) bool {
 	return set != nil && len(set.InSync)+len(set.Eligible) > 1
 }
 
-// lock keeps a slot from being opened or closed, and its topic's directory from being renamed,
-// until the answer is called. Other slots go their own ways: a disk may take long over one.
+// lock prevents the slot from being opened or closed, and the topic's directory
+// from being renamed, until unlock is called. Other slots are not blocked, because
+// disk I/O for one partition can be slow.
 func (t *topic) lock(s *slot) (unlock func()) {
 	t.closeEarlier()
 	t.guard.RLock()
@@ -77,7 +85,7 @@ func (t *topic) lock(s *slot) (unlock func()) {
 	}
 }
 
-// tryLock is lock where nobody has to be waited for.
+// tryLock is like lock, but fails instead of waiting for a lock.
 func (t *topic) tryLock(s *slot) (unlock func(), ok bool) {
 	if e := t.earlier.Load(); e != nil && e.guard.TryLock() {
 		t.closeLocked(e)
@@ -115,7 +123,7 @@ func (b *Broker) open(t *topic, s *slot, p int, create bool) (*partition.Partiti
 	if err != nil {
 		return nil, err
 	}
-	if err := b.claim(t, create); err != nil {
+	if err := b.claimDir(t, create); err != nil {
 		return nil, err
 	}
 	if !create {
@@ -126,8 +134,8 @@ func (b *Broker) open(t *topic, s *slot, p int, create bool) (*partition.Partiti
 			return nil, err
 		}
 	}
-	s.heir.Store(t.handed(p))
-	if err := b.closeCopy(t, s); err != nil {
+	s.inheritsQueue.Store(t.hasTransferredQueue(p))
+	if err := b.closeFollower(t, s); err != nil {
 		return nil, err
 	}
 	o := b.partitionOptions(t, v, p, dir)
@@ -142,7 +150,7 @@ func (b *Broker) open(t *topic, s *slot, p int, create bool) (*partition.Partiti
 		return nil, err
 	}
 	if err = b.rewindChildren(v, pt); err == nil && b.closed.Load() {
-		err = model.ErrShuttingDown // no position is written any more, so what was handed over has to stay
+		err = model.ErrShuttingDown // positions are no longer written, so the transferred queue state must stay on disk
 	}
 	if err == nil {
 		err = taken()
@@ -157,7 +165,9 @@ func (b *Broker) open(t *topic, s *slot, p int, create bool) (*partition.Partiti
 	return pt, nil
 }
 
-// rewindChildren comes before the first commit: later nothing tells that a log was lost (FO-16).
+// rewindChildren makes sure that no child topic starts copying past the log end. It
+// must run before the first commit, after which the loss of the log can no longer be
+// detected (FO-16).
 func (b *Broker) rewindChildren(v *model.TopicView, pt *partition.Partition) (err error) {
 	p := pt.Key().Partition
 	for _, name := range v.Children {
@@ -175,15 +185,15 @@ func (b *Broker) install(t *topic, s *slot, v *model.TopicView, pt *partition.Pa
 	s.part.Store(pt)
 	s.absent.Store(false)
 	s.led.Store(true)
-	s.heir.Store(false)
+	s.inheritsQueue.Store(false)
 	b.openLogs.Add(1)
-	s.tail.announce() // recovery may have found a commit behind the end that the files vouched for
+	s.tail.announce() // recovery may have found a commit past the recorded high watermark
 	t.vmu.Lock()
 	defer t.vmu.Unlock()
 	if now := t.view.Load(); now != nil && now != v {
 		pt.SetCaps(caps(now))
 		if now.Sets != nil {
-			b.roles.look(t.name)
+			b.roles.enqueue(t.name)
 		}
 	}
 }
@@ -191,7 +201,7 @@ func (b *Broker) install(t *topic, s *slot, v *model.TopicView, pt *partition.Pa
 func (b *Broker) partitionOptions(t *topic, v *model.TopicView, p int, dir string) partition.Options {
 	log := b.logOptions(t, p, dir)
 	log.Copied = v.SetOf(p) != nil
-	log.Changed = func() { // also without a commit: copies may confirm what was inherited, or given up on
+	log.Changed = func() { // also called without a commit, when followers confirm inherited or abandoned records
 		b.wake(t)
 		t.slot(p).tail.announce()
 	}
@@ -212,7 +222,8 @@ func (b *Broker) partitionOptions(t *topic, v *model.TopicView, p int, dir strin
 	}
 }
 
-// gate is the check under the produce lock (COM-2).
+// gate checks that the incarnation is live and that this node leads the partition.
+// Each commit cycle calls it under the produce lock (COM-2).
 func (b *Broker) gate(t *topic, p int) (model.Incarnation, error) {
 	v, ok := b.opts.Topics.Topic(t.name)
 	switch {
@@ -224,7 +235,8 @@ func (b *Broker) gate(t *topic, p int) (model.Incarnation, error) {
 	return v.ID, b.owns(v, p)
 }
 
-// owns is nil when this node leads a partition, with the volume that its record means (RS-3b).
+// owns returns nil if this node leads the partition and has the data directory that
+// the replica set names (RS-3b).
 func (b *Broker) owns(v *model.TopicView, p int) error {
 	if v.OwnerOf(p) != b.opts.Node {
 		return fmt.Errorf("%w: %s/%d", model.ErrNotOwner, v.Name, p)
@@ -235,10 +247,11 @@ func (b *Broker) owns(v *model.TopicView, p int) error {
 	return nil
 }
 
-// claim makes sure that the topic's directory belongs to t's life before anything in it
-// is opened: a directory of another life is set aside, one without a marker is adopted
-// (FILE-5). With create false a missing directory stays missing. Caller holds a share of the guard.
-func (b *Broker) claim(t *topic, create bool) error {
+// claimDir makes sure that the topic's directory belongs to t's incarnation before
+// anything in it is opened. A directory of another incarnation is quarantined, and
+// a directory without a marker is adopted (FILE-5). If create is false, a missing
+// directory is not created. The caller holds the guard's read lock.
+func (b *Broker) claimDir(t *topic, create bool) error {
 	t.marking.Lock()
 	defer t.marking.Unlock()
 	if t.marked || t.id == "" {
@@ -256,7 +269,7 @@ func (b *Broker) claim(t *topic, create bool) error {
 		t.marked = true
 		return nil
 	case marker != "":
-		if err := b.setAside(t, dir, marker); err != nil {
+		if err := b.quarantine(t, dir, marker); err != nil {
 			return err
 		}
 	}
@@ -274,7 +287,7 @@ func (b *Broker) claim(t *topic, create bool) error {
 	return nil
 }
 
-func (b *Broker) setAside(t *topic, dir string, old model.Incarnation) error {
+func (b *Broker) quarantine(t *topic, dir string, old model.Incarnation) error {
 	stale, err := b.renameStale(dir, old)
 	if err != nil {
 		return fmt.Errorf("set aside %s of %s: %w", t.name, old, err)

@@ -8,29 +8,30 @@ import (
 	"github.com/narad-mq/narad/internal/base/telemetry"
 )
 
-// pumpWarnEvery limits the pump's line about partitions it could not reserve from.
+// pumpWarnEvery rate-limits the warnings that are logged through pump.warn.
 const pumpWarnEvery = time.Minute
 
-// pump is the node's one goroutine that matches available records with parked
-// consumers. It is fed topics, each at most once at a time, and sleeps otherwise. It never
-// touches a disk, which could hold up the consumers of all topics.
+// pump is the node's single goroutine that matches available records with parked
+// consumers. It works through a queue of topics, in which each topic appears at
+// most once, and sleeps when the queue is empty. It does no disk I/O, which could
+// block the consumers of all topics.
 type pump struct {
-	wake  chan struct{} // one slot
+	wake  chan struct{} // capacity 1
 	warn  *telemetry.Limiter
-	visit visit // the one under way; run's
+	visit visit // the current visit; used only by run
 
-	mu    sync.Mutex // guards topics
-	topic []*topic   // to be pumped
+	mu    sync.Mutex // guards topic
+	topic []*topic   // the queue of topics to serve
 }
 
 func newPump(warn *telemetry.Limiter) *pump {
 	return &pump{wake: make(chan struct{}, 1), warn: warn}
 }
 
-// kick has the topic pumped soon. It never blocks.
+// kick queues a topic for the pump. It never blocks.
 func (p *pump) kick(t *topic) {
 	if t.queued.Swap(true) {
-		return // on the list already; it is taken off before it is pumped
+		return // already queued; the flag is cleared before the topic is served
 	}
 	p.mu.Lock()
 	p.topic = append(p.topic, t)
@@ -60,12 +61,13 @@ func (p *pump) run(b *Broker) {
 	}
 }
 
-// pumpTopic serves the parked consumers of one topic. Ownership is read afresh, so a
-// partition gained since they parked serves them and a lost one does not.
+// pumpTopic serves the parked consumers of one topic. It reads the current
+// leadership, so they are served from the partitions that this node leads now, not
+// those it led when they parked.
 func (b *Broker) pumpTopic(t *topic) {
 	v, ok := b.opts.Topics.Topic(t.name)
 	if !ok || t.id.Differs(v.ID) {
-		return // whoever noticed or will notice the change dismisses the waiters
+		return // the code that handles the topic change dismisses the waiters
 	}
 	r := &b.pump.visit
 	*r = visit{b: b, t: t, v: v}
@@ -73,14 +75,16 @@ func (b *Broker) pumpTopic(t *topic) {
 	*r = visit{}
 }
 
-// visit is one of the pump to a topic: what there is for those who wait.
+// visit is one pass of the pump over a topic. It finds records for the topic's
+// waiters.
 type visit struct {
 	b *Broker
 	t *topic
 	v *model.TopicView
 }
 
-// reserve fills w's part and leases with up to limit, and reports whether it got any.
+// reserve reserves up to limit records into w.part and w.leases, and reports
+// whether it got any.
 func (r *visit) reserve(w *waiter, limit int) bool {
 	if w.pin != anyPartition {
 		return r.reserveFrom(w.pin, w, limit)
@@ -95,8 +99,9 @@ func (r *visit) reserve(w *waiter, limit int) bool {
 	return false
 }
 
-// available is how many records could be reserved now. Those of open partitions are all that
-// somebody can wait for: who parks opened what has files, and it stays open.
+// available returns how many records could be reserved now. Counting open
+// partitions is enough: a waiter opens every partition that has files, and they
+// stay open while they have records for it.
 func (r *visit) available() (n int64) {
 	for p, owner := range r.v.Owners {
 		if owner != r.b.opts.Node {
@@ -109,8 +114,9 @@ func (r *visit) available() (n int64) {
 	return n
 }
 
-// reserveFrom reserves from one partition, if that is open and this node's. It opens nothing:
-// a consumer opened what had files before it parked, and a commit opens what it writes to.
+// reserveFrom reserves from one partition if it is open and this node leads it. It
+// never opens a partition: a consumer opens those with files before it parks, and a
+// commit opens the partition that it writes to.
 func (r *visit) reserveFrom(p int, w *waiter, limit int) bool {
 	pt := r.t.open(p)
 	if pt == nil || r.v.OwnerOf(p) != r.b.opts.Node {

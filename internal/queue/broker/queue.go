@@ -11,34 +11,34 @@ import (
 // anyPartition is the partition of a consume that is not pinned.
 const anyPartition = -1
 
-// waiter is one parked consumer, or the token of another node's consumers. While it is
-// in a queue its fields belong to that queue's lock; after its wake was received they
-// belong to the consumer again.
+// waiter is a parked consumer, or the token of another node's consumers. While the
+// waiter is queued, the queue's lock guards its fields. After the consumer has
+// received from wake, the consumer owns them again.
 type waiter struct {
 	pin        int  // partition, or anyPartition
-	max        int  // messages it can use
-	roams      bool // it can be referred to other owners
+	max        int  // the most messages it can take
+	referable  bool // may be referred to other partition leaders
 	prev, next *waiter
 	list       *fifo // nil once it left or was served
 
-	token *token // nil = a consumer of this node; else there is no wake
+	token *token // nil for a local consumer; a token has no wake channel
 
-	part     *partition.Partition // set when it was handed reservations
+	part     *partition.Partition // set when the waiter was given reservations
 	leases   []lease.Lease
-	referral *Referral // set when it was referred to other owners
-	again    bool      // set when it was sent away to look once more; else the node stops
+	referral *Referral // set when the waiter was referred to other leaders
+	again    bool      // set when the waiter should scan again; if nothing is set, the node is stopping
 	wake     chan struct{}
 }
 
-// Referral sends a parked consumer to the owner that announced a record, or, when Owner is
-// "", to all other owners.
+// Referral tells a parked consumer to ask the partition leader that announced a
+// record, or all other leaders if Owner is "".
 type Referral struct{ Owner string }
 
-// newWaiter takes a waiter from the pool; it goes back once it is in no queue and its
-// wake was received.
-func (b *Broker) newWaiter(pin, limit int, roams bool) *waiter {
+// newWaiter takes a waiter from the pool. The waiter may be freed once it is in no
+// queue and any pending wake has been received.
+func (b *Broker) newWaiter(pin, limit int, referable bool) *waiter {
 	w := b.waiters.Get().(*waiter)
-	w.pin, w.max, w.roams = pin, limit, roams
+	w.pin, w.max, w.referable = pin, limit, referable
 	w.part, w.leases, w.referral, w.again = nil, w.leases[:0], nil, false
 	return w
 }
@@ -87,22 +87,24 @@ func (f *fifo) remove(w *waiter) {
 	w.list, w.prev, w.next = nil, nil, nil
 }
 
-// waiters are the parked consumers of one topic: one shared FIFO and one for each
-// pinned partition. They are apart because the pump stops a FIFO at the first waiter it
-// cannot serve, which is right only when all of a FIFO wait for the same partitions.
+// waiters holds the parked consumers of one topic, in one shared FIFO and one FIFO
+// per pinned partition. They are separate because the pump stops at the first
+// waiter in a FIFO that it cannot serve, which is correct only if all waiters in
+// that FIFO wait for the same partitions.
 type waiters struct {
-	parked atomic.Int64 // how many; read without the lock by every wake
+	parked atomic.Int64 // number of waiters; every wake reads it without the lock
 
 	mu        sync.Mutex // guards all below and every queued waiter
 	shared    fifo
 	pinned    map[int]*fifo
-	tokens    map[string]*waiter // those in shared, by node
+	tokens    map[string]*waiter // the tokens in shared, by node
 	announced []*announcement    // oldest first
 	closed    bool
-	gone      bool // what closed it: the topic went, and another life may have its name; else the node stops
+	gone      bool // closed because the topic was deleted or recreated, not because the node is stopping
 }
 
-// join queues w, at the front when it was there before. A closed queue sends it away at once.
+// join queues w, at the front if it has waited before. A closed queue wakes w
+// immediately.
 func (q *waiters) join(w *waiter, front bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -134,8 +136,8 @@ func (q *waiters) fifo(pin int) *fifo {
 	return f
 }
 
-// leave takes w out; false when it was served or sent away first, and then its wake
-// is there to be received.
+// leave removes w from the queue. It returns false if w was already served or
+// dismissed; the caller must then receive from w.wake.
 func (q *waiters) leave(w *waiter) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -146,7 +148,8 @@ func (q *waiters) leave(w *waiter) bool {
 	return true
 }
 
-// takeOut removes a queued waiter and a pinned FIFO it leaves empty. Caller holds mu.
+// takeOut removes a queued waiter, and its pinned FIFO if that becomes empty. The
+// caller holds mu.
 func (q *waiters) takeOut(w *waiter) {
 	f := w.list
 	f.remove(w)
@@ -159,8 +162,8 @@ func (q *waiters) takeOut(w *waiter) {
 	q.parked.Add(-1)
 }
 
-// close sends every waiter away, and all who come later: to look once more when the topic is
-// gone, for another life may have its name, and else for good.
+// close dismisses all current and future waiters. If gone is true they are told to
+// scan again, because the topic may have been recreated.
 func (q *waiters) close(gone bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -184,12 +187,13 @@ func (q *waiters) dismiss(f *fifo) {
 	}
 }
 
-// refer sends the oldest consumer that roams to other owners; false when none is parked.
+// refer refers the oldest referable consumer to other leaders. It returns false if
+// no such consumer is parked.
 func (q *waiters) refer(to *Referral) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	for w := q.shared.head; w != nil; w = w.next {
-		if w.roams {
+		if w.referable {
 			q.takeOut(w)
 			w.referral = to
 			w.wake <- struct{}{}
@@ -199,9 +203,9 @@ func (q *waiters) refer(to *Referral) bool {
 	return false
 }
 
-// serve hands what the visited topic has to those who wait, pinned ones first, until it is dry or nobody
-// waits. It calls v under the lock, so that a waiter cannot leave between being picked
-// and being handed its reservations.
+// serve gives the visited topic's available records to its waiters, pinned waiters
+// first, until records or waiters run out. It calls v under the lock, so that a
+// waiter cannot leave between being chosen and getting its reservations.
 func (q *waiters) serve(v *visit) {
 	q.mu.Lock()
 	pins := make([]int, 0, len(q.pinned))
@@ -217,18 +221,18 @@ func (q *waiters) serve(v *visit) {
 	}
 }
 
-// servePinned serves the oldest waiter of one partition; the lock is let go between
-// waiters so that arrivals are not held up by a long backlog.
+// servePinned serves the oldest waiter of one partition. The lock is released
+// between waiters so that a long queue does not block new arrivals.
 func (q *waiters) servePinned(v *visit, pin int) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	f := q.pinned[pin]
-	return f != nil && q.hand(v, f.head, f.head.max)
+	return f != nil && q.deliver(v, f.head, f.head.max)
 }
 
-// serveShared serves the oldest of the shared FIFO. What was announced to other nodes is
-// left for them: a token, and a consumer behind a fired one, get what is available beyond
-// those (WAIT-4).
+// serveShared serves the oldest waiter in the shared FIFO. Records announced to
+// other nodes are held back, so the waiter gets only what is available beyond those
+// (WAIT-4).
 func (q *waiters) serveShared(v *visit) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -237,7 +241,7 @@ func (q *waiters) serveShared(v *visit) bool {
 		return false
 	}
 	if w.token == nil && len(q.announced) == 0 {
-		return q.hand(v, w, w.max)
+		return q.deliver(v, w, w.max)
 	}
 	if w.token != nil && w.token.until <= v.b.now() {
 		q.takeOut(w)
@@ -248,7 +252,7 @@ func (q *waiters) serveShared(v *visit) bool {
 		return false
 	}
 	if w.token == nil {
-		return q.hand(v, w, int(min(spare, int64(w.max))))
+		return q.deliver(v, w, int(min(spare, int64(w.max))))
 	}
 	q.takeOut(w)
 	if a := v.b.notifier.announce(v.t, w.token); a != nil {
@@ -257,8 +261,8 @@ func (q *waiters) serveShared(v *visit) bool {
 	return true
 }
 
-// hand gives w its reservations and wakes it. Caller holds mu.
-func (q *waiters) hand(v *visit, w *waiter, limit int) bool {
+// deliver reserves records for w and wakes it. The caller holds mu.
+func (q *waiters) deliver(v *visit, w *waiter, limit int) bool {
 	if !v.reserve(w, limit) {
 		return false
 	}

@@ -18,12 +18,12 @@ import (
 // recoverTopicsMax bounds how many topics are recovered at once.
 const recoverTopicsMax = 8
 
-// Recover brings back what was not closed cleanly: every owned partition whose high
-// watermark its files do not vouch for is opened, which recovers it. All others stay
-// closed until they are used, so a start costs one small read per partition that has
-// files and nothing for topics that have none. A partition that cannot be opened is
-// skipped with a warning and tried again at its first use. The error is the context's,
-// or that of listing the topics.
+// Recover opens, and thereby recovers, every partition led by this node that was
+// not closed cleanly, that is, whose files do not confirm its high watermark. All
+// others stay closed until they are used, so a start costs one small read per
+// partition with files and nothing for topics without files. A partition that
+// cannot be opened is skipped with a warning and retried on first use. Recover
+// fails only if ctx ends or the topics cannot be listed.
 func (b *Broker) Recover(ctx context.Context, views iter.Seq[*model.TopicView]) error {
 	have, err := b.topicDirs()
 	if err != nil {
@@ -33,7 +33,7 @@ func (b *Broker) Recover(ctx context.Context, views iter.Seq[*model.TopicView]) 
 	g.SetLimit(min(recoverTopicsMax, runtime.GOMAXPROCS(0)))
 	for v := range views {
 		if v.Sets != nil {
-			b.roles.look(v.Name)
+			b.roles.enqueue(v.Name)
 		}
 		if _, ok := have[v.Name]; !ok {
 			continue
@@ -62,8 +62,9 @@ func (b *Broker) topicDirs() (map[string]struct{}, error) {
 	return have, nil
 }
 
-// recoverTopic looks at the owned partitions of a topic that has a directory. Its marker
-// is read once: nothing else touches the directory before the start is over.
+// recoverTopic recovers the partitions that this node leads in a topic that has a
+// directory. It reads the marker only once, because nothing else touches the
+// directory during startup.
 func (b *Broker) recoverTopic(ctx context.Context, v *model.TopicView) error {
 	ours, err := b.holdsFiles(v.Name, v.ID)
 	if err != nil {

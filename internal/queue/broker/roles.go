@@ -11,24 +11,25 @@ import (
 	"github.com/narad-mq/narad/internal/queue/replica"
 )
 
-// roles brings the partitions of topics with copies to what their records say of this node:
-// it leads them, it follows, or they are none of its business. It has one goroutine, which is
-// fed topics, each at most once at a time. What may wait for a disk has a goroutine of its own.
+// roles reconciles the partitions of replicated topics with the role that their
+// replica sets give this node: leader, follower or none. One goroutine works
+// through a set of changed topics. Work that may block on a disk (a visit) runs in
+// its own goroutine.
 type roles struct {
 	b    *Broker
-	wake chan struct{} // one slot
+	wake chan struct{} // capacity 1
 
 	mu      sync.Mutex // guards the rest
 	names   map[string]struct{}
-	visited map[*slot]bool // those with a visit under way; true = another was wanted meanwhile
+	visited map[*slot]bool // slots with a running visit; true = another visit was requested meanwhile
 }
 
 func newRoles(b *Broker) *roles {
 	return &roles{b: b, wake: make(chan struct{}, 1), names: map[string]struct{}{}, visited: map[*slot]bool{}}
 }
 
-// look has a topic looked at soon. It never blocks.
-func (r *roles) look(topic string) {
+// enqueue schedules a topic for reconciliation. It never blocks.
+func (r *roles) enqueue(topic string) {
 	r.mu.Lock()
 	r.names[topic] = struct{}{}
 	r.mu.Unlock()
@@ -50,15 +51,15 @@ func (r *roles) run() {
 		r.names = map[string]struct{}{}
 		r.mu.Unlock()
 		for name := range names {
-			r.settle(name)
+			r.reconcile(name)
 		}
 	}
 }
 
-func (r *roles) settle(name string) {
+func (r *roles) reconcile(name string) {
 	t, v, err := r.b.lookup(name)
 	if err != nil {
-		return // deleted: others see to that
+		return // deleted topics are handled elsewhere
 	}
 	woken := false
 	for p, set := range v.Sets {
@@ -70,7 +71,7 @@ func (r *roles) settle(name string) {
 			s.seen.CompareAndSwap(0, set.Epoch)
 		}
 		pt, leads := s.part.Load(), set.LedBy(r.b.self())
-		doubted := s.ledAt != 0 && s.ledAt != set.Epoch // if it is closed, another has changed the record: replica.Doubt
+		doubted := s.ledAt != 0 && s.ledAt != set.Epoch // if the partition is closed, another node changed the set; see replica.Doubt
 		if s.ledAt = 0; leads {
 			s.ledAt = set.Epoch
 		}
@@ -79,22 +80,23 @@ func (r *roles) settle(name string) {
 			leads, woken = leads && !pt.Leader().Deposed(), true
 		}
 		switch {
-		case leads && pt == nil && (t.handed(p) || !set.Settled() || doubted), leads && pt != nil && pt.Leader() == nil:
+		case leads && pt == nil && (t.hasTransferredQueue(p) || !set.Settled() || doubted), leads && pt != nil && pt.Leader() == nil:
 			r.visit(t, p, func() error { return r.b.lead(t, v, s, p) })
 		case !leads && pt != nil:
-			r.visit(t, p, func() error { return r.b.leave(t, s, pt) })
+			r.visit(t, p, func() error { return r.b.stepDown(t, s, pt) })
 		}
 	}
 	if woken {
-		r.b.wake(t) // it may be certain only now that this node leads
+		r.b.wake(t) // this node's leadership may only now be confirmed
 	}
 }
 
-// retryAfter is how long a partition rests that could not take up its part.
+// retryAfter is the backoff after a partition failed to apply a role change.
 const retryAfter = time.Second
 
-// visit runs f for one partition, unless the last visit to it has not ended; a disk that hangs holds up
-// nothing else. Its topic is looked at again if f fails, or another visit was wanted meanwhile.
+// visit runs f for one partition in a new goroutine, so that a hung disk blocks
+// nothing else, unless the partition's previous visit is still running. The topic
+// is reconciled again if f fails or if another visit was requested meanwhile.
 func (r *roles) visit(t *topic, p int, f func() error) {
 	s := t.slot(p)
 	r.mu.Lock()
@@ -106,7 +108,7 @@ func (r *roles) visit(t *topic, p int, f func() error) {
 	}
 	r.b.visits.Go(func() {
 		err := f()
-		again := err != nil && !elsewhere(err)
+		again := err != nil && !noLongerServed(err)
 		if again {
 			r.b.pump.warn.Warn(r.b.logger, fmt.Sprint("part ", t.name, p), "partition does not take up its part yet",
 				"topic", t.name, "partition", p, "again_in", retryAfter, "err", err)
@@ -117,14 +119,15 @@ func (r *roles) visit(t *topic, p int, f func() error) {
 		delete(r.visited, s)
 		r.mu.Unlock()
 		if again {
-			r.look(t.name)
+			r.enqueue(t.name)
 		}
 	})
 }
 
 func (b *Broker) self() model.Volume { return model.Volume{Node: b.opts.Node, Instance: b.opts.Volume} }
 
-// lead opens a partition that this node leads, so that its copies become what they are meant to be.
+// lead opens a partition that this node leads and starts its replication, which
+// moves the replica set toward its target.
 func (b *Broker) lead(t *topic, v *model.TopicView, s *slot, p int) error {
 	pt, err := b.get(t, v, p, true)
 	if err != nil {
@@ -137,30 +140,32 @@ func (b *Broker) lead(t *topic, v *model.TopicView, s *slot, p int) error {
 	return b.beginLead(t, s, pt, v.SetOf(p))
 }
 
-// beginLead has the partition keep copies. Caller holds the slot's lock.
+// beginLead starts replicating the partition to its followers. The caller holds the
+// slot lock.
 func (b *Broker) beginLead(t *topic, s *slot, pt *partition.Partition, set *model.ReplicaSet) error {
 	s.seen.CompareAndSwap(0, set.Epoch)
 	return pt.Lead(func() (*replica.Leader, error) {
 		return b.opts.Replicas.Lead(pt.Key(), t.id, &s.seen, pt.Dir(), pt.Log(), b.mayBeOlder(s), func(l *replica.Leader, to string) {
-			t.lock(s)()           // a leader may want this at once: before the partition has it, and the slot the partition
-			if pt.Leader() == l { // else it ended as it began
-				b.handOver(t, pt, to)
+			t.lock(s)()           // the leader may call this at once; wait until it and the partition are installed
+			if pt.Leader() == l { // otherwise the leader ended while it was starting
+				b.transferLeadership(t, pt, to)
 			}
 		})
 	})
 }
 
-// leave closes a partition that another node leads, or has led since it was opened.
-func (b *Broker) leave(t *topic, s *slot, pt *partition.Partition) error {
+// stepDown closes a partition that another node leads, or has led since the
+// partition was opened.
+func (b *Broker) stepDown(t *topic, s *slot, pt *partition.Partition) error {
 	defer t.lock(s)()
 	if !s.part.CompareAndSwap(pt, nil) {
 		return nil
 	}
 	b.openLogs.Add(-1)
 	s.forget()
-	b.wake(t) // who waits for it looks where it is now
+	b.wake(t) // waiting consumers must look for the new leader
 	if _, err := b.gate(t, pt.Key().Partition); err == nil {
-		b.roles.look(t.name) // the lead is back already
+		b.roles.enqueue(t.name) // this node is already the leader again
 	}
 	return pt.Close()
 }

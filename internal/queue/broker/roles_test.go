@@ -40,7 +40,7 @@ func TestRS7bPartitionThatDoesNotOpenIsTriedOnceASecond(t *testing.T) {
 		}))
 		for range 2*seconds - 1 {
 			time.Sleep(retryAfter / 2) // inside a bubble: fake time
-			r.b.roles.look("t")
+			r.b.roles.enqueue("t")
 		}
 		if n := fs.tries.Load(); n != partitions*seconds {
 			t.Errorf("%d tries of %d partitions in %d s", n, partitions, seconds)

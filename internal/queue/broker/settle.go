@@ -9,7 +9,7 @@ import (
 	"github.com/narad-mq/narad/internal/queue/partition"
 )
 
-// The reasons under which a refused settlement is counted.
+// Values of the reason label for a rejected ack, extend or nack.
 const (
 	RejectNoLease   = "no_lease"
 	RejectBadHandle = "bad_handle"
@@ -17,13 +17,15 @@ const (
 	RejectNoAnswer  = "no_answer"
 )
 
-// CountRejected counts a settlement that was refused before it reached the broker; the
-// reason is one of the Reject constants. The broker counts its own.
+// CountRejected counts an ack, extend or nack that was rejected before it reached
+// the broker; reason is one of the Reject constants. The broker counts its own
+// rejections.
 func (b *Broker) CountRejected(reason string) { b.metrics.rejected.WithLabelValues(reason).Inc() }
 
-// Settle applies an ack, extend or nack. ErrNoLease covers every way a handle can be
-// out of date, a partition the topic does not have included; ErrNotOwner means that the
-// partition moved; when ctx had ended already nothing was applied.
+// Settle applies an ack, extend or nack. It returns ErrNoLease for any outdated
+// handle, including a handle for a partition that the topic does not have, and
+// ErrNotOwner if the partition has moved. If ctx has already ended, nothing is
+// applied.
 func (b *Broker) Settle(ctx context.Context, name string, h model.Handle, op model.SettleOp) error {
 	if err := ctx.Err(); err != nil {
 		return err
@@ -36,15 +38,16 @@ func (b *Broker) Settle(ctx context.Context, name string, h model.Handle, op mod
 }
 
 func (b *Broker) settle(ctx context.Context, name string, h model.Handle, op model.SettleOp) error {
-	pt, err := b.leasing(name, h)
+	pt, err := b.partitionOfHandle(name, h)
 	if err != nil {
 		return err
 	}
 	return pt.Settle(ctx, h, op)
 }
 
-// leasing is the partition that a handle names; ErrNoLease when it has none out.
-func (b *Broker) leasing(name string, h model.Handle) (*partition.Partition, error) {
+// partitionOfHandle returns the partition that a handle names, or ErrNoLease if
+// that partition cannot have any leases.
+func (b *Broker) partitionOfHandle(name string, h model.Handle) (*partition.Partition, error) {
 	t, v, err := b.lookup(name)
 	if err != nil {
 		return nil, err
@@ -58,7 +61,7 @@ func (b *Broker) leasing(name string, h model.Handle) (*partition.Partition, err
 	}
 	pt := s.part.Load()
 	if pt == nil && v.SetOf(h.Partition) != nil {
-		// Perhaps it is only being taken over, leases and all.
+		// The partition may have just been transferred here with its leases.
 		if pt, err = b.get(t, v, h.Partition, false); err != nil && !errors.Is(err, errNotOpened) {
 			return nil, err
 		}
@@ -70,17 +73,18 @@ func (b *Broker) leasing(name string, h model.Handle) (*partition.Partition, err
 	return pt, nil
 }
 
-// Release puts back records that were leased but reached nobody: they were cut from a
-// response, or the response could not be written. They keep their place, and it does not
-// count as a delivery.
+// Release returns leased records that never reached a consumer, because they were
+// cut from a response or the response could not be written. The records keep their
+// position in the queue, and the delivery is not counted.
 func (b *Broker) Release(name string, hs []model.Handle) {
 	for len(hs) > 0 {
 		n := 1
 		for n < len(hs) && hs[n].Partition == hs[0].Partition {
 			n++
 		}
-		// Leases that are gone by now are what was wanted; anything else ends at V.
-		if pt, err := b.leasing(name, hs[0]); err == nil {
+		// Errors are ignored: the leases are either gone already or expire at the
+		// visibility timeout.
+		if pt, err := b.partitionOfHandle(name, hs[0]); err == nil {
 			pt.Release(hs[:n])
 		}
 		hs = hs[n:]

@@ -11,16 +11,18 @@ import (
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
-// What follows is for readers that keep their own place in a partition's log: fan-out
-// cursors. They name the life of the topic they read, and never make a directory.
+// The methods in this file serve readers that track their own position in a
+// partition's log, namely fan-out cursors. Such readers name the topic incarnation
+// that they read, and never create a directory.
 
-// Slab reads committed records of an owned partition from an offset on, appended to dst;
-// see commitlog.Log.Slab. It opens the log and counts as a use of it. A partition without
-// files is an empty slab. Errors: model.ErrTopicNotFound, ErrTopicChanged when the name
-// has another life, ErrNotOwner, and those of commitlog.Log.Slab.
+// Slab reads a batch of committed records, starting at from, from a partition that
+// this node leads, and appends them to dst; see commitlog.Log.Slab. It opens the
+// log and delays its idle eviction. A partition without files yields an empty
+// batch. Errors are model.ErrTopicNotFound, ErrTopicChanged if the topic has
+// another incarnation, ErrNotOwner, and those of commitlog.Log.Slab.
 func (b *Broker) Slab(name string, id model.Incarnation, p int, dst []commitlog.Stored, from int64, lim commitlog.SlabLimit) (commitlog.Slab, error) {
 	for range resolveTriesMax {
-		t, v, err := b.lookupLife(name, id)
+		t, v, err := b.lookupIncarnation(name, id)
 		if err != nil {
 			return commitlog.Slab{}, err
 		}
@@ -42,12 +44,14 @@ func (b *Broker) Slab(name string, id model.Incarnation, p int, dst []commitlog.
 	return commitlog.Slab{}, fmt.Errorf("%w: log of %s/%d keeps closing", model.ErrNotOwner, name, p)
 }
 
-// Tail is the high watermark of an owned partition, without opening its log or counting
-// as a use of it. exact is false for a closed log whose files do not vouch for it, and while a new
-// leader waits for its copies to confirm what it inherited: then it is a lower bound. An empty log with
-// copies is opened all the same, once: they may have what it lost (RS-4c).
+// Tail returns the high watermark of a partition that this node leads, without
+// opening its log or delaying its idle eviction. If exact is false, high is a lower
+// bound: the log is closed and its files do not confirm the value, or a new leader
+// is waiting for its followers to confirm inherited records. As an exception, an
+// empty replicated log is opened once, because the followers may have records that
+// it lost (RS-4c).
 func (b *Broker) Tail(name string, id model.Incarnation, p int) (high int64, exact bool, err error) {
-	t, v, err := b.lookupLife(name, id)
+	t, v, err := b.lookupIncarnation(name, id)
 	if err != nil {
 		return 0, false, err
 	}
@@ -69,7 +73,7 @@ func (b *Broker) Tail(name string, id model.Incarnation, p int) (high int64, exa
 				return 0, false, err
 			}
 		}
-		if pt = s.part.Load(); pt == nil { // else it was being opened, maybe by a new leader
+		if pt = s.part.Load(); pt == nil { // otherwise it has just been opened, possibly as a new leader
 			return st.HighWatermark, clean, nil
 		}
 	}
@@ -77,22 +81,24 @@ func (b *Broker) Tail(name string, id model.Incarnation, p int) (high int64, exa
 	return high, err == nil, nil
 }
 
-// HighWatermark is the exact high watermark of an owned partition: where an attach begins.
-// Only a log whose files do not vouch for it is opened.
+// HighWatermark returns the exact high watermark of a partition that this node
+// leads, which is where a newly attached child starts. The log is opened only if
+// its files do not confirm the value.
 func (b *Broker) HighWatermark(name string, id model.Incarnation, p int) (int64, error) {
 	high, exact, err := b.Tail(name, id, p)
 	if err != nil || exact {
 		return high, err
 	}
 	return withPartition(b, model.PartitionID{Topic: name, Incarnation: id, Partition: p}, func(pt *partition.Partition) (int64, error) {
-		return pt.OffsetAt(b.ctx, model.TimeNewest) // not b.OffsetAt: nothing would end its wait for the copies
+		return pt.OffsetAt(b.ctx, model.TimeNewest) // not b.OffsetAt, which would wait for the followers without a deadline
 	})
 }
 
-// Changed returns a channel that is closed when the partition's high watermark moves, whether its log
-// is open now or not, and when that is opened or closed. Obtain it, then look for records, then wait on it.
+// Changed returns a channel that is closed when the partition's high watermark
+// moves or its log is opened or closed. The log need not be open now. Get the
+// channel first, then check for records, then wait on the channel.
 func (b *Broker) Changed(name string, id model.Incarnation, p int) (<-chan struct{}, error) {
-	t, _, err := b.lookupLife(name, id)
+	t, _, err := b.lookupIncarnation(name, id)
 	if err != nil {
 		return nil, err
 	}
@@ -103,8 +109,9 @@ func (b *Broker) Changed(name string, id model.Incarnation, p int) (<-chan struc
 	return s.tail.channel(), nil
 }
 
-// lookupLife is lookup for one life of a name.
-func (b *Broker) lookupLife(name string, id model.Incarnation) (*topic, *model.TopicView, error) {
+// lookupIncarnation is like lookup, but returns ErrTopicChanged if the topic's
+// incarnation is not id.
+func (b *Broker) lookupIncarnation(name string, id model.Incarnation) (*topic, *model.TopicView, error) {
 	t, v, err := b.lookup(name)
 	if err == nil && t.id != id {
 		err = fmt.Errorf("%w: %s is %s, not %s", model.ErrTopicChanged, name, t.id, id)
@@ -112,8 +119,8 @@ func (b *Broker) lookupLife(name string, id model.Incarnation) (*topic, *model.T
 	return t, v, err
 }
 
-// tailSignal wakes those who wait for commits to a partition. Its announcement costs one
-// atomic load while nobody waits.
+// tailSignal wakes the readers that wait for commits to a partition. While nobody
+// waits, announce costs one atomic load.
 type tailSignal struct {
 	armed atomic.Bool // a channel was handed out since the last announcement
 

@@ -11,41 +11,42 @@ import (
 
 // Bounds of delivery tokens (WAIT-3, WAIT-4).
 const (
-	announcementTime = time.Second // that a record is kept back for the node that was told of it
-	tokenTTLMax      = time.Minute // longer waits are not served, so longer tokens are cut
+	announcementTime = time.Second // how long a record is held back for the node it was announced to
+	tokenTTLMax      = time.Minute // longer TTLs are capped, because no consumer waits longer
 	tokenNodeMax     = 1024        // nodes with a token on one topic; further ones are ignored
-	announceMax      = 16          // announcements under way to one node
-	announceQueueMax = 1024        // those that wait to be told to it
+	announceMax      = 16          // concurrent announcements to one node
+	announceQueueMax = 1024        // queued announcements for one node
 )
 
-// Notifier carries announcements: package peer.
+// Notifier sends announcements to other nodes. Package peer implements it.
 type Notifier interface {
-	// NotifyToken tells the node at addr that topic has a record for its consumers, and
-	// answers whether it will claim it.
+	// NotifyToken tells the node at addr that topic has a record for its consumers,
+	// and returns whether that node will claim the record.
 	NotifyToken(ctx context.Context, addr, topic string) (claim bool, err error)
 }
 
-// token says that consumers of another node wait for a topic. It is spent by announcing
-// one record, and takes nothing out of circulation.
+// token represents the consumers of another node that wait for a topic. Announcing
+// one record uses it up. A token holds back no records by itself.
 type token struct {
 	node  string // member id
 	addr  string // where announcements go
-	until int64  // on Broker.now
+	until int64  // expiry, in Broker.now time
 }
 
-// announcement is one record that a node was told of. It is kept back for that node until its
-// claim comes, it passes, or the time is over.
+// announcement is one record that was offered to another node. The record is held
+// back until that node claims or declines it, or the announcement expires.
 type announcement struct {
 	topic *topic
 	node  string
 	addr  string
-	until int64 // on Broker.now
+	until int64 // expiry, in Broker.now time
 }
 
-// RegisterToken notes that consumers of a node wait for a topic for ttl from now; one that
-// is there is renewed in its place. 0 drops it. The pump looks at the topic either way, so
-// a backlog drains. A topic of which this node owns nothing keeps no token: whoever sent
-// it knows better soon.
+// RegisterToken records that consumers on another node wait for a topic for the
+// next ttl. An existing token is renewed and keeps its position in the queue, and a
+// ttl of 0 removes it. Both a new and a renewed token trigger the pump, so that a
+// backlog drains. If this node leads no partition of the topic, the token is
+// ignored; the sender's metadata will soon catch up.
 func (b *Broker) RegisterToken(node, addr, name string, ttl time.Duration) {
 	t, v, err := b.lookup(name)
 	if err != nil || !slices.Contains(v.Owners, b.opts.Node) {
@@ -56,13 +57,13 @@ func (b *Broker) RegisterToken(node, addr, name string, ttl time.Duration) {
 		return
 	}
 	t.waiters.register(token{node: node, addr: addr, until: b.now() + int64(min(ttl, tokenTTLMax))})
-	for p := range v.Partitions { // afterwards: what is waited for is not closed
+	for p := range v.Partitions { // after registering, so that idle eviction does not close them again
 		if v.OwnerOf(p) == b.opts.Node {
 			b.prepare(t, v, p)
 		}
 	}
 	if b.released.Load() {
-		t.waiters.close(false) // the entry may be younger than ReleaseWaiters
+		t.waiters.close(false) // the entry may have been created after ReleaseWaiters ran
 	}
 	b.pump.kick(t)
 }
@@ -77,15 +78,16 @@ func (b *Broker) prepare(t *topic, v *model.TopicView, p int) {
 	}
 }
 
-// Refer sends the consumer of topic that has been parked longest to the owner that announced
-// a record, or to all other owners when owner is "". False when nobody is parked who could go.
+// Refer sends the topic's longest-parked consumer to the partition leader that
+// announced a record, or to all other leaders if owner is "". It returns false if
+// no referable consumer is parked.
 func (b *Broker) Refer(name, owner string) bool {
 	t := b.entry(name)
 	return t != nil && t.waiters.refer(&Referral{Owner: owner})
 }
 
-// EndClaim ends the announcement that a node's claim answered, whoever the node
-// is when it is "".
+// EndClaim ends the oldest announcement to node after that node's claim has been
+// served. An empty node matches any announcement.
 func (b *Broker) EndClaim(name, node string) {
 	t := b.entry(name)
 	if t != nil && t.waiters.endAnnouncement(func(h *announcement) bool { return node == "" || h.node == node }) {
@@ -120,7 +122,8 @@ func (q *waiters) dropToken(node string) {
 	}
 }
 
-// endAnnouncement takes out the oldest announcement that is meant, and reports whether there was one.
+// endAnnouncement removes the oldest announcement for which meant is true, and
+// reports whether there was one.
 func (q *waiters) endAnnouncement(meant func(*announcement) bool) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -12,55 +12,56 @@ import (
 	"github.com/narad-mq/narad/internal/queue/replica"
 )
 
-// topic is one life of a topic name on this node: its partitions and its parked
-// consumers. It is created at the first use of the topic and dropped when another life
-// takes the name or the topic is retired.
+// topic is one incarnation of a topic on this node, with its partitions and parked
+// consumers. It is created on first use, and dropped when the topic is recreated or
+// retired.
 type topic struct {
 	name  string
-	id    model.Incarnation // "" = by name
+	id    model.Incarnation // "" = the topic is identified by name only
 	guard sync.RWMutex      // see the package comment
 	b     *Broker
 
-	earlier atomic.Pointer[topic] // the life before, until its logs are closed
+	earlier atomic.Pointer[topic] // the previous incarnation, until its logs are closed
 
 	view  atomic.Pointer[model.TopicView]
 	slots atomic.Pointer[[]*slot]
 	vmu   sync.Mutex // serialises changes of view and slots
 
-	marking sync.Mutex // one look at the marker at a time; guards marked
-	marked  bool       // the directory exists and carries id
+	marking sync.Mutex // serialises checks of the marker; guards marked
+	marked  bool       // the directory exists and is marked with id
 	gone    atomic.Bool
 
 	waiters waiters
-	seq     atomic.Uint64 // wakes so far; see the package comment
-	queued  atomic.Bool   // on the pump's list
+	seq     atomic.Uint64 // the wake sequence; see the package comment
+	queued  atomic.Bool   // in the pump's queue
 	rotate  rotation
 	waits   *waitMetrics
 }
 
-// slot is the place of one partition, open or not.
+// slot holds the state of one partition, whether it is open or closed.
 type slot struct {
-	opening  sync.Mutex                          // held while the log is opened or closed; see the package comment
-	part     atomic.Pointer[partition.Partition] // nil = closed; changed under opening, or the whole guard
-	copy     atomic.Pointer[replica.Copy]        // nil unless another node leads, and has copied here; changed likewise
-	named    atomic.Uint64                       // newest epoch by which a leader copied here
-	seen     atomic.Uint64                       // epoch of its replica set when this process first saw it; 0 = it has not
-	ledAt    uint64                              // epoch at which roles last found it led here, 0 = elsewhere; that goroutine's
-	used     atomic.Int64                        // monotonic ns of the last use
-	avoid    atomic.Int64                        // monotonic ns until which consumers are served from others: its disk failed
-	drained  atomic.Bool                         // the last consume that visited it got less than it wanted
-	absent   atomic.Bool                         // the directory is known not to exist; cleared under opening when a commit makes it
-	heir     atomic.Bool                         // its copy was left a queue and is closed, and it has not been opened since
-	led      atomic.Bool                         // it has been open since this process came to lead it
-	checked  atomic.Bool                         // its log has been held against another since the start, and lacks nothing
-	snapshot atomic.Pointer[partition.Gauges]    // what is known while closed; nil = not looked at yet
-	unopened replica.Opening
-	ages     ages
-	tail     tailSignal // for readers that keep their own place
+	opening       sync.Mutex                          // held while the log is opened or closed; see the package comment
+	part          atomic.Pointer[partition.Partition] // nil = closed; changed under opening or the guard's write lock
+	copy          atomic.Pointer[replica.Copy]        // the open follower replica, or nil; changed under the same locks
+	leaderEpoch   atomic.Uint64                       // newest epoch with which a leader replicated to this node
+	seen          atomic.Uint64                       // epoch of the replica set when this process first saw it; 0 = not seen yet
+	ledAt         uint64                              // epoch at which roles last saw this node lead, 0 = it did not; used only by roles.run
+	used          atomic.Int64                        // monotonic ns of the last use
+	avoid         atomic.Int64                        // monotonic ns until which consumers skip the partition after a disk error
+	drained       atomic.Bool                         // the last consume that visited it got less than it wanted
+	absent        atomic.Bool                         // the directory is known not to exist; cleared under opening when it is created
+	inheritsQueue atomic.Bool                         // the closed follower received queue state in a transfer, and the partition is not open yet
+	led           atomic.Bool                         // the partition has been open since this process became its leader
+	verified      atomic.Bool                         // the log was compared with another replica since the start and is complete
+	snapshot      atomic.Pointer[partition.Gauges]    // the state while closed; nil = not read yet
+	unopened      replica.Opening
+	ages          ages
+	tail          tailSignal // wakes fan-out cursors
 }
 
 func (s *slot) touch(now int64) {
-	// Idle eviction works in minutes; sparing the store keeps the line shared.
+	// Idle eviction works in minutes. Skipping most stores keeps the cache line
+	// shared.
 	if now-s.used.Load() > int64(time.Second) {
 		s.used.Store(now)
 	}
@@ -89,7 +90,7 @@ func (t *topic) adopt(v *model.TopicView) {
 	t.view.Store(v)
 }
 
-// slot returns the place of partition p, nil when the topic has no such partition.
+// slot returns the slot of partition p, or nil if the topic has no such partition.
 func (t *topic) slot(p int) *slot {
 	all := t.all()
 	if p < 0 || p >= len(all) {
@@ -106,14 +107,16 @@ func (t *topic) open(p int) *partition.Partition {
 	return nil
 }
 
-// handed reports whether another node left its queue of partition p here, and nobody took it up yet.
-func (t *topic) handed(p int) bool {
+// hasTransferredQueue reports whether the previous leader transferred the queue
+// state of partition p to this node, and the partition has not been opened with it
+// yet.
+func (t *topic) hasTransferredQueue(p int) bool {
 	s := t.slot(p)
 	if s == nil {
 		return false
 	}
 	c := s.copy.Load()
-	return c != nil && c.Handed() || s.heir.Load()
+	return c != nil && c.Handed() || s.inheritsQueue.Load()
 }
 
 func (t *topic) all() []*slot {
@@ -123,7 +126,7 @@ func (t *topic) all() []*slot {
 	return nil
 }
 
-// caps are the lease limits of a view.
+// caps returns the lease limits of a view.
 func caps(v *model.TopicView) lease.Caps {
 	return lease.Caps{
 		MaxInFlight:   v.MaxInFlight,
@@ -132,13 +135,14 @@ func caps(v *model.TopicView) lease.Caps {
 	}
 }
 
-// maxAge is the retention of a view; 0 keeps forever.
+// maxAge returns the retention of a view; 0 means forever.
 func maxAge(v *model.TopicView) time.Duration {
 	return time.Duration(v.RetentionMS) * time.Millisecond
 }
 
-// lookup returns the live topic, its view and its entry: two map loads, no lock, when
-// nothing changed since the last call. It never waits for a disk.
+// lookup returns the entry and the current view of a topic. If nothing has changed
+// since the last call, it costs two map loads and takes no lock. It never waits for
+// a disk.
 func (b *Broker) lookup(name string) (*topic, *model.TopicView, error) {
 	v, ok := b.opts.Topics.Topic(name)
 	if !ok {
@@ -161,11 +165,11 @@ func (b *Broker) entry(name string) *topic {
 // renewTriesMax bounds how often renew starts over because the topic changed again.
 const renewTriesMax = 8
 
-// renew brings the entry of a name up to the current view: made, refreshed, or replaced
-// when the topic was recreated.
+// renew brings a topic's entry up to date with the current view. It creates the
+// entry, refreshes it, or replaces it if the topic was recreated.
 func (b *Broker) renew(name string) (*topic, *model.TopicView, error) {
 	for range renewTriesMax {
-		t := b.entry(name) // first: it is never of a later life than the view
+		t := b.entry(name) // read first, so that the entry is never of a later incarnation than the view
 		v, ok := b.opts.Topics.Topic(name)
 		if !ok {
 			return nil, nil, fmt.Errorf("%w: %s", model.ErrTopicNotFound, name)
@@ -184,8 +188,8 @@ func (b *Broker) renew(name string) (*topic, *model.TopicView, error) {
 	return nil, nil, fmt.Errorf("%w: topic %s keeps changing", model.ErrUnavailable, name)
 }
 
-// refresh applies the current view to an entry of the same life; false when the topic
-// changed its life meanwhile.
+// refresh applies the current view to an entry of the same incarnation. It returns
+// false if the topic has been deleted or recreated.
 func (b *Broker) refresh(t *topic) bool {
 	t.vmu.Lock()
 	defer t.vmu.Unlock()
@@ -205,9 +209,11 @@ func (b *Broker) refresh(t *topic) bool {
 	return true
 }
 
-// replace puts an entry for v's life in the place of t, whose topic is gone: its consumers are sent to
-// look again. It waits for no disk: t's logs are closed, and its directory set aside, when the new life
-// first opens one. So a log that does not close is to the next life what one that does not open is.
+// replace replaces t, whose topic was deleted, with an entry for v's incarnation,
+// and tells t's consumers to scan again. It does no I/O: t's logs are closed and
+// its directory is quarantined when the new incarnation first opens a log. An old
+// log that hangs on close therefore affects the new incarnation like a log that
+// hangs on open.
 func (b *Broker) replace(t *topic, v *model.TopicView) {
 	b.markGone(t)
 	next := b.newTopic(v)
@@ -215,7 +221,8 @@ func (b *Broker) replace(t *topic, v *model.TopicView) {
 	b.names.CompareAndSwap(t.name, t, next)
 }
 
-// closeEarlier closes the logs of the lives before t's, and waits for whoever else has to do with their files.
+// closeEarlier closes the logs of t's previous incarnations, after waiting for any
+// other work on their files.
 func (t *topic) closeEarlier() {
 	if e := t.earlier.Load(); e != nil {
 		e.guard.Lock()
@@ -223,21 +230,22 @@ func (t *topic) closeEarlier() {
 	}
 }
 
-// closeLocked is closeEarlier with the whole guard of the earlier life taken, which it gives back.
+// closeLocked is closeEarlier for a caller that has write-locked the earlier
+// incarnation's guard. It unlocks that guard.
 func (t *topic) closeLocked(earlier *topic) {
 	defer earlier.guard.Unlock()
 	t.b.closeGone(earlier)
 	t.earlier.Store(nil)
 }
 
-// closeGone ends a deleted topic's presence in memory. Caller holds the whole guard. Logs are closed
-// without waiting for a running commit, which then fails or lands in a directory that
-// is never served again.
+// closeGone closes all logs of a deleted topic. The caller holds the guard's write
+// lock. It does not wait for a running commit, which then fails or is written to a
+// directory that is never served again.
 func (b *Broker) closeGone(t *topic) {
 	b.markGone(t)
 	t.closeEarlier()
 	for p, s := range t.all() {
-		if err := b.closeCopy(t, s); err != nil {
+		if err := b.closeFollower(t, s); err != nil {
 			b.logger.Warn("close log of a deleted topic", "topic", t.name, "partition", p, "err", err)
 		}
 		pt := s.part.Swap(nil)
@@ -251,16 +259,16 @@ func (b *Broker) closeGone(t *topic) {
 	}
 }
 
-// markGone marks an entry as belonging to a deleted life: its consumers are sent to look again,
-// its series go, and nothing finds it any more. It does no I/O; the logs stay open until
-// closeGone.
+// markGone marks an entry as deleted: its consumers are told to scan again, its
+// metrics are removed, and lookup no longer returns it. It does no I/O; the logs
+// stay open until closeGone.
 func (b *Broker) markGone(t *topic) {
 	t.vmu.Lock()
 	again := t.gone.Swap(true)
 	t.view.Store(nil)
 	t.vmu.Unlock()
 	if again {
-		return // by now the series may be another life's
+		return // the metrics may already belong to the next incarnation
 	}
 	t.waiters.close(true)
 	b.metrics.forget(t.name)

@@ -16,25 +16,29 @@ import (
 	"github.com/narad-mq/narad/internal/storage/datadir"
 )
 
-// doubtPauseMax is the longest between two tries to have a copy looked at: its leader may be away.
-const doubtPauseMax = time.Minute
+// verifyBackoffMax is the longest pause between attempts to get a replica verified.
+// Its leader may be down.
+const verifyBackoffMax = time.Minute
 
-// CheckCopies is for a start. Nobody looks at the copies of an idle partition, so one that lost files while its
-// node was down would count as in sync until it is needed (RS-3c). In doubt are those without a directory, and
-// all on a volume that is known to be older than it was. One that leads is opened, and so asks the others; one
-// that follows has its leader do that. It returns once none is left in doubt, or with the context's error.
+// CheckCopies verifies this node's replicas after a start. Nothing else checks the
+// replicas of an idle partition, so a replica that lost files while its node was
+// down would count as in sync until it is needed (RS-3c). A replica is unverified
+// if it has no directory, or if the data directory was restored from an older
+// snapshot. An unverified leader is opened, which makes it query its followers. An
+// unverified follower asks its leader to probe it. CheckCopies returns when all
+// replicas are verified, or with the context's error.
 func (b *Broker) CheckCopies(ctx context.Context, views iter.Seq[*model.TopicView]) error {
-	for pause := retryAfter; ; pause = min(pause*3/2, doubtPauseMax) {
+	for pause := retryAfter; ; pause = min(pause*3/2, verifyBackoffMax) {
 		doubted, changes := 0, []catalog.ReplicaChange(nil)
 		for v := range views {
 			for p, set := range v.Sets {
-				if ctx.Err() != nil || !b.doubts(v, p) {
+				if ctx.Err() != nil || !b.isUnverified(v, p) {
 					continue
 				}
 				doubted++
 				if !set.LedBy(b.self()) {
 					changes = append(changes, replica.Doubt(v, p))
-				} else if t, now, err := b.lookupLife(v.Name, v.ID); err == nil {
+				} else if t, now, err := b.lookupIncarnation(v.Name, v.ID); err == nil {
 					b.roles.visit(t, p, func() error { return b.lead(t, now, t.slot(p), p) })
 				}
 			}
@@ -49,19 +53,20 @@ func (b *Broker) CheckCopies(ctx context.Context, views iter.Seq[*model.TopicVie
 	}
 }
 
-// doubts reports whether others rely on this node's copy of a partition, and it may lack what they believe it has.
-func (b *Broker) doubts(v *model.TopicView, p int) bool {
+// isUnverified reports whether other nodes rely on this node's replica of a
+// partition although it may lack records that they believe it has.
+func (b *Broker) isUnverified(v *model.TopicView, p int) bool {
 	set := v.SetOf(p)
 	if !hasSuccessors(set) || !set.Used || !slices.Contains(slices.Concat(set.InSync, set.Eligible), b.self()) {
 		return false
 	}
-	t, _, err := b.lookupLife(v.Name, v.ID)
-	if err != nil || t.slot(p).checked.Load() {
+	t, _, err := b.lookupIncarnation(v.Name, v.ID)
+	if err != nil || t.slot(p).verified.Load() {
 		return false
 	}
 	if pt := t.open(p); pt != nil && pt.Leader() != nil {
 		lost := pt.Leader().LostEnd()
-		t.slot(p).checked.Store(!lost)
+		t.slot(p).verified.Store(!lost)
 		return lost
 	}
 	if b.mayBeOlder(t.slot(p)) {
@@ -74,14 +79,16 @@ func (b *Broker) doubts(v *model.TopicView, p int) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// mayBeOlder reports whether a partition's log may be one that was put back.
+// mayBeOlder reports whether a slot's log may have been restored from an older
+// snapshot and is not verified yet.
 func (b *Broker) mayBeOlder(s *slot) bool {
-	return b.opts.PutBack != nil && b.opts.PutBack() && !s.checked.Load()
+	return b.opts.PutBack != nil && b.opts.PutBack() && !s.verified.Load()
 }
 
-// vouchFor ends the doubt about a copy that a step has left with all that is committed.
-func (b *Broker) vouchFor(step *peer.CopyStep) {
+// markVerified marks a follower as verified after a step has left it with all
+// committed records.
+func (b *Broker) markVerified(step *peer.CopyStep) {
 	if t := b.entry(step.Topic); t != nil && t.id == step.Incarnation && t.slot(step.Partition) != nil {
-		t.slot(step.Partition).checked.Store(true)
+		t.slot(step.Partition).verified.Store(true)
 	}
 }

@@ -17,16 +17,19 @@ import (
 	"github.com/narad-mq/narad/internal/storage/position"
 )
 
-// copyStepMax is how long a request waits for one of its steps: less than its leaders do for all of
-// them, or one partition on a disk that hangs would take the others out of sync.
+// copyStepMax is how long Copy waits for its append requests. It is shorter than
+// the leader's timeout for the whole batch. Otherwise one partition on a hung disk
+// would make the others fall out of sync.
 const copyStepMax = time.Second
 
-// handOverStepMax is the same for a hand-over, which comes alone: nearly as long as its leader waits.
-const handOverStepMax = 1800 * time.Millisecond
+// transferStepMax replaces copyStepMax for a leadership transfer, which is sent on
+// its own. It is just below the leader's timeout.
+const transferStepMax = 1800 * time.Millisecond
 
-// Copy makes steps of leaders on other nodes towards the copies that this node holds, those of
-// different partitions side by side: peer.Copier. One that takes too long goes on by itself, and
-// keeps what it needs of the request.
+// Copy applies append requests (steps) from leaders on other nodes to this node's
+// follower replicas, concurrently across partitions. It implements peer.Copier. A
+// step that times out continues in the background, and keeps the parts of the
+// request that it needs.
 func (b *Broker) Copy(_ context.Context, steps []peer.CopyStep) []peer.CopyAnswer {
 	type answer struct {
 		to int
@@ -39,13 +42,13 @@ func (b *Broker) Copy(_ context.Context, steps []peer.CopyStep) []peer.CopyAnswe
 		for j := range s.Files {
 			s.Files[j].Data = bytes.Clone(s.Files[j].Data)
 		}
-		if !b.visits.Go(func() { made <- answer{i, b.copyStep(&s)} }) {
+		if !b.visits.Go(func() { made <- answer{i, b.applyCopyStep(&s)} }) {
 			made <- answer{i, peer.CopyAnswer{Status: peer.CopyLeaving}}
 		}
 	}
 	limit := copyStepMax
 	if len(steps) == 1 && replica.HandsOver(&steps[0]) {
-		limit = handOverStepMax
+		limit = transferStepMax
 	}
 	timer := b.opts.Clock.NewTimer(limit)
 	defer timer.Stop()
@@ -61,8 +64,8 @@ func (b *Broker) Copy(_ context.Context, steps []peer.CopyStep) []peer.CopyAnswe
 	return answers
 }
 
-func (b *Broker) copyStep(s *peer.CopyStep) peer.CopyAnswer {
-	c, status, err := b.copyOf(s)
+func (b *Broker) applyCopyStep(s *peer.CopyStep) peer.CopyAnswer {
+	c, status, err := b.followerFor(s)
 	if err != nil {
 		b.pump.warn.Warn(b.logger, fmt.Sprint("copy ", s.Topic, s.Partition), "a copy of another node's partition cannot be kept here",
 			"topic", s.Topic, "partition", s.Partition, "err", err)
@@ -71,12 +74,13 @@ func (b *Broker) copyStep(s *peer.CopyStep) peer.CopyAnswer {
 		return peer.CopyAnswer{Status: status}
 	}
 	if b.opts.TakeSpace != nil && len(s.Chunk.Frames) > 0 && !b.inSync(s.Topic, s.Partition) {
-		// Commits wait for copies in sync, and who accepted their messages kept the reserve.
+		// Only out-of-sync followers check for space. Commits wait for in-sync
+		// followers, and the node that accepted the messages has checked its reserve.
 		written, err := b.opts.TakeSpace(int64(len(s.Chunk.Frames)))
 		if err != nil {
 			b.pump.warn.Warn(b.logger, "space for copies", "another node's partitions are not copied here", "topic", s.Topic, "partition", s.Partition, "err", err)
 			s.Chunk, s.Files = commitlog.Chunk{}, nil
-			c.Take(s) // it drops what the leader has dropped, which makes room
+			c.Take(s) // still deletes what the leader has deleted, which frees space
 			return peer.CopyAnswer{Status: peer.CopyUnable}
 		}
 		defer written()
@@ -89,14 +93,15 @@ func (b *Broker) copyStep(s *peer.CopyStep) peer.CopyAnswer {
 	}
 	a := c.Take(s)
 	if a.Status == peer.CopyDone && !s.Cut && a.Place.End >= s.Committed {
-		b.vouchFor(s)
+		b.markVerified(s)
 	}
 	return a
 }
 
-// ReadCopy reads from this node's copy what its leader has lost: peer.Copier.
+// ReadCopy reads records from this node's follower replica for a leader that has
+// lost them. It implements peer.Copier.
 func (b *Broker) ReadCopy(_ context.Context, r peer.CopyRead) (commitlog.Chunk, error) {
-	c, _, err := b.copyOf(&peer.CopyStep{
+	c, _, err := b.followerFor(&peer.CopyStep{
 		Topic: r.Topic, Incarnation: r.Incarnation, Partition: r.Partition, Epoch: r.Epoch, Recovered: r.Recovered, Volume: r.Volume,
 	})
 	if c != nil {
@@ -108,7 +113,8 @@ func (b *Broker) ReadCopy(_ context.Context, r peer.CopyRead) (commitlog.Chunk, 
 	return commitlog.Chunk{}, err
 }
 
-// inSync reports whether commits wait for this node's copy.
+// inSync reports whether this node's replica is in the in-sync set, which commits
+// wait for.
 func (b *Broker) inSync(topic string, p int) bool {
 	v, ok := b.opts.Topics.Topic(topic)
 	if !ok || v.SetOf(p) == nil {
@@ -117,16 +123,16 @@ func (b *Broker) inSync(topic string, p int) bool {
 	return slices.Contains(v.SetOf(p).InSync, b.self())
 }
 
-// copyOf is this node's copy that a step is for, opened if need be. Without one, status is
-// what the leader is told.
-func (b *Broker) copyOf(s *peer.CopyStep) (c *replica.Copy, status peer.CopyStatus, err error) {
+// followerFor returns the follower replica that a step addresses, opening it if
+// necessary. If c is nil, status is the response for the leader.
+func (b *Broker) followerFor(s *peer.CopyStep) (c *replica.Copy, status peer.CopyStatus, err error) {
 	if b.draining.Load() {
 		return nil, peer.CopyLeaving, nil
 	}
 	if s.Volume != b.opts.Volume || b.opts.CaughtUp != nil && !b.opts.CaughtUp() {
 		return nil, peer.CopyUnable, nil
 	}
-	t, v, err := b.lookupLife(s.Topic, s.Incarnation)
+	t, v, err := b.lookupIncarnation(s.Topic, s.Incarnation)
 	if err != nil {
 		return nil, peer.CopyUnable, err
 	}
@@ -138,21 +144,21 @@ func (b *Broker) copyOf(s *peer.CopyStep) (c *replica.Copy, status peer.CopyStat
 	case set != nil && set.Epoch > s.Epoch:
 		return nil, peer.CopyDeposed, nil
 	case v.OwnerOf(s.Partition) == b.opts.Node:
-		return nil, peer.CopyUnable, nil // this replica of the metadata is behind the leader's
+		return nil, peer.CopyUnable, nil // this node's metadata is behind the leader's
 	}
 	at.touch(b.now())
-	for was := at.named.Load(); was < s.Epoch && !at.named.CompareAndSwap(was, s.Epoch); was = at.named.Load() {
+	for was := at.leaderEpoch.Load(); was < s.Epoch && !at.leaderEpoch.CompareAndSwap(was, s.Epoch); was = at.leaderEpoch.Load() {
 	}
 	if c = at.copy.Load(); c != nil && !c.Outdated(s) {
 		return c, 0, nil
 	}
-	c, err = b.openCopy(t, at, s)
+	c, err = b.openFollower(t, at, s)
 	return c, peer.CopyUnable, err
 }
 
-// openCopy opens the log of a partition to follow its leader. It does not wait for who opens or
-// closes it: the leader asks again.
-func (b *Broker) openCopy(t *topic, s *slot, step *peer.CopyStep) (*replica.Copy, error) {
+// openFollower opens a partition's log as a follower. If the slot is being opened
+// or closed, it returns nil without waiting, and the leader retries.
+func (b *Broker) openFollower(t *topic, s *slot, step *peer.CopyStep) (*replica.Copy, error) {
 	p := step.Partition
 	unlock, ok := t.tryLock(s)
 	if !ok {
@@ -162,10 +168,10 @@ func (b *Broker) openCopy(t *topic, s *slot, step *peer.CopyStep) (*replica.Copy
 	if c := s.copy.Load(); c != nil && !c.Outdated(step) {
 		return c, nil
 	}
-	if step.Epoch < s.named.Load() {
-		return nil, nil // it may be of a history that was given up since
+	if step.Epoch < s.leaderEpoch.Load() {
+		return nil, nil // the step may belong to a log history that has since been abandoned
 	}
-	if err := b.closeCopy(t, s); err != nil {
+	if err := b.closeFollower(t, s); err != nil {
 		return nil, err
 	}
 	if b.closed.Load() {
@@ -175,7 +181,7 @@ func (b *Broker) openCopy(t *topic, s *slot, step *peer.CopyStep) (*replica.Copy
 	if !ok || v.ID != t.id || b.entry(t.name) != t || v.OwnerOf(p) == b.opts.Node {
 		return nil, fmt.Errorf("%w: topic %s changed", model.ErrLogClosed, t.name)
 	}
-	if pt := s.part.Swap(nil); pt != nil { // this node led until a moment ago
+	if pt := s.part.Swap(nil); pt != nil { // this node was the leader until just now
 		b.openLogs.Add(-1)
 		if err := pt.Close(); err != nil {
 			b.logger.Warn("close the log of a partition that another node leads now", "topic", t.name, "partition", p, "err", err)
@@ -185,7 +191,7 @@ func (b *Broker) openCopy(t *topic, s *slot, step *peer.CopyStep) (*replica.Copy
 	if err != nil {
 		return nil, err
 	}
-	if err := b.claim(t, true); err != nil {
+	if err := b.claimDir(t, true); err != nil {
 		return nil, err
 	}
 	if err := b.checkSidecars(dir); err != nil {
@@ -193,7 +199,7 @@ func (b *Broker) openCopy(t *topic, s *slot, step *peer.CopyStep) (*replica.Copy
 	}
 	o := b.logOptions(t, p, dir)
 	o.Copied, o.Reached, o.Changed = true, func() int64 { return 0 }, func() {}
-	o.Retention = func() time.Duration { return 0 } // its leader's
+	o.Retention = func() time.Duration { return 0 } // the leader decides what expires
 	c, err := replica.OpenCopy(o, step.Recovered)
 	if err == nil {
 		s.copy.Store(c)
@@ -203,8 +209,9 @@ func (b *Broker) openCopy(t *topic, s *slot, step *peer.CopyStep) (*replica.Copy
 	return c, err
 }
 
-// closeCopy ends the copy of a slot, if there is one. Caller holds the slot, or the whole guard.
-func (b *Broker) closeCopy(t *topic, s *slot) error {
+// closeFollower closes the slot's follower replica, if there is one. The caller
+// holds the slot lock or the guard's write lock.
+func (b *Broker) closeFollower(t *topic, s *slot) error {
 	c := s.copy.Swap(nil)
 	if c == nil {
 		return nil
@@ -215,7 +222,7 @@ func (b *Broker) closeCopy(t *topic, s *slot) error {
 	return nil
 }
 
-// logOptions are those of every log of a topic, led here or not.
+// logOptions returns the log options that leaders and followers have in common.
 func (b *Broker) logOptions(t *topic, p int, dir string) commitlog.Options {
 	return commitlog.Options{
 		FS: b.opts.FS, Dir: dir, Topic: t.name, Partition: p, Incarnation: t.id,
@@ -224,12 +231,13 @@ func (b *Broker) logOptions(t *topic, p int, dir string) commitlog.Options {
 	}
 }
 
-// RetireCopy takes a partition out of service that this node is not meant to hold: it is closed, and
-// its directory renamed to the path it answers; "" when there is none, or when it belongs here: by
-// this node's replica, or because a leader has copied here by a newer epoch than the one at which
-// that was confirmed. It removes nothing.
+// RetireCopy takes a replica out of service that this node should no longer hold.
+// It closes the replica, renames its directory and returns the new path. It deletes
+// nothing. It returns "" if there is no directory or if the replica does belong
+// here: either the local metadata says so, or a leader has replicated to it with an
+// epoch newer than confirmed, the epoch at which the removal was confirmed.
 func (b *Broker) RetireCopy(name string, id model.Incarnation, p int, confirmed uint64) (left string, err error) {
-	t, _, err := b.lookupLife(name, id)
+	t, _, err := b.lookupIncarnation(name, id)
 	if err != nil {
 		return "", err
 	}
@@ -244,13 +252,13 @@ func (b *Broker) RetireCopy(name string, id model.Incarnation, p int, confirmed 
 	}
 	dir, err := datadir.PartitionDir(b.opts.DataDir, name, p)
 	if err == nil {
-		err = b.closeCopy(t, s)
+		err = b.closeFollower(t, s)
 	}
 	if pt := s.part.Swap(nil); pt != nil {
 		b.openLogs.Add(-1)
 		err = errors.Join(err, pt.Close())
 	}
-	if err != nil || s.named.Load() > confirmed { // asked once nothing more can be copied here
+	if err != nil || s.leaderEpoch.Load() > confirmed { // checked only after the close, when nothing more can be replicated here
 		return "", err
 	}
 	s.forget()

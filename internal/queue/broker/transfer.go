@@ -15,19 +15,21 @@ import (
 	"github.com/narad-mq/narad/internal/queue/replica"
 )
 
-// handOversMax bounds the partitions that stand still at once while they go to other nodes.
-const handOversMax = 32
+// transfersMax limits concurrent leadership transfers, each of which pauses a
+// partition.
+const transfersMax = 32
 
-// handOverGrace is for hand-overs to end that are told to.
-const handOverGrace = time.Second
+// transferGrace is how long HandOverAll waits for cancelled transfers to end.
+const transferGrace = time.Second
 
-// HaltWith has halt called before a partition goes to another node, and resume once that is
-// decided: who reads its log from beside it, as fan-out does, stands still in between.
+// HaltWith registers halt, which is called before a leadership transfer. The resume
+// function is called once the outcome is known. Readers that follow the log with
+// their own cursor, such as fan-out, pause in between.
 func (b *Broker) HaltWith(halt func(topic string, p int) (resume func())) { b.halt.Store(&halt) }
 
-// handOver gives the lead of an open partition to its copy on another node. Consumers and
-// producers wait for a moment; what is leased stays leased (RS-9).
-func (b *Broker) handOver(t *topic, pt *partition.Partition, to string) (moved bool) {
+// transferLeadership makes the follower on node to the leader of an open partition.
+// Consumers and producers wait briefly, and existing leases stay valid (RS-9).
+func (b *Broker) transferLeadership(t *topic, pt *partition.Partition, to string) (moved bool) {
 	done, err := pt.Leader().AwaitTurn(to)
 	if err != nil {
 		b.logger.Debug("partition is not handed over yet", "topic", pt.Key().Topic, "partition", pt.Key().Partition, "to", to, "err", err)
@@ -50,32 +52,35 @@ func (b *Broker) handOver(t *topic, pt *partition.Partition, to string) (moved b
 	}
 	b.metrics.handedOver.Inc()
 	b.logger.Debug("partition handed over", "topic", key.Topic, "partition", key.Partition, "to", to, "took", b.opts.Clock.Now().Sub(began))
-	if err := b.leave(t, t.slot(key.Partition), pt); err != nil {
+	if err := b.stepDown(t, t.slot(key.Partition), pt); err != nil {
 		b.logger.Warn("close the log of a partition that was handed over", "topic", key.Topic, "partition", key.Partition, "err", err)
 	}
 	return true
 }
 
-// handOverToAny tries each able copy in sync, twice: the first may have died a moment ago, or have got too many at once.
-func (b *Broker) handOverToAny(ctx context.Context, t *topic, pt *partition.Partition, set *model.ReplicaSet, able func(node string) bool) {
+// transferToAny tries each in-sync follower for which able is true, up to twice. A
+// follower may have just died or be receiving too many transfers at once.
+func (b *Broker) transferToAny(ctx context.Context, t *topic, pt *partition.Partition, set *model.ReplicaSet, able func(node string) bool) {
 	defer context.AfterFunc(ctx, func() { pt.Leader().End(model.ErrShuttingDown) })()
 	for left := slices.Repeat(replica.Successors(set, 0), 2); len(left) > 0 && ctx.Err() == nil; {
 		i := max(slices.IndexFunc(left, func(id string) bool { return !b.opts.Replicas.Jammed(id) }), 0)
-		if able(left[i]) && b.handOver(t, pt, left[i]) {
+		if able(left[i]) && b.transferLeadership(t, pt, left[i]) {
 			return
 		}
 		left = slices.Delete(left, i, i+1)
 	}
 }
 
-// HandOverAll gives the lead of every partition that has another copy in sync to that: this node
-// is about to stop, and takes no copies any more. able says which nodes can take any. What has not
-// gone when ctx ends stays, and is taken over once this node is silent.
+// HandOverAll transfers the leadership of every partition that has an in-sync
+// follower. It is called before the node stops; from then on the node also rejects
+// replication requests. able reports whether a node can take over partitions.
+// Partitions that have not moved when ctx ends fail over once this node is
+// unreachable.
 func (b *Broker) HandOverAll(ctx context.Context, views iter.Seq[*model.TopicView], able func(node string) bool) {
 	b.draining.Store(true)
 	var (
 		open   sync.WaitGroup
-		slots  = make(chan struct{}, handOversMax)
+		slots  = make(chan struct{}, transfersMax)
 		closed []catalog.ReplicaChange
 	)
 	for v := range views {
@@ -88,7 +93,7 @@ func (b *Broker) HandOverAll(ctx context.Context, views iter.Seq[*model.TopicVie
 				continue
 			}
 			t := b.entry(v.Name)
-			if t == nil || !t.handed(p) && t.open(p) == nil { // in this order: it may be opening
+			if t == nil || !t.hasTransferredQueue(p) && t.open(p) == nil { // checked in this order, because the partition may be opening
 				closed = append(closed, replica.Resign(v, p, to))
 				continue
 			}
@@ -103,7 +108,7 @@ func (b *Broker) HandOverAll(ctx context.Context, views iter.Seq[*model.TopicVie
 					return
 				}
 				if pt := t.open(p); pt != nil && pt.Leader() != nil {
-					b.handOverToAny(ctx, t, pt, set, able)
+					b.transferToAny(ctx, t, pt, set, able)
 				}
 			})
 		}
@@ -116,7 +121,7 @@ func (b *Broker) HandOverAll(ctx context.Context, views iter.Seq[*model.TopicVie
 	select {
 	case <-ended:
 	case <-ctx.Done():
-		if !clock.Within(b.opts.Clock, handOverGrace, func() { <-ended }) {
+		if !clock.Within(b.opts.Clock, transferGrace, func() { <-ended }) {
 			b.logger.Warn("some partitions are still busy, as on a disk that hangs; they are taken over in a few seconds")
 		}
 	}

@@ -12,7 +12,8 @@ import (
 	"github.com/narad-mq/narad/internal/queue/lease"
 )
 
-// withTable calls f under the lock of the queue, once it is known that this node goes on with it.
+// withTable calls f under the queue lock. It waits for a leadership transfer in
+// progress, and fails if this node no longer serves the queue.
 func (p *Partition) withTable(ctx context.Context, f func(*lease.Table)) error {
 	if err := p.load(); err != nil {
 		return err
@@ -37,8 +38,9 @@ func (p *Partition) withTable(ctx context.Context, f func(*lease.Table)) error {
 	return nil
 }
 
-// checkEnd refuses to take a high watermark for the end of the log while a new leader waits for
-// its copies: what its predecessor has answered last is not visible yet.
+// checkEnd returns an error if hwm is not the true log end yet. Until a new
+// leader's followers confirm the inherited records, the last records that the
+// previous leader acknowledged are not visible.
 func (p *Partition) checkEnd(hwm int64) error {
 	if l := p.leader.Load(); l != nil && hwm < l.Inherited() {
 		return fmt.Errorf("%w: the copies of %s have not confirmed offset %d", model.ErrNotEnoughReplicas, p.key, hwm)
@@ -46,7 +48,8 @@ func (p *Partition) checkEnd(hwm int64) error {
 	return nil
 }
 
-// ConfirmEnd waits for the word of a copy: the files here may be gone, or those of an earlier day (RS-4c).
+// ConfirmEnd waits until a follower confirms the log end. The local files may be
+// missing or restored from a backup (RS-4c).
 func (p *Partition) ConfirmEnd(ctx context.Context) error {
 	if l := p.leader.Load(); l != nil {
 		return l.AwaitWitness(ctx)
@@ -54,7 +57,8 @@ func (p *Partition) ConfirmEnd(ctx context.Context) error {
 	return nil
 }
 
-// Peek looks at unsettled messages and changes nothing. Damaged records are left out.
+// Peek lists unsettled messages without changing anything. Damaged records
+// are left out.
 func (p *Partition) Peek(ctx context.Context, q model.PeekRequest) (page model.PeekPage, err error) {
 	if q.Replay > 0 {
 		return p.replayPage(q.From, q.Replay)
@@ -62,7 +66,7 @@ func (p *Partition) Peek(ctx context.Context, q model.PeekRequest) (page model.P
 	if err := p.ConfirmEnd(ctx); err != nil {
 		return page, err
 	}
-	var list []lease.Unsettled // one more than is asked for, where the next page begins
+	var list []lease.Unsettled // one more than the limit, to find where the next page begins
 	limit, end := max(0, min(q.Limit, model.PeekMessagesMax)), p.log.HighWatermark()
 	if err := p.withTable(ctx, func(t *lease.Table) {
 		if from := max(q.From, p.log.OldestOffset()); q.Leased {
@@ -88,7 +92,7 @@ func (p *Partition) Peek(ctx context.Context, q model.PeekRequest) (page model.P
 			return page, ctx.Err()
 		case ok:
 			seen := model.Peeked{Message: m, Size: len(m.Payload), AgeMS: max(0, now-m.CommittedAt), Deliveries: u.Count, LeaseMS: u.Left.Milliseconds()}
-			seen.Key, seen.Payload = bytes.Clone(m.Key), bytes.Clone(preview(m.Payload, q.Preview)) // or a page would hold whole frames
+			seen.Key, seen.Payload = bytes.Clone(m.Key), bytes.Clone(preview(m.Payload, q.Preview)) // otherwise the page would keep whole frames alive
 			q.Take(&seen)
 			page.Messages = append(page.Messages, seen)
 		case err != nil && !errors.Is(err, model.ErrDamaged) && !errors.Is(err, model.ErrOffsetGone):
@@ -98,7 +102,8 @@ func (p *Partition) Peek(ctx context.Context, q model.PeekRequest) (page model.P
 	return page, nil
 }
 
-// preview is the first n bytes of a payload, less a character that they would cut in two.
+// preview returns the first n bytes of a payload, or fewer to avoid splitting a
+// UTF-8 character.
 func preview(payload []byte, n int) []byte {
 	if n = max(n, 0); n >= len(payload) {
 		return payload
@@ -111,7 +116,8 @@ func preview(payload []byte, n int) []byte {
 	return payload[:n]
 }
 
-// OffsetAt is the first retained offset that was committed at a time or later, else the high watermark.
+// OffsetAt returns the first retained offset that was committed at or after the
+// time at, or the high watermark if there is none.
 func (p *Partition) OffsetAt(ctx context.Context, at int64) (int64, error) {
 	if at == model.TimeOldest {
 		return p.log.OldestOffset(), nil
@@ -125,7 +131,8 @@ func (p *Partition) OffsetAt(ctx context.Context, at int64) (int64, error) {
 	return end, p.checkEnd(end)
 }
 
-// Seek has the queue begin anew at OffsetAt, durably and on every copy in sync.
+// Seek restarts the queue at the offset that OffsetAt returns. It returns once the
+// change is durable here and on every in-sync follower.
 func (p *Partition) Seek(ctx context.Context, at int64) (offset int64, err error) {
 	if err := p.purging.LockWithin(ctx); err != nil {
 		return 0, err
@@ -140,8 +147,10 @@ func (p *Partition) Seek(ctx context.Context, at int64) (offset int64, err error
 	return offset, p.rewrite(ctx, p.flushSuccessors, func(t *lease.Table) { t.Restart(offset) })
 }
 
-// Purge does what q says, durably and on every copy in sync. Storage is kept from the first
-// unsettled record on, and from the offset that needed answers.
+// Purge settles ready messages, deletes storage, or both, as q asks. It returns
+// once the change is durable here and on every in-sync follower. It deletes
+// nothing from the first unsettled record on, or from the offset that needed
+// returns.
 func (p *Partition) Purge(ctx context.Context, q model.PurgeRequest, needed func() int64) (done model.Purged, err error) {
 	if err := p.purging.LockWithin(ctx); err != nil {
 		return done, err
@@ -149,7 +158,7 @@ func (p *Partition) Purge(ctx context.Context, q model.PurgeRequest, needed func
 	defer p.purging.Unlock()
 	flush := p.flushSuccessors
 	if !q.Settle {
-		flush = p.flushCopies // full disks may be why copies are missing, and this is the way out
+		flush = p.flushCopies // replicas may be missing because disks are full, and a purge is the remedy
 	}
 	if err := flush(ctx); err != nil {
 		return done, err
@@ -174,7 +183,8 @@ func (p *Partition) Purge(ctx context.Context, q model.PurgeRequest, needed func
 	return done, err
 }
 
-// rewrite changes the queue by f, and waits for this node's disk and, by flush, for the copies.
+// rewrite changes the lease table with f, waits until the position is on this
+// node's disk, and then calls flush to wait for the followers.
 func (p *Partition) rewrite(ctx context.Context, flush func(context.Context) error, f func(*lease.Table)) error {
 	if p.log.HighWatermark() == 0 {
 		return nil // nothing to change, and perhaps no directory for a position
@@ -183,7 +193,7 @@ func (p *Partition) rewrite(ctx context.Context, flush func(context.Context) err
 		return err
 	}
 	p.opts.Wake()
-	for range 2 { // both slots: damage to one must not bring back the position from before a seek (POS-2)
+	for range 2 { // write both slots, so that damage to one cannot restore the position from before a seek (POS-2)
 		if err := p.queue.Load().tracked.Flush(ctx); err != nil {
 			return err
 		}
@@ -191,8 +201,8 @@ func (p *Partition) rewrite(ctx context.Context, flush func(context.Context) err
 	return flush(ctx)
 }
 
-// flushSuccessors is flushCopies, and fails where a takeover could still undo what the queue is now,
-// or bring back messages that it does not show.
+// flushSuccessors calls flushCopies. It also fails if a failover could still undo
+// the current queue state or bring back messages that the queue does not show.
 func (p *Partition) flushSuccessors(ctx context.Context) error {
 	l := p.leader.Load()
 	if l == nil {
@@ -201,8 +211,8 @@ func (p *Partition) flushSuccessors(ctx context.Context) error {
 	return cmp.Or(p.flushCopies(ctx), l.CheckSuccessors(), p.checkEnd(p.log.HighWatermark()))
 }
 
-// flushCopies waits for the copies in sync, if any. A node that has just begun to lead knows
-// only then where the log ends.
+// flushCopies waits for the in-sync followers, if there are any. A new leader knows
+// its log end only after this.
 func (p *Partition) flushCopies(ctx context.Context) error {
 	l := p.leader.Load()
 	if l == nil {

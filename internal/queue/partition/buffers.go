@@ -28,11 +28,12 @@ func (b *Buffers) putBatch(x *batch) {
 	b.batches.Put(x)
 }
 
-// recordsKeepMax bounds a record buffer that is reused.
+// recordsKeepMax is the largest capacity of a record buffer that is kept for reuse.
 const recordsKeepMax = 4096
 
-// records returns an empty buffer for the records of one commit cycle. A partition keeps none between cycles:
-// that would add up over thousands of partitions.
+// records returns an empty buffer for the records of one commit cycle. Partitions
+// keep no buffer between cycles, because that would add up over thousands of
+// partitions.
 func (b *Buffers) records() *[]commitlog.Record { return b.cycles.Get().(*[]commitlog.Record) }
 
 func (b *Buffers) putRecords(x *[]commitlog.Record) {
@@ -43,17 +44,17 @@ func (b *Buffers) putRecords(x *[]commitlog.Record) {
 	}
 }
 
-// scratch is what one Take or Fetch works with.
+// scratch holds the working buffers of one Take or Fetch.
 type scratch struct {
 	leases []lease.Lease
 	stored []commitlog.Stored
-	failed int // reads that the disk refused
+	failed int // reads that failed with an I/O error
 }
 
 func (b *Buffers) scratch() *scratch { return b.scratches.Get().(*scratch) }
 
 func (b *Buffers) putScratch(x *scratch) {
-	clear(x.stored[:cap(x.stored)]) // records are not kept alive by an idle buffer
+	clear(x.stored[:cap(x.stored)]) // so that an idle buffer does not keep records alive
 	x.stored, x.failed = x.stored[:0], 0
 	b.scratches.Put(x)
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Bounds of one commit cycle; its first batch is taken whatever its size (COM-1).
+// Limits of one commit cycle. The first batch is always taken, whatever its size
+// (COM-1).
 const (
 	CycleRecordsMax = 65_536
 	CycleBytesMax   = 64 << 20 // keys and payloads
@@ -16,23 +17,23 @@ const (
 
 var errCommitPanicked = errors.New("commit cycle panicked")
 
-// batch is one caller's records on their way through a cycle. It belongs to the
-// combiner from enqueue until its wake is received with done set.
+// batch holds one caller's records during a commit cycle. The combiner owns it from
+// when it is queued until the caller receives from wake with done set.
 type batch struct {
 	ctx   context.Context
 	recs  []model.Record
-	nth   uint64 // in the order of arrival
+	nth   uint64 // arrival number
 	bytes int    // keys and payloads of recs
 	first int64
 	err   error
-	keyed bool // it is committed, and some of its records have idempotency keys
+	keyed bool // accepted into the cycle, and has records with idempotency keys
 
-	taken bool          // guarded by combiner.mu: a cycle has it, it can no longer leave
-	done  bool          // written by the leader before wake
-	wake  chan struct{} // one slot: the outcome is there, or this caller leads now
+	taken bool          // a cycle has taken it, so it cannot be cancelled; guarded by combiner.mu
+	done  bool          // set by the combiner's leader before it sends on wake
+	wake  chan struct{} // capacity 1; signals that the result is ready or that this caller now leads
 }
 
-// set makes b carry recs.
+// set resets b to carry recs.
 func (b *batch) set(ctx context.Context, recs []model.Record) *batch {
 	b.ctx, b.recs, b.bytes, b.first, b.err = ctx, recs, 0, 0, nil
 	b.taken, b.done, b.keyed = false, false, false
@@ -42,16 +43,17 @@ func (b *batch) set(ctx context.Context, recs []model.Record) *batch {
 	return b
 }
 
-// produceLock is the lock that the package comment names. It is a channel and no mutex because it
-// is held while other nodes are waited for: to wait for it is to wait for them.
+// produceLock is the type of the produce lock; see the package comment. It is a
+// channel rather than a mutex because its holder may be waiting for other nodes, so
+// waiting for the lock can also mean waiting for the network.
 type produceLock chan struct{}
 
 func newProduceLock() produceLock { return make(produceLock, 1) }
 
-// Lock and what follows are those of sync.Mutex.
+// Lock takes the lock, like sync.Mutex.Lock.
 func (l produceLock) Lock() { l <- struct{}{} }
 
-// LockWithin is Lock that gives up with ctx.
+// LockWithin is like Lock, but gives up when ctx ends.
 func (l produceLock) LockWithin(ctx context.Context) error {
 	select {
 	case l <- struct{}{}:
@@ -61,10 +63,10 @@ func (l produceLock) LockWithin(ctx context.Context) error {
 	}
 }
 
-// Unlock gives the lock back.
+// Unlock releases the lock.
 func (l produceLock) Unlock() { <-l }
 
-// TryLock takes the lock if nobody has it.
+// TryLock takes the lock if it is free.
 func (l produceLock) TryLock() bool {
 	select {
 	case l <- struct{}{}:
@@ -74,26 +76,27 @@ func (l produceLock) TryLock() bool {
 	}
 }
 
-// combiner lets concurrent callers share commits. The first caller leads: it takes
-// the produce lock, drains the queue and runs one cycle for all; on leaving it hands
-// the lead to the oldest batch that arrived meanwhile.
+// combiner implements group commit. The first caller becomes the combiner's leader
+// (unrelated to the partition leader): it takes the produce lock, drains the queue
+// and runs one cycle for all batches. When it finishes, the caller with the oldest
+// queued batch becomes the leader.
 type combiner struct {
 	produce produceLock
 	buffers *Buffers
-	cycle   func(run []*batch) // under the produce lock; sets first and err of each
+	cycle   func(run []*batch) // called under the produce lock; sets first and err of each batch
 
 	mu      sync.Mutex    // guards the fields up to run, and batch.taken
 	queue   []*batch      // arrival order; the leader's own batch is at its head
 	leader  *batch        // nil while no cycle runs
 	arrived uint64        // batches so far
-	shrinks chan struct{} // closed when the queue does; nil = nobody waits for that
+	shrinks chan struct{} // closed when the queue shrinks; nil = nobody is waiting
 
-	run []*batch // the running cycle's batches; the leader's
+	run []*batch // the batches of the running cycle; owned by the leader
 }
 
-// do commits recs and returns the offset of the first. A caller whose ctx ends while
-// its batch is still queued leaves with the context's error and nothing appended;
-// once a cycle has the batch, its outcome is waited for.
+// do commits recs and returns the offset of the first record. If ctx ends while the
+// batch is still queued, do returns the context's error and nothing is appended.
+// Once a cycle has taken the batch, do waits for the result.
 func (c *combiner) do(ctx context.Context, recs []model.Record) (int64, error) {
 	b := c.buffers.batch().set(ctx, recs)
 	defer c.buffers.putBatch(b)
@@ -121,7 +124,8 @@ func (c *combiner) do(ctx context.Context, recs []model.Record) (int64, error) {
 	return b.first, b.err
 }
 
-// leave takes a queued batch out; false when a cycle already has it.
+// leave removes a queued batch. It returns false if a cycle has already taken the
+// batch.
 func (c *combiner) leave(b *batch) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -134,10 +138,10 @@ func (c *combiner) leave(b *batch) bool {
 			break
 		}
 	}
-	c.shrank()
+	c.signalDequeued()
 	if c.leader == b {
 		select {
-		case <-b.wake: // elected in the same instant; the election moves on
+		case <-b.wake: // b was elected just as it was cancelled; elect the next batch
 		default:
 		}
 		c.elect()
@@ -163,7 +167,8 @@ func (c *combiner) lead(own *batch) {
 	finished = true
 }
 
-// take moves the queue's head, up to the cycle's bounds, into run.
+// take moves batches from the head of the queue into run, up to the limits of a
+// cycle.
 func (c *combiner) take() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -179,10 +184,11 @@ func (c *combiner) take() {
 	rest := copy(c.queue, c.queue[n:])
 	clear(c.queue[rest:])
 	c.queue = c.queue[:rest]
-	c.shrank()
+	c.signalDequeued()
 }
 
-// awaitQueued returns once each batch that is queued now has left, or a cycle has it: that holds the produce lock.
+// awaitQueued waits until every batch that is queued now has been cancelled or
+// taken by a cycle. A cycle holds the produce lock until its batches are decided.
 func (c *combiner) awaitQueued(ctx context.Context) error {
 	c.mu.Lock()
 	for last := c.arrived; len(c.queue) > 0 && c.queue[0].nth <= last; c.mu.Lock() {
@@ -201,16 +207,16 @@ func (c *combiner) awaitQueued(ctx context.Context) error {
 	return nil
 }
 
-// shrank wakes awaitQueued. Caller holds mu.
-func (c *combiner) shrank() {
+// signalDequeued wakes awaitQueued. The caller holds mu.
+func (c *combiner) signalDequeued() {
 	if c.shrinks != nil {
 		close(c.shrinks)
 		c.shrinks = nil
 	}
 }
 
-// finish wakes the cycle's callers and hands the lead on; in that order, because the
-// next leader reuses run.
+// finish wakes the cycle's callers and then elects the next leader. The order
+// matters, because the next leader reuses run.
 func (c *combiner) finish(own *batch) {
 	for _, b := range c.run {
 		b.done = true
@@ -225,7 +231,7 @@ func (c *combiner) finish(own *batch) {
 	c.mu.Unlock()
 }
 
-// elect makes the oldest waiter lead. Caller holds mu.
+// elect makes the oldest queued batch the leader. The caller holds mu.
 func (c *combiner) elect() {
 	c.leader = nil
 	if len(c.queue) > 0 {

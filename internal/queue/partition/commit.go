@@ -10,24 +10,29 @@ import (
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
-// clockSkewMax is how far the clocks of two nodes are taken to be apart where one says since when
-// the other may have a record. With more it may store one twice.
+// clockSkewMax is the assumed maximum clock difference between two nodes when one
+// tells the other from what time on to search for a record. With a larger skew, a
+// record may be stored twice.
 const clockSkewMax = 2 * time.Second
 
-// Commit stores recs behind what is stored, durable and visible when it returns, and
-// answers the offset of the first; they are consecutive. Concurrent callers share one
-// fsync. Errors: what Options.Gate says, ErrIncarnation for records accepted for another
-// life of the topic, the context's error when the caller gave up before its records were
-// taken, ErrRepeated where one has an idempotency key that is known (see Find) or was stored since it was
-// searched for, and what the log says. An empty batch is a caller's mistake and answers ErrInvalid.
+// Commit appends recs to the log at consecutive offsets and returns the first
+// offset. The records are durable and visible when it returns. Concurrent callers
+// share one fsync. Besides the errors of Options.Gate, the log and replication, it
+// returns:
+//   - ErrInvalid for an empty batch;
+//   - ErrIncarnation for records accepted for another incarnation of the topic;
+//   - the context's error if ctx ended before a cycle took the records;
+//   - ErrRepeated if a record has a known idempotency key, or has been stored since
+//     it was looked up (see Find);
+//   - ErrKeyBusy if there is no room for more idempotency keys.
 //
-// Records of a stream come with no others. Those that are stored already are left out, and the offset says
-// nothing then.
+// A batch of records from a stream must contain no other records. Those that are
+// already stored are skipped, and the returned offset is then meaningless.
 func (p *Partition) Commit(ctx context.Context, recs []model.Record) (first int64, err error) {
 	if len(recs) == 0 {
 		return 0, fmt.Errorf("%w: commit of no records into %s", model.ErrInvalid, p.key)
 	}
-	if err := p.short(); err != nil {
+	if err := p.checkEnoughReplicas(); err != nil {
 		return 0, err
 	}
 	first, err = p.combiner.do(ctx, recs)
@@ -44,42 +49,43 @@ func (p *Partition) Commit(ctx context.Context, recs []model.Record) (first int6
 	return first, err
 }
 
-// short refuses what would queue behind a commit that stays open until enough copies are back (RS-6).
-func (p *Partition) short() error {
+// checkEnoughReplicas fails a request that would queue behind a commit that is
+// blocked until enough replicas are back (RS-6).
+func (p *Partition) checkEnoughReplicas() error {
 	if l := p.leader.Load(); l != nil {
 		return l.Short()
 	}
 	return nil
 }
 
-// cycle checks and commits the batches of one run. The combiner calls it under the
-// produce lock, which is never released between check and commit.
+// cycle checks and commits a run of batches. The combiner calls it under the
+// produce lock, which is not released between the check and the commit.
 func (p *Partition) cycle(run []*batch) {
 	live, err := p.opts.Gate()
 	buffer := p.opts.Buffers.records()
 	recs := *buffer
 	began := p.clk.Now()
 	now := began.UnixMilli()
-	var withKey map[model.Source]bool // names of what this run commits; nil = none has one
-	streams, sought := p.streams.unlessExpired(began), p.sought.unlessExpired(began)
-	p.streams, p.sought = nil, nil // until the run is stored: after a failure only the log knows
+	var withKey map[model.Source]bool // the idempotency keys that this run commits; nil = none
+	streams, recentLookups := p.streams.unlessExpired(began), p.recentLookups.unlessExpired(began)
+	p.streams, p.recentLookups = nil, nil // restored once the run is stored; after a failure the log must be read again
 	for _, b := range run {
 		b.err = err
 		if b.err == nil {
 			b.err = b.ctx.Err()
 		}
 		if b.err == nil {
-			b.err = p.sameLife(b.recs, live)
+			b.err = p.checkIncarnation(b.recs, live)
 		}
 		if b.err == nil {
-			b.keyed, b.err = p.newKeysOf(b.recs, withKey, now)
+			b.keyed, b.err = p.checkNewKeys(b.recs, withKey, now)
 		}
 		if sent := len(b.recs); b.err == nil && b.recs[0].Source.InStream() {
 			b.recs, b.err = streams.admit(b.recs)
 			p.counters.Repeats.Add(float64(sent - len(b.recs)))
 		}
-		if b.err == nil && sought != nil {
-			b.err = sought.admit(b)
+		if b.err == nil && recentLookups != nil {
+			b.err = recentLookups.admit(b)
 		}
 		if b.err != nil {
 			continue
@@ -97,9 +103,9 @@ func (p *Partition) cycle(run []*batch) {
 	if stored && streams != nil && len(streams.last) <= streamsMax {
 		p.streams = streams
 	}
-	if sought != nil {
-		sought.note(run, stored)
-		p.sought = sought
+	if recentLookups != nil {
+		recentLookups.note(run, stored)
+		p.recentLookups = recentLookups
 	}
 	if withKey != nil {
 		p.noteKeys(run, now)
@@ -108,7 +114,8 @@ func (p *Partition) cycle(run []*batch) {
 	p.opts.Buffers.putRecords(buffer)
 }
 
-// commit writes the accepted records as one run and tells each batch its share.
+// commit writes the accepted records together and sets each batch's first offset or
+// error.
 func (p *Partition) commit(run []*batch, recs []commitlog.Record) (stored bool) {
 	first, err := p.store(recs)
 	bytes := 0
@@ -131,7 +138,8 @@ func (p *Partition) commit(run []*batch, recs []commitlog.Record) (stored bool) 
 	return err == nil
 }
 
-// store commits records where the partition has them: in this log alone, or in enough copies.
+// store commits records to the local log and, if the partition is replicated, waits
+// for enough followers.
 func (p *Partition) store(recs []commitlog.Record) (first int64, err error) {
 	l := p.leader.Load()
 	if l == nil {
@@ -145,18 +153,21 @@ func (p *Partition) store(recs []commitlog.Record) (first int64, err error) {
 		return 0, err
 	}
 	if err = l.Confirm(first + int64(len(recs))); errors.Is(err, model.ErrLogClosed) {
-		// ErrLogClosed has callers commit again, unasked, and these records may stay.
+		// Callers retry ErrLogClosed automatically, but these records may be stored
+		// already.
 		err = fmt.Errorf("%w: %s was closed under a commit", model.ErrNotOwner, p.key)
 	}
 	return first, err
 }
 
-// Find answers the offsets of the records that came from sources, -1 for each that is not stored:
-// those that were committed since a time (Unix ms), see commitlog.Log.Find. Whoever does not know
-// what became of a commit asks here before the next try.
+// Find returns the offset of the record with each given source (dedup id), or -1 if
+// it is not stored. It searches the records committed since the given time (Unix
+// ms); see commitlog.Log.Find. A caller that does not know the outcome of a commit
+// calls Find before retrying.
 //
-// Sources that stand for idempotency keys are not asked for together with others. They are known for
-// keyWindow, and model.OtherStored where another message came with the key.
+// Sources that represent idempotency keys must not be mixed with others in one
+// call. Keys are remembered for keyWindow. The result is model.OtherStored if the
+// key was used for a different message.
 func (p *Partition) Find(ctx context.Context, sources []model.Source, since int64) (offsets []int64, err error) {
 	if len(sources) > 0 && sources[0].HasKey() {
 		offsets, err = p.findKeys(ctx, sources)
@@ -174,9 +185,10 @@ func (p *Partition) Find(ctx context.Context, sources []model.Source, since int6
 	return offsets, err
 }
 
-// settled calls f between two commits, once all that came before are decided.
-func (p *Partition) settled(ctx context.Context, f func() error) error {
-	if err := p.short(); err != nil {
+// afterQueuedCommits calls f under the produce lock, once all earlier commits are
+// decided.
+func (p *Partition) afterQueuedCommits(ctx context.Context, f func() error) error {
+	if err := p.checkEnoughReplicas(); err != nil {
 		return err
 	}
 	if err := p.combiner.awaitQueued(ctx); err != nil {
@@ -197,9 +209,9 @@ func (p *Partition) settled(ctx context.Context, f func() error) error {
 	return f()
 }
 
-// sameLife refuses records that were accepted for another life of the topic than the
-// live one or the log's.
-func (p *Partition) sameLife(recs []model.Record, live model.Incarnation) error {
+// checkIncarnation rejects records that were accepted for an incarnation other than
+// the live one or the log's.
+func (p *Partition) checkIncarnation(recs []model.Record, live model.Incarnation) error {
 	for i := range recs {
 		id := recs[i].Incarnation
 		if id.Differs(live) || id.Differs(p.opts.Log.Incarnation) {

@@ -6,37 +6,40 @@ import (
 	"github.com/narad-mq/narad/internal/base/memory"
 )
 
-// Shares of the deduplication pool, in sixteenths. They are fixed so that searches and streams never make a
-// partition reject a key, and keys never leave them without memory.
+// Shares of the deduplication pool, in sixteenths. They are fixed so that lookups
+// and streams never make a partition reject a key, and keys never leave them
+// without memory.
 const (
 	keysShare    = 13
-	soughtShare  = 2
+	lookupsShare = 2
 	streamsShare = 1
 
-	// keysLoadFactor bounds the keys that are loaded from logs, as a multiple of the pool. They were accepted
-	// already, maybe by another node, so they may overfill it.
+	// keysLoadFactor limits the keys that are loaded from logs, as a multiple of the
+	// pool size. These keys were already accepted, possibly by another node, so they
+	// may exceed the pool.
 	keysLoadFactor = 2
 )
 
 // Dedup divides the node's memory for deduplication among its partitions. It is safe for concurrent use.
 type Dedup struct {
-	pool     *memory.Pool
-	keyBytes atomic.Int64
-	sought   *memory.LRU
-	streams  *memory.LRU
+	pool          *memory.Pool
+	keyBytes      atomic.Int64
+	recentLookups *memory.LRU
+	streams       *memory.LRU
 }
 
-// NewDedup returns a budget that follows pool; nil is unlimited.
+// NewDedup returns a budget that draws on pool; a nil pool is unlimited.
 func NewDedup(pool *memory.Pool) *Dedup {
 	return &Dedup{
-		pool:    pool,
-		sought:  memory.NewLRU(pool, pool.Size()/16*soughtShare),
-		streams: memory.NewLRU(pool, pool.Size()/16*streamsShare),
+		pool:          pool,
+		recentLookups: memory.NewLRU(pool, pool.Size()/16*lookupsShare),
+		streams:       memory.NewLRU(pool, pool.Size()/16*streamsShare),
 	}
 }
 
-// hasRoomForKeys reports whether a key table may grow by so many bytes. Nothing is reserved, so commits that run
-// at the same time can exceed the share by their own keys.
+// hasRoomForKeys reports whether a key table may grow by the given number of bytes.
+// Nothing is reserved, so concurrent commits can exceed the share by their own
+// keys.
 func (d *Dedup) hasRoomForKeys(bytes int64) bool {
 	return bytes <= 0 || d.keyBytes.Load()+bytes <= d.pool.Size()/16*keysShare
 }
@@ -48,14 +51,15 @@ func (d *Dedup) chargeKeys(delta int64) {
 	d.pool.Adjust(delta)
 }
 
-// joinDedup enters a new partition into the budget.
+// joinDedup registers a new partition with the budget.
 func (p *Partition) joinDedup(d *Dedup) {
 	p.keys = newKeys(d)
-	p.soughtMemory = d.sought.NewEntry(func() bool { return p.betweenCommits(func() { p.sought = nil }) })
+	p.lookupsMemory = d.recentLookups.NewEntry(func() bool { return p.betweenCommits(func() { p.recentLookups = nil }) })
 	p.streamsMemory = d.streams.NewEntry(p.evictStreams)
 }
 
-// evictStreams drops what is known of streams, unless a commit or a search of the log is under way.
+// evictStreams drops the stream state, unless a commit or a search of the log is in
+// progress.
 func (p *Partition) evictStreams() bool {
 	if !p.reading.TryLock() {
 		return false
@@ -64,14 +68,15 @@ func (p *Partition) evictStreams() bool {
 	return p.betweenCommits(func() { p.streams = nil })
 }
 
-// leaveDedup returns the memory of a partition that closes.
+// leaveDedup returns the memory of a closing partition to the budget.
 func (p *Partition) leaveDedup() {
 	p.keys.close()
-	p.soughtMemory.Close()
+	p.lookupsMemory.Close()
 	p.streamsMemory.Close()
 }
 
-// betweenCommits calls f under the produce lock, unless that is held.
+// betweenCommits calls f under the produce lock if the lock is free, and reports
+// whether it did.
 func (p *Partition) betweenCommits(f func()) bool {
 	if !p.produce.TryLock() {
 		return false
@@ -81,15 +86,16 @@ func (p *Partition) betweenCommits(f func()) bool {
 	return true
 }
 
-// FreeExpired frees the idempotency keys, searches and indexes that have expired. A partition that gets no
-// commits would otherwise keep them. It waits for no disk and no commit.
+// FreeExpired frees expired idempotency keys, lookups and indexes, which a
+// partition without commits would otherwise keep. It does not wait for a disk or a
+// commit.
 func (p *Partition) FreeExpired() {
 	now := p.clk.Now()
 	p.log.Rest()
 	p.keys.expire(now.Add(-keyWindow).UnixMilli())
 	p.betweenCommits(func() {
-		if p.sought = p.sought.unlessExpired(now); p.sought == nil {
-			p.soughtMemory.Set(0)
+		if p.recentLookups = p.recentLookups.unlessExpired(now); p.recentLookups == nil {
+			p.lookupsMemory.Set(0)
 		}
 		p.streamsMemory.Set(p.streams.bytes()) // commits add streams without counting them
 	})

@@ -103,7 +103,7 @@ func TestP26KeysAreLoadedIntoAFullPool(t *testing.T) {
 
 func TestDSP9SearchesOfAllPartitionsShareThePool(t *testing.T) {
 	const each = 100
-	pool := memory.NewPool("dedup", 16/soughtShare*(3*each*soughtRecordBytes))
+	pool := memory.NewPool("dedup", 16/lookupsShare*(3*each*lookupRecordBytes))
 	d := NewDedup(pool)
 	var rigs []*rig
 	for range 10 {
@@ -112,10 +112,10 @@ func TestDSP9SearchesOfAllPartitionsShareThePool(t *testing.T) {
 		rigs = append(rigs, r)
 	}
 	for i, r := range rigs {
-		if kept := r.sought != nil; kept != (i >= 7) {
+		if kept := r.recentLookups != nil; kept != (i >= 7) {
 			t.Errorf("partition %d remembers its search: %v", i, kept)
 		}
-		r.clk.Advance(soughtKeep + 1)
+		r.clk.Advance(lookupsKeep + 1)
 		r.FreeExpired()
 	}
 	if used := pool.Used(); used != 0 {

@@ -13,9 +13,9 @@ type Gauges struct {
 	Frontier    int64 // oldest unresolved offset
 	Dropped     int64 // unresolved records that retention has deleted
 	InFlight    int   // live leases
-	Gaps        int   // what was left behind, see lease.Table.Gaps
-	Loaded      bool  // queue state is known; else all but Stats is zero
-	EndOpen     bool  // more may be committed than the high watermark says, see checkEnd, or the log has lost its end
+	Gaps        int   // see lease.Table.Gaps
+	Loaded      bool  // the queue state is known; otherwise its fields are zero
+	EndOpen     bool  // more may be committed than the high watermark shows (see checkEnd), or the log has lost its tail
 }
 
 // Gauges reads the state from memory, without I/O.
@@ -41,15 +41,16 @@ func (s *queue) gauges(g *Gauges) {
 	}
 }
 
-// GaugesAt is the state of a closed partition by what its files say.
+// GaugesAt computes the state of a closed partition from the contents of its files.
 func GaugesAt(st commitlog.Stats, pos model.Position) Gauges {
 	g, s := Gauges{Stats: st}, queue{table: lease.New(lease.Caps{}, pos, nil)}
 	s.gauges(&g)
 	return g
 }
 
-// Idle reports whether closing would lose nothing and wait for nobody: no commit is
-// under way, no lease is out, and the consumer files say all that was settled.
+// Idle reports whether the partition could be closed without waiting or losing
+// anything: no commit is running, no record is leased, and the position on disk
+// includes every settled record.
 func (p *Partition) Idle() bool {
 	if !p.produce.TryLock() {
 		return false

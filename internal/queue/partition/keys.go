@@ -11,30 +11,32 @@ import (
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
-// Bounds of what a partition knows of idempotency keys.
+// Limits on the idempotency keys that a partition remembers.
 const (
-	keyWindow = 10 * time.Minute // from the commit on
+	keyWindow = 10 * time.Minute // counted from the commit
 	keysMax   = 1 << 19          // about 16 MB; Dedup bounds the sum over all partitions
 )
 
 var errKeysUnread = errors.New("some idempotency keys of the last minutes have to be read from the log")
 
-// keys are the messages of the last minutes that came with an idempotency key. The log says what they
-// are. It is read when the next such message comes, after the partition was opened or a commit failed.
-// The fields below the table are guarded by the produce lock; while the keys are not complete, by who reads.
+// keys holds the idempotency keys committed within keyWindow. The log is the source
+// of truth: after the partition is opened or a commit fails, the next message with
+// a key causes the log to be read. The produce lock guards complete and next; while
+// complete is false, the holder of Partition.reading owns them.
 type keys struct {
 	keyTable
-	complete bool  // they are all there are
-	next     int64 // else those from here on are missing
+	complete bool  // the table has every key in the window
+	next     int64 // if not complete, the first offset that has not been read
 }
 
 func newKeys(budget *Dedup) *keys {
 	return &keys{keyTable: keyTable{budget: budget, seed: maphash.MakeSeed()}}
 }
 
-// newKeysOf reports whether records of a batch have keys. It rejects a batch with a key that is known or that
-// an earlier batch of the same run has, and then one whose keys there is no room for. Caller holds the produce lock.
-func (p *Partition) newKeysOf(recs []model.Record, earlier map[model.Source]bool, now int64) (keyed bool, err error) {
+// checkNewKeys reports whether a batch has idempotency keys. It rejects the batch
+// if a key is known or is used by an earlier batch of the same run, or else if
+// there is no room for its keys. The caller holds the produce lock.
+func (p *Partition) checkNewKeys(recs []model.Record, earlier map[model.Source]bool, now int64) (keyed bool, err error) {
 	n := 0
 	for i := range recs {
 		s := recs[i].Source
@@ -58,7 +60,7 @@ func (p *Partition) newKeysOf(recs []model.Record, earlier map[model.Source]bool
 	return n > 0, nil
 }
 
-// addNames adds the names of a batch's records that have a key.
+// addNames adds the idempotency keys of recs to names, in the form of Source.Name.
 func addNames(names map[model.Source]bool, recs []model.Record) map[model.Source]bool {
 	if names == nil {
 		names = map[model.Source]bool{}
@@ -71,8 +73,9 @@ func addNames(names map[model.Source]bool, recs []model.Record) map[model.Source
 	return names
 }
 
-// noteKeys notes the keys that a run committed. If it failed, only the log knows what is stored from
-// where it was on. Caller holds the produce lock.
+// noteKeys adds the keys that a run committed to the table. If the commit failed,
+// its records may still be stored, so the table is marked incomplete from the high
+// watermark on. The caller holds the produce lock.
 func (p *Partition) noteKeys(run []*batch, now int64) {
 	for _, b := range run {
 		if !b.keyed {
@@ -90,15 +93,16 @@ func (p *Partition) noteKeys(run []*batch, now int64) {
 	}
 }
 
-// readKeys reads the keys that are missing: most of them while commits go on, and the rest between two.
-// One caller reads at a time. What it has read when its time is over the next one need not read again.
+// readKeys reads the missing keys from the log: most of them while commits
+// continue, and the rest under the produce lock. Only one caller reads at a time.
+// If it times out, the next caller continues where it stopped.
 func (p *Partition) readKeys(ctx context.Context) error {
 	if err := p.reading.LockWithin(ctx); err != nil {
 		return err
 	}
 	defer p.reading.Unlock()
 	k, complete := p.keys, false
-	if err := p.settled(ctx, func() error { complete = k.complete; return nil }); err != nil || complete {
+	if err := p.afterQueuedCommits(ctx, func() error { complete = k.complete; return nil }); err != nil || complete {
 		return err
 	}
 	since := p.clk.Now().Add(-keyWindow).UnixMilli()
@@ -127,14 +131,14 @@ func (p *Partition) readKeys(ctx context.Context) error {
 	if err := read(p.log.HighWatermark()); err != nil {
 		return err
 	}
-	return p.settled(ctx, func() error {
+	return p.afterQueuedCommits(ctx, func() error {
 		err := read(p.log.HighWatermark())
 		k.complete = err == nil
 		return err
 	})
 }
 
-// findKeys is Find for sources that stand for idempotency keys.
+// findKeys implements Find for idempotency keys.
 func (p *Partition) findKeys(ctx context.Context, sources []model.Source) (offsets []int64, err error) {
 	offsets = make([]int64, len(sources))
 	look := func() error {
@@ -146,7 +150,7 @@ func (p *Partition) findKeys(ctx context.Context, sources []model.Source) (offse
 		}
 		return nil
 	}
-	for err = p.settled(ctx, look); errors.Is(err, errKeysUnread); err = p.settled(ctx, look) {
+	for err = p.afterQueuedCommits(ctx, look); errors.Is(err, errKeysUnread); err = p.afterQueuedCommits(ctx, look) {
 		if err = p.readKeys(ctx); err != nil {
 			return nil, err
 		}

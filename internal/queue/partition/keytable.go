@@ -55,7 +55,8 @@ func (t *keyTable) entryIn(slot uint32) *keyEntry {
 	return t.entry(int((slot - t.first) &^ keySlotUsed))
 }
 
-// home is where the search for a key begins. The hash is seeded because producers choose the keys.
+// home returns the slot where probing for a key starts. The hash is seeded because
+// producers choose the keys.
 func (t *keyTable) home(s model.Source) int {
 	return int(maphash.Comparable(t.seed, s.Name()) >> 32 * uint64(len(t.slots)) >> 32)
 }

@@ -77,8 +77,8 @@ func (m *Metrics) For(topic string, partition int) *Counters {
 	}
 }
 
-// Forget removes every series of a topic. Counters resolved before keep working but
-// are seen by nobody.
+// Forget removes every series of a topic. Counters that were resolved earlier keep
+// working but are no longer exported.
 func (m *Metrics) Forget(topic string) {
 	match := prometheus.Labels{"topic": topic}
 	m.firstDelivery.Delete(match)

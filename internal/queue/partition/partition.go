@@ -17,42 +17,44 @@ import (
 	"github.com/narad-mq/narad/internal/storage/position"
 )
 
-// Options say what a partition is made of. Log is handed to commitlog.Open; its Topic,
-// Partition, Incarnation, Dir, FS, Clock and Logger serve the queue state too. Its Changed is Wake
-// unless it is set.
+// Options configure a partition. Log is passed to commitlog.Open; its Topic,
+// Partition, Incarnation, Dir, FS, Clock and Logger are also used for the queue
+// state. Log.Changed defaults to Wake.
 type Options struct {
 	Log       commitlog.Options
 	Caps      lease.Caps
 	Committer *position.Committer
 	Counters  *Counters
 	Buffers   *Buffers           // shared by all partitions of the process
-	Dedup     *Dedup             // shared likewise; nil = unlimited
-	Limiter   *telemetry.Limiter // of log lines; shared likewise
+	Dedup     *Dedup             // shared by all partitions; nil = unlimited
+	Limiter   *telemetry.Limiter // rate-limits log lines; shared by all partitions
 
-	// Cursors answers how far the readers have come whose files lie beside the log in dir,
-	// consumers aside; nil = there are none.
+	// Cursors returns the furthest offset that the fan-out cursors in dir have
+	// reached; nil = there are no cursors.
 	Cursors func(dir string) int64
-	// Resume is what the node that led before left off with; nil = the files say it.
+	// Resume is the queue state that the previous leader transferred; nil = use the
+	// position on disk.
 	Resume *lease.State
-	// Gate is asked once per commit cycle, under the produce lock: nil while this
-	// node owns the partition and its log still belongs to the live topic, whose
-	// incarnation it answers.
+	// Gate is called once per commit cycle, under the produce lock. It returns the
+	// topic's live incarnation, or an error if this node no longer leads the
+	// partition or the log belongs to a deleted topic.
 	Gate func() (live model.Incarnation, err error)
-	// Wake is called, with no lock held that a reserve needs, whenever something may
-	// have become available to consumers. It must not block.
+	// Wake is called whenever records may have become available to consumers. No lock
+	// that Reserve needs is held during the call. It must not block.
 	Wake func()
-	// Due asks for a call of Expire at the given time of Now, or earlier. It is called
-	// when that is before all that it, and Expire, said since Expire was last called.
-	// It must not block.
+	// Due requests a call of Expire no later than at, in the time of Now. It is
+	// called only if at is earlier than every deadline that was passed to Due or
+	// returned by Expire since Expire was last called. It must not block.
 	Due func(p *Partition, at int64)
-	// Closing says, under the lock of the queue state, that nothing is to be handed out any
-	// more; nil = never.
+	// Closing reports whether deliveries must stop. It is called under the queue
+	// lock; nil = never.
 	Closing func() bool
-	// Now is the monotonic time in nanoseconds that leases are judged by.
+	// Now returns the monotonic time used for leases, in nanoseconds.
 	Now func() int64
 }
 
-// Partition is one owned partition. Its methods are safe for concurrent use.
+// Partition is a partition that this node leads. Its methods are safe for
+// concurrent use.
 type Partition struct {
 	opts     Options
 	key      model.PartitionKey
@@ -60,28 +62,28 @@ type Partition struct {
 	logger   *slog.Logger
 	counters *Counters
 	log      *commitlog.Log
-	leader   atomic.Pointer[replica.Leader] // of its copies; nil = there never were any. Set under produce
+	leader   atomic.Pointer[replica.Leader] // nil = never replicated; set under produce
 
-	produce  produceLock // see the package comment
-	combiner combiner
-	keys     *keys
-	streams  *streams    // guarded by produce; nil = none is known
-	sought   *sought     // guarded by produce
-	reading  produceLock // held by who reads keys or streams from the log; taken before produce
+	produce       produceLock // see the package comment
+	combiner      combiner
+	keys          *keys
+	streams       *streams       // guarded by produce; nil = no stream is known
+	recentLookups *recentLookups // guarded by produce
+	reading       produceLock    // held while keys or streams are read from the log; taken before produce
 
-	soughtMemory, streamsMemory *memory.Entry // their sizes in Options.Dedup
+	lookupsMemory, streamsMemory *memory.Entry // their sizes in Options.Dedup
 
-	purging produceLock // one purge or seek at a time: what a seek made ready again is not removed
-	loading sync.Mutex  // held by the one Take that reads the position which Open could not
+	purging produceLock // serialises purges and seeks, so a purge cannot delete what a seek made ready
+	loading sync.Mutex  // held while reading the position that Open could not read
 	queue   atomic.Pointer[queue]
 
-	state sync.Mutex // guards what follows, opts.Caps, and that the queue is set; taken before the queue lock
-	shut  bool       // closed
-	ended bool       // see EndQueue
-	fate  fate       // of the queue, which has a copy under its own lock
+	state         sync.Mutex    // guards the fields below, opts.Caps and setting queue; taken before the queue lock
+	shut          bool          // set by CloseNow
+	ended         bool          // see EndQueue
+	transferState transferState // the queue keeps a copy under its own lock
 }
 
-// Open opens the partition's log; it creates nothing.
+// Open opens the partition's log and loads its queue. It creates no files.
 func Open(o Options) (*Partition, error) {
 	key := model.PartitionKey{Topic: o.Log.Topic, Partition: o.Log.Partition}
 	pos, unread := o.Committer.Load(key, o.Log.Dir, o.Log.Incarnation)
@@ -90,7 +92,7 @@ func Open(o Options) (*Partition, error) {
 		o.Log.Logger.Warn("cannot read the consumer position; the partition takes commits, and consumers try again",
 			"topic", key.Topic, "partition", key.Partition, "err", unread)
 	}
-	o.Log.Reached = func() int64 { return reached(&o, pos) }
+	o.Log.Reached = func() int64 { return furthestReadOffset(&o, pos) }
 	if o.Log.Changed == nil {
 		o.Log.Changed = o.Wake
 	}
@@ -115,15 +117,16 @@ func Open(o Options) (*Partition, error) {
 	p.joinDedup(o.Dedup)
 	p.combiner = combiner{produce: p.produce, buffers: o.Buffers, cycle: p.cycle}
 	if unread == nil || o.Resume != nil {
-		_ = p.begin(pos, o.Resume) // nobody has closed it yet
+		_ = p.initQueue(pos, o.Resume) // fails only for a closed partition
 		p.opts.Resume = nil
 	}
 	return p, nil
 }
 
-// reached is how far consumers and cursors have come by their files. One that cannot be read
-// does not count: it is no reason to refuse commits.
-func reached(o *Options, pos model.Position) int64 {
+// furthestReadOffset returns how far consumers and cursors have read according to
+// their files. An unreadable file is ignored, because it is no reason to reject
+// commits.
+func furthestReadOffset(o *Options, pos model.Position) int64 {
 	end := pos.Committed + 1
 	if n := len(pos.Ahead); n > 0 {
 		end = pos.Ahead[n-1].End
@@ -134,18 +137,19 @@ func reached(o *Options, pos model.Position) int64 {
 	return end
 }
 
-// Key names the partition.
+// Key returns the topic name and partition number.
 func (p *Partition) Key() model.PartitionKey { return p.key }
 
-// Dir is where the partition's files are.
+// Dir returns the partition's directory.
 func (p *Partition) Dir() string { return p.opts.Log.Dir }
 
-// Log is the partition's log, for readers that keep their own place in it. Committing
-// through it would bypass the produce lock.
+// Log returns the partition's log, for readers that track their own position.
+// Committing through it would bypass the produce lock.
 func (p *Partition) Log() *commitlog.Log { return p.log }
 
-// Lead has commits wait for the copies of the partition from now on, by the leader that begin
-// returns: it looks at the log while no commit is under way.
+// Lead starts replication: from now on, commits wait for the followers through the
+// replica.Leader that begin returns. begin runs under the produce lock, so it sees
+// the log with no commit in progress.
 func (p *Partition) Lead(begin func() (*replica.Leader, error)) error {
 	p.produce.Lock()
 	defer p.produce.Unlock()
@@ -156,7 +160,8 @@ func (p *Partition) Lead(begin func() (*replica.Leader, error)) error {
 	return err
 }
 
-// Leader keeps the partition's copies; nil = it has none.
+// Leader returns the partition's replication leader, or nil if the partition is not
+// replicated.
 func (p *Partition) Leader() *replica.Leader { return p.leader.Load() }
 
 // SetCaps applies changed caps to the live lease table. No lease is revoked.
@@ -167,8 +172,9 @@ func (p *Partition) SetCaps(c lease.Caps) {
 	p.change(func(t *lease.Table) lease.Event { return t.SetCaps(c) })
 }
 
-// Sweep runs one retention pass over the log, and has the copies drop as much. The produce lock is
-// not needed: the log has its own write lock, and idle rotation only seals what is fully committed.
+// Sweep runs one retention pass over the log and tells the followers to delete the
+// same records. The produce lock is not needed: the log has its own write lock, and
+// idle rotation only seals what is fully committed.
 func (p *Partition) Sweep(now time.Time) error {
 	swept, err := p.log.Sweep(now)
 	if l := p.leader.Load(); l != nil && swept.Segments > 0 {
@@ -177,23 +183,23 @@ func (p *Partition) Sweep(now time.Time) error {
 	return err
 }
 
-// Close ends a partition between two commits: it waits for the running cycle, drops
-// the queue state (what the committer has not written by now is redelivered later)
-// and closes the log, which records the high watermark. Later calls answer
+// Close waits for the running commit cycle, drops the queue state and closes the
+// log, which records the high watermark. Records whose acks the committer has not
+// written yet are redelivered later. After Close, other methods return
 // ErrLogClosed. Close is idempotent.
 func (p *Partition) Close() error {
 	if l := p.leader.Load(); l != nil {
-		l.End(model.ErrLogClosed) // a commit that waits for copies would keep the lock
+		l.End(model.ErrLogClosed) // otherwise a commit that waits for followers would keep the lock
 	}
 	p.produce.Lock()
 	defer p.produce.Unlock()
 	return p.CloseNow()
 }
 
-// CloseIdle closes the partition unless it is in use: a commit is under way, a lease is out, an
-// ack is not on the disk yet, copies are brought up to date, or messages are left and somebody waits
-// for them. leaving gets the
-// last state, when nothing can change it any more and the log is still open.
+// CloseIdle closes the partition unless it is in use: a commit is running, a record
+// is leased, an ack is not on disk yet, followers are catching up, or messages
+// remain and waited reports a waiting consumer. It calls leaving with the final
+// state, when that can no longer change and the log is still open.
 func (p *Partition) CloseIdle(waited func() bool, leaving func(Gauges)) (closed bool, err error) {
 	if !p.produce.TryLock() {
 		return false, nil
@@ -217,8 +223,8 @@ func (p *Partition) CloseIdle(waited func() bool, leaving func(Gauges)) (closed 
 	return true, p.CloseNow()
 }
 
-// CloseNow is Close without waiting for the produce lock: for the purge and the
-// retirement of a dead incarnation, the only two that may cut a commit short.
+// CloseNow is like Close but does not wait for the produce lock. It is for removing
+// a deleted incarnation, the only case in which a commit may be interrupted.
 func (p *Partition) CloseNow() error {
 	p.state.Lock()
 	p.shut = true

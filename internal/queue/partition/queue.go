@@ -13,32 +13,33 @@ import (
 // queue is the queue state of one partition: leases in memory, and the settled
 // position that the committer persists.
 type queue struct {
-	mu    sync.Mutex // guards all but tracked
-	table *lease.Table
-	gone  bool  // dropped; whoever still holds it must not act on it
-	told  int64 // when Options.Due was told to call Expire; never = nobody was told
-	ended bool  // the committer is about to stop: nothing is settled any more
-	fate
+	mu          sync.Mutex // guards all but tracked
+	table       *lease.Table
+	gone        bool  // dropped; anyone who still has a reference must not use it
+	scheduledAt int64 // the deadline passed to Options.Due; never = none
+	ended       bool  // the committer is about to stop, so settlements are rejected
+	transferState
 
 	tracked *position.Tracked // set before the queue is published
-	written func()            // called once the file shows a change
+	written func()            // called once a change has been written to the position file
 }
 
 // never is later than any time.
 const never = math.MaxInt64
 
-// nextExpire is when Expire has to be called, if that is earlier than what was told before;
-// else never. Whoever asks tells it. Caller holds mu.
+// nextExpire returns when Expire must be called if that is earlier than the
+// scheduled call, and otherwise never. The caller holds mu and must pass the result
+// to Partition.schedule.
 func (s *queue) nextExpire() int64 {
 	at, ok := s.table.NextExpiry()
-	if !ok || at >= s.told {
+	if !ok || at >= s.scheduledAt {
 		return never
 	}
-	s.told = at
+	s.scheduledAt = at
 	return at
 }
 
-// Position is position.Source: a snapshot for the committer.
+// Position implements position.Source. It returns a snapshot for the committer.
 func (s *queue) Position(dst []model.Run) (model.Position, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -51,7 +52,8 @@ func (s *queue) Position(dst []model.Run) (model.Position, bool) {
 // Written implements position.Source.
 func (s *queue) Written() { s.written() }
 
-// drop ends the queue; after it returns the committer writes nothing of it.
+// drop ends the queue. After it returns, the committer writes nothing more for this
+// queue.
 func (s *queue) drop() {
 	s.mu.Lock()
 	s.gone = true
@@ -59,8 +61,9 @@ func (s *queue) drop() {
 	s.tracked.Forget()
 }
 
-// load makes the queue where Open could not read the position. It waits for the disk, which may
-// hang, for its caller alone: who comes meanwhile finds nothing yet, and is woken.
+// load creates the queue if Open could not read the position. Only one caller waits
+// for the disk, which may hang. Concurrent callers find no records, and are woken
+// once the queue exists.
 func (p *Partition) load() error {
 	if p.queue.Load() != nil || !p.loading.TryLock() {
 		return nil
@@ -71,7 +74,7 @@ func (p *Partition) load() error {
 	}
 	pos, err := p.opts.Committer.Load(p.key, p.opts.Log.Dir, p.opts.Log.Incarnation)
 	if err == nil {
-		err = p.begin(pos, nil)
+		err = p.initQueue(pos, nil)
 	}
 	if err == nil {
 		p.opts.Wake()
@@ -79,13 +82,13 @@ func (p *Partition) load() error {
 	return err
 }
 
-// begin makes the queue from the position on the disk, or from what another node left off with,
-// if there is that. Of a partition that was closed since it was read it keeps nothing, and answers
-// ErrLogClosed.
-func (p *Partition) begin(pos model.Position, from *lease.State) error {
+// initQueue creates the queue from the state that the previous leader transferred
+// or, if from is nil, from the position on disk. If the partition has been closed
+// meanwhile, it keeps nothing and returns ErrLogClosed.
+func (p *Partition) initQueue(pos model.Position, from *lease.State) error {
 	var seed [32]byte
 	rand.Read(seed[:]) // never fails since Go 1.24: it crashes the program instead
-	s := &queue{told: never, written: p.Touched}
+	s := &queue{scheduledAt: never, written: p.Touched}
 	s.tracked = p.opts.Committer.Track(p.key, p.opts.Log.Dir, p.opts.Log.Incarnation, s)
 	p.state.Lock()
 	defer p.state.Unlock()
@@ -98,7 +101,7 @@ func (p *Partition) begin(pos model.Position, from *lease.State) error {
 	} else {
 		s.table = lease.New(p.opts.Caps, pos, nonces)
 	}
-	s.fate = p.fate
+	s.transferState = p.transferState
 	p.queue.Store(s)
 	if resumed {
 		s.tracked.Dirty()
@@ -107,8 +110,9 @@ func (p *Partition) begin(pos model.Position, from *lease.State) error {
 	return nil
 }
 
-// EndQueue refuses settlements from now on with ErrShuttingDown, so that the committer
-// can be closed without missing an ack that was answered.
+// EndQueue rejects all further acks, extends and nacks with ErrShuttingDown, so
+// that the committer can be closed without missing an ack that was confirmed to a
+// client.
 func (p *Partition) EndQueue() {
 	p.state.Lock()
 	defer p.state.Unlock()
@@ -120,7 +124,8 @@ func (p *Partition) EndQueue() {
 	}
 }
 
-// change applies f to the lease table, unless that was dropped, and acts on what f reports.
+// change applies f to the lease table, unless the queue was dropped, and applies
+// the event that f returns.
 func (p *Partition) change(f func(*lease.Table) lease.Event) {
 	s := p.queue.Load()
 	if s == nil {
@@ -133,11 +138,12 @@ func (p *Partition) change(f func(*lease.Table) lease.Event) {
 	}
 	s.mu.Unlock()
 	p.schedule(at)
-	p.after(s, ev)
+	p.applyEvent(s, ev)
 }
 
-// after acts on what a table operation reported. Called without the queue lock.
-func (p *Partition) after(s *queue, ev lease.Event) {
+// applyEvent notifies the committer and wakes consumers as ev requires. It is
+// called without the queue lock.
+func (p *Partition) applyEvent(s *queue, ev lease.Event) {
 	if ev.Dirty {
 		s.tracked.Dirty()
 	}
@@ -146,22 +152,25 @@ func (p *Partition) after(s *queue, ev lease.Event) {
 	}
 }
 
-// Touched says that something changed that lies beside the log and goes to its copies.
+// Touched reports a change to a sidecar file (the consumer position or a cursor),
+// which must be sent to the followers.
 func (p *Partition) Touched() {
 	if l := p.leader.Load(); l != nil {
 		l.Touched()
 	}
 }
 
-// schedule has Expire called at the time that nextExpire answered. Called without the queue lock.
+// schedule requests a call of Expire at the time that nextExpire returned. It is
+// called without the queue lock.
 func (p *Partition) schedule(at int64) {
 	if at != never {
 		p.opts.Due(p, at)
 	}
 }
 
-// Expire purges the leases that are due and answers when it is to be called again; ok
-// is false when Options.Due will say so first. Consumers are woken when a lease expired.
+// Expire ends the leases that are due, wakes consumers if there were any, and
+// returns when it must be called next. If ok is false, no call is needed until
+// Options.Due requests one.
 func (p *Partition) Expire() (next int64, ok bool) {
 	s := p.queue.Load()
 	if s == nil {
@@ -172,9 +181,9 @@ func (p *Partition) Expire() (next int64, ok bool) {
 	if !s.gone {
 		s.table.Grow(p.log.HighWatermark())
 		n = s.table.Expire(p.opts.Now())
-		s.told = never
+		s.scheduledAt = never
 		if next, ok = s.table.NextExpiry(); ok {
-			s.told = next
+			s.scheduledAt = next
 		}
 	}
 	s.mu.Unlock()

@@ -18,7 +18,7 @@ func (p *Partition) replayPage(from int64, limit int) (page model.PeekPage, err 
 	page.Messages = make([]model.Peeked, len(records))
 	for i := range records {
 		m := p.message(&records[i])
-		m.Key, m.Payload = bytes.Clone(m.Key), bytes.Clone(m.Payload) // or a page would hold whole frames
+		m.Key, m.Payload = bytes.Clone(m.Key), bytes.Clone(m.Payload) // otherwise the page would keep whole frames alive
 		page.Messages[i] = model.Peeked{Message: m, Size: len(m.Payload)}
 	}
 	return page, err

@@ -8,12 +8,13 @@ import (
 	"github.com/narad-mq/narad/internal/queue/lease"
 )
 
-// Settle applies an ack, extend or nack to the lease the handle names. ErrNoLease: no
-// live lease carries it, whatever the reason.
+// Settle applies an ack, extend or nack to the lease that the handle names. It
+// returns ErrNoLease if no live lease matches the handle, whatever the reason
+//
 func (p *Partition) Settle(ctx context.Context, h model.Handle, op model.SettleOp) error {
 	s := p.queue.Load()
 	if s == nil {
-		return model.ErrNoLease // nobody ever took a lease here
+		return model.ErrNoLease // no lease was ever taken here
 	}
 	if err := p.lockToSettle(ctx, s); err != nil {
 		return err
@@ -27,7 +28,7 @@ func (p *Partition) Settle(ctx context.Context, h model.Handle, op model.SettleO
 		s.table.Grow(p.log.HighWatermark())
 		ev, ok = s.table.Settle(p.opts.Now(), op, h.Offset, h.Nonce)
 		if ev.Dirty {
-			s.tracked.Dirty() // before EndQueue can return, after which the committer takes no more
+			s.tracked.Dirty() // must precede the return of EndQueue, after which the committer accepts no changes
 		}
 		if op == model.Extend {
 			at = s.nextExpire() // the lease may end earlier than before: visibility can be shortened
@@ -35,7 +36,7 @@ func (p *Partition) Settle(ctx context.Context, h model.Handle, op model.SettleO
 	}
 	s.mu.Unlock()
 	p.schedule(at)
-	p.after(s, ev) // a refusal can have noticed an expiry
+	p.applyEvent(s, ev) // a rejected settlement may also have expired leases
 	if !ok {
 		return model.ErrNoLease
 	}
@@ -48,9 +49,10 @@ func (p *Partition) Settle(ctx context.Context, h model.Handle, op model.SettleO
 	return nil
 }
 
-// lockToSettle takes the lock of the queue, if that is this node's to change.
+// lockToSettle takes the queue lock, or returns an error if this node may not
+// change the queue.
 func (p *Partition) lockToSettle(ctx context.Context, s *queue) error {
-	doubt := p.leads() // a hand-over that is under way may end it
+	leaderErr := p.checkLeader() // checked again below, since a transfer in progress may resolve it
 	waited, err := s.lock(ctx)
 	switch {
 	case err != nil:
@@ -59,8 +61,8 @@ func (p *Partition) lockToSettle(ctx context.Context, s *queue) error {
 		err = fmt.Errorf("%w: %s went to another node", model.ErrNotOwner, p.key)
 	case s.ended:
 		err = model.ErrShuttingDown
-	case waited || doubt != nil:
-		err = p.leads() // the hand-over may have ended undecided (RS-9)
+	case waited || leaderErr != nil:
+		err = p.checkLeader() // the transfer may have ended with an unknown outcome (RS-9)
 	}
 	if err != nil {
 		s.mu.Unlock()
@@ -68,8 +70,9 @@ func (p *Partition) lockToSettle(ctx context.Context, s *queue) error {
 	return err
 }
 
-// leads is nil unless another node may lead the partition by now (RS-8).
-func (p *Partition) leads() error {
+// checkLeader returns an error if another node leads the partition or may do so by
+// now (RS-8).
+func (p *Partition) checkLeader() error {
 	switch l := p.leader.Load(); {
 	case l == nil || l.Leads():
 		return nil
@@ -79,8 +82,8 @@ func (p *Partition) leads() error {
 	return fmt.Errorf("%w: %s may be led by another node by now", model.ErrUnavailable, p.key)
 }
 
-// Release gives back deliveries that reached nobody. They are handed out again as if they had
-// not been before.
+// Release returns deliveries that never reached a consumer. The records are
+// delivered again, and the failed delivery is not counted.
 func (p *Partition) Release(hs []model.Handle) {
 	leases := make([]lease.Lease, len(hs))
 	for i, h := range hs {

@@ -10,49 +10,53 @@ import (
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
-// Bounds of what a partition knows of streams. Past them a repeat is stored again; nothing is lost.
+// Limits on the stream state of a partition. Beyond them a duplicate is stored
+// again, but nothing is lost.
 const (
 	streamsMax         = 1 << 14
-	streamSearchMax    = 1 << 30 // bytes at the end of the log in which the last record of a stream is looked for
-	streamSearchFirst  = 16      // records of the first step back; the next ones double
-	streamSearchStep   = 1024    // records of the longest
-	streamSearchCharge = 128     // bytes that a record counts for besides key and payload
-	streamBytes        = 48      // of memory for one stream, with the map's spare capacity
+	streamSearchMax    = 1 << 30 // bytes at the log end that are searched for a stream's last record
+	streamSearchFirst  = 16      // records in the first backward step; each further step doubles
+	streamSearchStep   = 1024    // records in the longest step
+	streamSearchCharge = 128     // bytes counted per record in addition to key and payload
+	streamBytes        = 48      // memory per stream, including the map's spare capacity
 )
 
-// streamGapKeep is how long after its last step a search holds that has passed over something. The disk may give
-// that again; if it never does, commits wait for one search in this time at most.
+// streamGapKeep is how long, from its last step, the result of a search that
+// skipped unreadable records stays valid. Those records may become readable again.
+// If they never do, commits wait for at most one search per interval.
 const streamGapKeep = time.Minute
 
 var errStreamUnread = errors.New("the last record of a stream has to be read from the log")
 
-// streams has the last record of each stream (model.StreamSource) that has one from an offset on. The log
-// says what they are: it is read backwards as far as a stream that comes needs it, after the partition
-// was opened, a commit failed or Dedup evicted them. So copies and restarts need nothing but the log.
-// Guarded by the produce lock.
+// streams holds the last record of each stream (model.StreamSource) that has a
+// record at or after the offset from. The log is the source of truth: after the
+// partition is opened, a commit fails or Dedup evicts this state, the log is read
+// backwards as far as an incoming stream requires. Failover and restarts therefore
+// need nothing but the log. It is guarded by the produce lock.
 type streams struct {
 	last     map[uint64]model.Source // by origin
 	from     int64
 	searched int64 // bytes
-	complete bool  // the search has ended: a stream that is not known is new
+	complete bool  // the search has ended, so an unknown stream is new
 
-	gap     bool      // the search has passed over records, which may be the last of their streams
-	expires time.Time // if so
+	gap     bool      // the search skipped records, which may be the last of their streams
+	expires time.Time // applies only if gap is set
 
-	search *streamSearch // guarded by Partition.reading; nil = none is under way
+	search *streamSearch // guarded by Partition.reading; nil = no search in progress
 }
 
 func streamsFrom(offset int64) *streams {
 	return &streams{last: map[uint64]model.Source{}, from: offset}
 }
 
-// streamSearch is what has been read of the log before a streams and is not part of it yet. It outlasts
-// its callers: of large records one step takes longer than a request may.
+// streamSearch holds what has been read of the log before streams.from but not
+// merged yet. It outlives its callers, because with large records one step can take
+// longer than a request's timeout.
 type streamSearch struct {
-	read   *streams // the whole steps
-	step   *streams // the one before them, up to next
+	read   *streams // the completed steps
+	step   *streams // the current step, which precedes them in the log and is read up to next
 	next   int64
-	length int64 // of step
+	length int64 // records in step
 }
 
 // stepBack begins the next step.
@@ -70,7 +74,7 @@ func (s *streams) knows(origin uint64) bool {
 	return ok || s.complete
 }
 
-// bytes is the memory that s takes.
+// bytes returns the memory that s uses.
 func (s *streams) bytes() int64 {
 	if s == nil {
 		return 0
@@ -78,7 +82,7 @@ func (s *streams) bytes() int64 {
 	return int64(len(s.last)) * streamBytes
 }
 
-// unlessExpired is s, or nil if the log has to be asked anew.
+// unlessExpired returns s, or nil if the log must be searched again.
 func (s *streams) unlessExpired(now time.Time) *streams {
 	if s != nil && s.gap && !now.Before(s.expires) {
 		return nil
@@ -86,7 +90,8 @@ func (s *streams) unlessExpired(now time.Time) *streams {
 	return s
 }
 
-// admit answers those records of one stream that follow its last one, and notes them as stored.
+// admit returns the records that follow the last stored record of their stream, and
+// notes them as stored. All of recs belong to one stream.
 func (s *streams) admit(recs []model.Record) ([]model.Record, error) {
 	origin := recs[0].Source.Origin
 	if !s.knows(origin) {
@@ -102,8 +107,8 @@ func (s *streams) admit(recs []model.Record) ([]model.Record, error) {
 	return recs, nil
 }
 
-// readStream reads the log backwards until a stream is known, while commits go on. What one caller has
-// read when its time is over the next need not read again.
+// readStream reads the log backwards until the stream is known, while commits
+// continue. If a caller times out, the next caller continues where it stopped.
 func (p *Partition) readStream(ctx context.Context, origin uint64) error {
 	if err := p.reading.LockWithin(ctx); err != nil {
 		return err
@@ -112,17 +117,17 @@ func (p *Partition) readStream(ctx context.Context, origin uint64) error {
 	var s *streams
 	for {
 		known := false
-		err := p.settled(ctx, func() error {
+		err := p.afterQueuedCommits(ctx, func() error {
 			if p.streams == nil {
 				p.streams = streamsFrom(p.log.HighWatermark())
 			} else if p.streams == s {
 				s.prepend(s.search.read)
 				s.search = nil
 			} else if h := p.streams.search; h != nil && (h.read.gap || h.step.gap) && !p.clk.Now().Before(p.streams.expires) {
-				p.streams.search = nil // its caller gave up long ago
+				p.streams.search = nil // abandoned long ago, and it has a gap
 			}
 			s, known = p.streams, p.streams.knows(origin)
-			s.expires = p.clk.Now().Add(streamGapKeep) // not under a search that goes on
+			s.expires = p.clk.Now().Add(streamGapKeep) // must not expire during a search
 			p.streamsMemory.Set(s.bytes())
 			return nil
 		})
@@ -135,8 +140,9 @@ func (p *Partition) readStream(ctx context.Context, origin uint64) error {
 	}
 }
 
-// searchBefore reads a stretch of the log before what s stands for into s.search: until it meets a stream,
-// or for a share of the whole search. Only who holds p.reading changes s.from.
+// searchBefore reads the log before s.from into s.search, until it finds the stream
+// or has read a fixed share of streamSearchMax. Only the holder of p.reading
+// changes s.from.
 func (p *Partition) searchBefore(ctx context.Context, s *streams, origin uint64) error {
 	if s.search == nil {
 		s.search = &streamSearch{read: streamsFrom(s.from)}
@@ -162,14 +168,15 @@ func (p *Partition) searchBefore(ctx context.Context, s *streams, origin uint64)
 	return nil
 }
 
-// noteGap is told the offset that a search has come to. What has aged out before it is no gap.
+// noteGap records a gap if the search skipped records before offset. Records that
+// retention deleted are not a gap.
 func (p *Partition) noteGap(h *streamSearch, offset int64) {
 	if offset > h.next && offset > p.log.OldestOffset() {
 		h.step.gap = true
 	}
 }
 
-// prepend adds what stands in the log right before s.
+// prepend merges the state of the log range that directly precedes s.
 func (s *streams) prepend(earlier *streams) {
 	for origin, last := range earlier.last {
 		if _, later := s.last[origin]; !later {

@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	// takeRoundsMax bounds how often one Take reserves again after records were skipped.
-	// When it is reached with records left, consumers are woken to go on.
+	// takeRoundsMax limits how often one Take reserves again after skipping records.
+	// If the limit is reached with records left, consumers are woken to continue.
 	takeRoundsMax = 64
-	// readErrorsMax bounds the reads that a consume waits for in vain: a disk may take
-	// seconds to say that it cannot.
+	// readErrorsMax limits the failed reads in one consume, because a disk can take
+	// seconds to report an error.
 	readErrorsMax = 4
 )
 
@@ -28,9 +28,9 @@ type Budget struct {
 
 func (b *Budget) spent() bool { return b.Messages <= 0 || b.Bytes <= 0 }
 
-// Reserve leases up to limit records and appends them to dst; nothing appended means
-// nothing is available now, or that no Take has read the position yet that Open could not
-// read. It does no I/O.
+// Reserve leases up to limit records and appends them to dst. It appends nothing if
+// no record is available, or if the position could not be read by Open and no Take
+// has read it since. It does no I/O.
 func (p *Partition) Reserve(dst []lease.Lease, limit int) ([]lease.Lease, error) {
 	s := p.queue.Load()
 	if s == nil {
@@ -42,7 +42,7 @@ func (p *Partition) Reserve(dst []lease.Lease, limit int) ([]lease.Lease, error)
 		s.mu.Unlock()
 		return dst, model.ErrLogClosed
 	}
-	if s.frozen != nil || s.moved || p.still() {
+	if s.frozen != nil || s.moved || p.deliveryPaused() {
 		s.mu.Unlock()
 		return dst, nil
 	}
@@ -59,9 +59,9 @@ func (p *Partition) Reserve(dst []lease.Lease, limit int) ([]lease.Lease, error)
 	return dst, nil
 }
 
-// still reports whether nothing is to be handed out now: the node is stopping, or another may
-// lead the partition by now (RS-8).
-func (p *Partition) still() bool {
+// deliveryPaused reports whether nothing may be delivered now, because the node is
+// stopping or another node may be the leader (RS-8).
+func (p *Partition) deliveryPaused() bool {
 	if p.opts.Closing != nil && p.opts.Closing() {
 		return true
 	}
@@ -69,8 +69,8 @@ func (p *Partition) still() bool {
 	return l != nil && !l.Leads()
 }
 
-// Available is how many records Reserve could lease now, leases that are due but not yet
-// purged aside. It does no I/O.
+// Available returns how many records Reserve could lease now, not counting leases
+// that are due but not yet expired. It does no I/O.
 func (p *Partition) Available() int64 {
 	s := p.queue.Load()
 	if s == nil {
@@ -78,14 +78,14 @@ func (p *Partition) Available() int64 {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.gone || s.frozen != nil || s.moved || p.still() {
+	if s.gone || s.frozen != nil || s.moved || p.deliveryPaused() {
 		return 0
 	}
 	return s.table.Available(p.log.HighWatermark())
 }
 
-// Unreserve gives reservations back that nobody will read, and says how many of them still
-// held; they do not count as deliveries.
+// Unreserve releases reservations that will not be read, and returns how many were
+// still valid. They do not count as deliveries.
 func (p *Partition) Unreserve(leases []lease.Lease) (n int) {
 	if len(leases) > 0 {
 		p.change(func(t *lease.Table) lease.Event {
@@ -96,10 +96,10 @@ func (p *Partition) Unreserve(leases []lease.Lease) (n int) {
 	return n
 }
 
-// Take reserves and reads up to the budget and appends the deliveries to dst. A
-// partition with nothing to hand out answers dst as it was. After an error the
-// reservations that were not delivered have been given back; deliveries appended
-// before it are good and the error is only returned when there are none.
+// Take reserves and reads records up to the budget and appends the deliveries to
+// dst. If nothing is available, dst is returned unchanged. After an error, the
+// undelivered reservations are released. Deliveries appended before the error are
+// valid, and the error is returned only if there are none.
 func (p *Partition) Take(dst []model.Delivery, b *Budget) ([]model.Delivery, error) {
 	if err := p.load(); err != nil {
 		return dst, err
@@ -146,16 +146,16 @@ func (p *Partition) Fetch(dst []model.Delivery, leases []lease.Lease, b *Budget)
 	return dst, err
 }
 
-// fetch turns leases into deliveries. Leases whose record is gone or damaged are resolved
-// on the way, and those that the disk does not give now are set aside; on an error, or when
-// the budget is spent, the rest is given back.
+// fetch turns leases into deliveries. It skips records that are deleted or damaged,
+// and defers records that the disk cannot read now. After an error, or when the
+// budget is spent, it releases the remaining leases.
 func (p *Partition) fetch(dst []model.Delivery, sc *scratch, leases []lease.Lease, b *Budget) ([]model.Delivery, error) {
 	had := len(dst)
 	var err error
 	for len(leases) > 0 && !b.spent() && sc.failed < readErrorsMax {
 		sc.stored, err = p.log.ReadRun(sc.stored[:0], leases[0].Offset, consecutive(leases), b.Bytes)
 		if err != nil {
-			if leases, err = p.resolve(sc, leases, err); err != nil {
+			if leases, err = p.handleReadError(sc, leases, err); err != nil {
 				break
 			}
 			continue
@@ -212,13 +212,13 @@ func consecutive(leases []lease.Lease) int {
 	return n
 }
 
-// resolve deals with a failed read of leases[0]: it answers the leases still worth
-// reading, or the error that ends the fetch.
-func (p *Partition) resolve(sc *scratch, leases []lease.Lease, err error) ([]lease.Lease, error) {
+// handleReadError handles a failed read of leases[0]. It returns the leases that
+// are still worth reading, or the error that ends the fetch.
+func (p *Partition) handleReadError(sc *scratch, leases []lease.Lease, err error) ([]lease.Lease, error) {
 	var aged *model.AgedOutError
 	switch {
 	case errors.As(err, &aged):
-		p.jump(aged.Oldest)
+		p.skipExpired(aged.Oldest)
 		for len(leases) > 0 && leases[0].Offset < aged.Oldest {
 			leases = leases[1:]
 		}
@@ -227,10 +227,10 @@ func (p *Partition) resolve(sc *scratch, leases []lease.Lease, err error) ([]lea
 		end := leases[0].Offset + 1
 		var damage *commitlog.DamageError
 		if errors.As(err, &damage) {
-			end = max(end, min(damage.Next, p.log.HighWatermark())) // all of the gap at once
+			end = max(end, min(damage.Next, p.log.HighWatermark())) // skip the whole damaged range at once
 		}
 		mine := upTo(leases, end)
-		p.skip(leases[:mine], end, err)
+		p.skipDamaged(leases[:mine], end, err)
 		return leases[mine:], nil
 	}
 	var failed *commitlog.ReadError
@@ -240,12 +240,11 @@ func (p *Partition) resolve(sc *scratch, leases []lease.Lease, err error) ([]lea
 	sc.failed++
 	end := max(leases[0].Offset+1, min(failed.Next, p.log.HighWatermark()))
 	mine := upTo(leases, end)
-	p.setAside(leases[:mine], end, failed)
+	p.deferUnreadable(leases[:mine], end, failed)
 	return leases[mine:], nil
 }
 
-// upTo counts the leases at the head that lie in the stretch which begins at the first and
-// ends before end.
+// upTo counts the leading leases whose offsets lie in [leases[0].Offset, end).
 func upTo(leases []lease.Lease, end int64) int {
 	n := 1
 	for n < len(leases) && leases[n].Offset < end && leases[n].Offset > leases[0].Offset {
@@ -254,9 +253,10 @@ func upTo(leases []lease.Lease, end int64) int {
 	return n
 }
 
-// setAside leaves records alone that could not be read: the leased ones, and all behind
-// the first of them and below end that nobody holds. Nothing is lost: they are tried again.
-func (p *Partition) setAside(leases []lease.Lease, end int64, cause *commitlog.ReadError) {
+// deferUnreadable defers records that could not be read: the given leases, and all
+// unleased records between the first of them and end. Nothing is lost, because they
+// are retried later.
+func (p *Partition) deferUnreadable(leases []lease.Lease, end int64, cause *commitlog.ReadError) {
 	n := int64(0)
 	p.change(func(t *lease.Table) (ev lease.Event) {
 		n, ev = t.SetAside(p.opts.Now(), leases, end, cause.RetryAfter())
@@ -269,8 +269,9 @@ func (p *Partition) setAside(leases []lease.Lease, end int64, cause *commitlog.R
 	}
 }
 
-// jump moves the frontier over what retention removed, in one step.
-func (p *Partition) jump(oldest int64) {
+// skipExpired moves the frontier past the records that retention deleted, in one
+// step.
+func (p *Partition) skipExpired(oldest int64) {
 	from, moved := int64(0), false
 	p.change(func(t *lease.Table) (ev lease.Event) {
 		from, moved, ev = t.Jump(oldest)
@@ -282,10 +283,10 @@ func (p *Partition) jump(oldest int64) {
 	}
 }
 
-// skip gives up records whose bytes are damaged for good: the leased ones, and all
-// behind the first of them and below end that nobody holds. A stretch of any length is
-// one step and one line.
-func (p *Partition) skip(leases []lease.Lease, end int64, cause error) {
+// skipDamaged gives up on permanently damaged records: the given leases, and all
+// unleased records between the first of them and end. A range of any length takes
+// one step and one log line.
+func (p *Partition) skipDamaged(leases []lease.Lease, end int64, cause error) {
 	skipped := int64(0)
 	p.change(func(t *lease.Table) (ev lease.Event) {
 		skipped, ev = t.Corrupt(leases, end)

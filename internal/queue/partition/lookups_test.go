@@ -64,7 +64,7 @@ func TestDSP9SoughtRecordWhoseCommitFailedIsTakenAgain(t *testing.T) {
 		t.Fatal("committed to a disk that fails")
 	}
 	r.sim.ClearRules()
-	r.clk.Advance(soughtKeep / 2)
+	r.clk.Advance(lookupsKeep / 2)
 	_, err := r.Commit(t.Context(), numbered(1))
 	wantErr(t, err, nil)
 }
@@ -74,15 +74,15 @@ func TestDSP9SearchesAreRememberedWithinBounds(t *testing.T) {
 		later int // records that are searched for after it
 		after time.Duration
 		want  error
-	}{{soughtMax - 1, soughtKeep, model.ErrRepeated}, {2 * soughtMax, 0, nil}, {0, soughtKeep + 1, nil}} {
+	}{{lookupsMax - 1, lookupsKeep, model.ErrRepeated}, {2 * lookupsMax, 0, nil}, {0, lookupsKeep + 1, nil}} {
 		r := newRig(t)
-		r.search(-2*soughtMax, -soughtMax)
-		r.search(-soughtMax, -soughtMax/2)
+		r.search(-2*lookupsMax, -lookupsMax)
+		r.search(-lookupsMax, -lookupsMax/2)
 		r.search(1, 2)
 		_, err := r.Commit(t.Context(), numbered(1))
 		wantErr(t, err, nil)
-		for first := 2; first < 2+tc.later; first += soughtMax {
-			r.search(first, min(first+soughtMax, 2+tc.later))
+		for first := 2; first < 2+tc.later; first += lookupsMax {
+			r.search(first, min(first+lookupsMax, 2+tc.later))
 		}
 		r.clk.Advance(tc.after)
 		_, err = r.Commit(t.Context(), numbered(1))

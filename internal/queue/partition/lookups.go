@@ -1,0 +1,144 @@
+package partition
+
+import (
+	"context"
+	"maps"
+	"time"
+
+	"github.com/narad-mq/narad/internal/base/model"
+)
+
+// Limits on the lookups that a partition remembers. Beyond them, or beyond the
+// node's share for all partitions (Dedup), a delayed commit is stored as a
+// duplicate.
+const (
+	lookupsMax  = 1 << 13     // at least this many records are remembered, and at most twice as many
+	lookupsKeep = time.Minute // counted from the last lookup; longer than a connection can delay a request
+)
+
+// lookupRecordBytes is the memory of one map entry, including the map's spare
+// capacity.
+const lookupRecordBytes = 80
+
+// inRun is the placeholder offset of a record that the running cycle is committing.
+const inRun = model.NotStored - 1
+
+// recentLookups holds the records that were recently looked up with Find. A commit
+// that its sender gave up on may still be in flight and arrive after the lookup. So
+// only the first commit of such a record is stored, and later ones are rejected
+// (DSP-9). It is guarded by the produce lock; nil means no lookups.
+type recentLookups struct {
+	records map[model.Source]lookupRecord
+	asked   int // number of records looked up so far
+	peak    int // largest size of records, because a map does not shrink
+	expires time.Time
+}
+
+type lookupRecord struct {
+	offset int64 // where it has been stored since its first lookup, or model.NotStored
+	asked  int   // sequence number of its last lookup
+}
+
+// findSources implements Find for sources that are not idempotency keys.
+func (p *Partition) findSources(ctx context.Context, sources []model.Source, since int64) ([]int64, error) {
+	known := map[int]int64{}                        // offsets by index in sources
+	err := p.afterQueuedCommits(ctx, func() error { // before the log is read, so that no commit is missed
+		now := p.clk.Now()
+		p.recentLookups = p.recentLookups.unlessExpired(now)
+		for i, s := range sources {
+			if at := p.recentLookups.offset(s); at >= 0 {
+				known[i] = at
+			}
+		}
+		p.recentLookups = p.recentLookups.with(sources, now)
+		p.lookupsMemory.Set(int64(p.recentLookups.peak) * lookupRecordBytes)
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	offsets, err := p.log.Find(ctx, sources, since, clockSkewMax)
+	if err != nil {
+		return nil, err
+	}
+	for i, at := range known { // the log may no longer show these, yet every retry would be rejected
+		offsets[i] = at
+	}
+	return offsets, nil
+}
+
+func (s *recentLookups) unlessExpired(now time.Time) *recentLookups {
+	if s == nil || now.After(s.expires) {
+		return nil
+	}
+	return s
+}
+
+func (s *recentLookups) offset(source model.Source) int64 {
+	if s != nil {
+		if r, ok := s.records[source]; ok {
+			return r.offset
+		}
+	}
+	return model.NotStored
+}
+
+// move sets the offset of a record if it was recently looked up.
+func (s *recentLookups) move(source model.Source, offset int64) {
+	if r, ok := s.records[source]; ok {
+		s.records[source] = lookupRecord{offset, r.asked}
+	}
+}
+
+// with adds the sources of a lookup, evicting the oldest entries if necessary.
+func (s *recentLookups) with(sources []model.Source, now time.Time) *recentLookups {
+	if s == nil {
+		s = &recentLookups{records: map[model.Source]lookupRecord{}}
+	}
+	for _, source := range sources[:min(len(sources), lookupsMax)] {
+		if source != (model.Source{}) {
+			s.asked++
+			s.records[source] = lookupRecord{s.offset(source), s.asked}
+		}
+	}
+	s.peak = max(s.peak, len(s.records))
+	if len(s.records) > 2*lookupsMax { // done rarely, because it scans the whole map
+		maps.DeleteFunc(s.records, func(_ model.Source, r lookupRecord) bool { return r.asked <= s.asked-lookupsMax })
+	}
+	s.expires = now.Add(lookupsKeep)
+	return s
+}
+
+// admit accepts a batch into the running cycle, unless one of its records is
+// already stored or already in the cycle.
+func (s *recentLookups) admit(b *batch) error {
+	for i := range b.recs {
+		if s.offset(b.recs[i].Source) != model.NotStored {
+			return model.ErrRepeated
+		}
+	}
+	for i := range b.recs {
+		s.move(b.recs[i].Source, inRun)
+	}
+	return nil
+}
+
+// note records the outcome of a cycle. After a failure the records count as not
+// stored. That is safe: if the failed cycle may have stored something, the log
+// accepts no commit until the outcome is known or the log is reopened.
+func (s *recentLookups) note(run []*batch, stored bool) {
+	for _, b := range run {
+		if stored && b.err != nil {
+			continue
+		}
+		for i := range b.recs {
+			switch source := b.recs[i].Source; {
+			case s.offset(source) != inRun:
+			case stored:
+				s.move(source, b.first+int64(i))
+			default:
+				s.move(source, model.NotStored)
+			}
+		}
+	}
+}

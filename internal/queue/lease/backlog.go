@@ -12,12 +12,14 @@ import (
 // Depth counts what is unresolved in a range of offsets.
 type Depth struct {
 	Ready, Leased int64
-	// The lowest offset that is ready, and that is ready or leased; the end of the range for none.
+	// FirstReady is the lowest ready offset, and FirstUnsettled the lowest ready or
+	// leased offset. Each is the end of the range if there is no such offset.
 	FirstReady, FirstUnsettled int64
 }
 
-// Depth counts the offsets of [from, to). Ready is what is neither resolved nor leased, whether or
-// not the caps let it out now. It takes time by the number of runs, not of offsets.
+// Depth counts the offsets in [from, to). An offset is ready if it is neither
+// resolved nor leased, even if the caps prevent its delivery now. The cost depends
+// on the number of runs and leases, not on the number of offsets.
 func (t *Table) Depth(from, to int64) Depth {
 	d := Depth{FirstReady: to}
 	for s := range t.ready(from, to) {
@@ -76,7 +78,7 @@ func (t *Table) untouched(from, to int64) iter.Seq[stretch] {
 type Unsettled struct {
 	Offset int64
 	Count  int           // deliveries so far
-	Left   time.Duration // of its lease; 0 = it has none
+	Left   time.Duration // remaining lease time; 0 = not leased
 }
 
 // Ready lists the lowest ready offsets of [from, to), at most limit.
@@ -89,7 +91,8 @@ func (t *Table) Ready(from, to int64, limit int) (list []Unsettled) {
 	return list
 }
 
-// Leased lists the lowest offsets from from on whose leases are live, at most limit.
+// Leased lists the lowest offsets at or after from that have a live lease, at most
+// limit.
 func (t *Table) Leased(now, from int64, limit int) (list []Unsettled) {
 	for _, d := range t.due {
 		if d.offset >= from && d.expires > now && t.live(d) {
@@ -100,8 +103,8 @@ func (t *Table) Leased(now, from int64, limit int) (list []Unsettled) {
 	return list[:min(limit, len(list))]
 }
 
-// Purge settles all below hwm that has no live lease, and says how many of the records from oldest
-// on that were. The position changes.
+// Purge settles every offset below hwm that has no live lease, and returns how many
+// of those were at or after oldest. It changes the position.
 func (t *Table) Purge(now, oldest, hwm int64) int64 {
 	t.expire(now)
 	hwm = max(hwm, t.next)
@@ -114,8 +117,9 @@ func (t *Table) Purge(now, oldest, hwm int64) int64 {
 	return n
 }
 
-// Restart begins anew at an offset, before the frontier or behind it: all below is settled, nothing
-// from there on was ever delivered, and no lease holds. The position changes.
+// Restart resets the table to an offset before or after the frontier. Everything
+// below the offset is settled, everything from it on counts as never delivered, and
+// all leases end. It changes the position.
 func (t *Table) Restart(offset int64) {
 	*t = *New(t.caps, model.Position{Committed: offset - 1}, t.nonce)
 }

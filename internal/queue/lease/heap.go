@@ -1,13 +1,13 @@
 package lease
 
-// deadline is when a lease ends. It is stale, and skipped, once its lease is gone
-// or points at another deadline.
+// deadline is the expiry time of a lease. It is stale, and skipped, once the lease
+// is gone or has a newer deadline.
 type deadline struct {
 	expires, offset int64
 	id              uint64
 }
 
-// before: of leases that end together, the older one first.
+// before orders deadlines by time, and equal ones by creation order.
 func (d deadline) before(e deadline) bool {
 	return d.expires < e.expires || d.expires == e.expires && d.id < e.id
 }

@@ -6,17 +6,18 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// stretch is consecutive offsets that are free again and have been handed out equally
-// often.
+// stretch is a range of consecutive offsets that are available again and have the
+// same delivery count.
 type stretch struct {
 	model.Run
 	count int // deliveries of each
-	// after: they are handed out once every record below it has been. 0 = at once.
+	// after delays their delivery until every record below this offset has been
+	// delivered. 0 = no delay.
 	after int64
 }
 
-// queue is the records that were leased and are free again, in the order in which they
-// are handed out.
+// queue holds the records that were leased and are available again, in delivery
+// order.
 type queue struct {
 	buf  []stretch
 	head int   // buf[:head] is free
@@ -25,7 +26,7 @@ type queue struct {
 
 func (q *queue) live() []stretch { return q.buf[q.head:] }
 
-// pop takes the first offset out.
+// pop removes and returns the first offset.
 func (q *queue) pop() (offset int64, count int) {
 	s := &q.buf[q.head]
 	offset, count = s.Start, s.count
@@ -39,7 +40,7 @@ func (q *queue) pop() (offset int64, count int) {
 	return offset, count
 }
 
-// pushBack puts s behind the others.
+// pushBack appends s to the queue.
 func (q *queue) pushBack(s stretch) {
 	if len(q.buf) == cap(q.buf) && q.head > len(q.buf)/2 {
 		q.buf, q.head = append(q.buf[:0], q.live()...), 0
@@ -53,7 +54,8 @@ func (s stretch) joins(t stretch) bool {
 	return s.End == t.Start && s.count == t.count && s.after == t.after
 }
 
-// pushFront puts s before the others, as one with the first when that continues it.
+// pushFront puts s at the front, merging it with the first stretch if that
+// continues s.
 func (q *queue) pushFront(s stretch) {
 	q.size += s.End - s.Start
 	if q.head < len(q.buf) && s.joins(q.buf[q.head]) {
@@ -68,8 +70,8 @@ func (q *queue) pushFront(s stretch) {
 	q.buf[q.head] = s
 }
 
-// cut takes the offsets of [from, to) out and calls f, unless it is nil, with each stretch
-// of them.
+// cut removes the offsets in [from, to) and calls f, if not nil, with each removed
+// stretch.
 func (q *queue) cut(from, to int64, f func(stretch)) {
 	old := q.live()
 	*q = queue{}
@@ -92,7 +94,7 @@ func (q *queue) cut(from, to int64, f func(stretch)) {
 	}
 }
 
-// shrink gives back room that is well above what the queue needs.
+// shrink frees capacity that is well above what the queue needs.
 func (q *queue) shrink() {
 	if cap(q.buf) > 2*len(q.live())+keptEntries {
 		q.buf, q.head = slices.Clone(q.live()), 0

@@ -8,8 +8,8 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// runs is a set of offsets as ascending, non-adjacent runs. It is consumed from
-// the front, so the first live run is found by index instead of being moved there.
+// runs is a set of offsets stored as ascending, non-adjacent runs. Runs are mostly
+// removed from the front, which advances head instead of moving the rest.
 type runs struct {
 	buf  []model.Run
 	head int   // buf[:head] is free
@@ -59,10 +59,10 @@ func (s *runs) within(from, to int64) (n int64) {
 	return n
 }
 
-// add puts in an offset that is not in the set.
+// add inserts an offset that is not in the set.
 func (s *runs) add(offset int64) { s.addRun(model.Run{Start: offset, End: offset + 1}) }
 
-// addRun puts in a run that shares no offset with the set.
+// addRun inserts a run that shares no offset with the set.
 func (s *runs) addRun(r model.Run) {
 	s.size += r.End - r.Start
 	i := s.after(r.Start)
@@ -95,7 +95,7 @@ func (s *runs) insert(i int, r model.Run) {
 	s.buf = slices.Insert(s.buf, s.head+i, r)
 }
 
-// remove takes out the i-th live run, moving the shorter side.
+// remove deletes the i-th live run, moving the shorter side.
 func (s *runs) remove(i int) {
 	live := s.live()
 	if i < len(live)/2 {
@@ -106,7 +106,7 @@ func (s *runs) remove(i int) {
 	s.buf = slices.Delete(s.buf, s.head+i, s.head+i+1)
 }
 
-// trim takes out every offset below x.
+// trim removes every offset below x.
 func (s *runs) trim(x int64) {
 	for s.head < len(s.buf) && s.buf[s.head].Start < x {
 		r := &s.buf[s.head]
@@ -123,7 +123,7 @@ func (s *runs) trim(x int64) {
 	}
 }
 
-// shrink gives back room that is well above what the live runs need.
+// shrink frees capacity that is well above what the live runs need.
 func (s *runs) shrink() {
 	if cap(s.buf) > 2*len(s.live())+keptEntries {
 		s.buf, s.head = slices.Clone(s.live()), 0

@@ -8,14 +8,15 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// keptEntries is how many entries a structure of a table with no lease may keep
-// room for.
+// keptEntries is the spare capacity that each structure may keep while the table
+// has no leases.
 const keptEntries = 64
 
-// Settle applies op to the lease that (offset, nonce) names; false means no live
-// lease has that pair, and nothing was settled. Expiry is judged first, so a lease
-// that is due at now no longer settles; the event holds either way, because what
-// expired here may be what somebody waits for (LSE-5).
+// Settle applies op to the lease identified by offset and nonce. It returns false,
+// and settles nothing, if no live lease matches. Due leases are expired first, so a
+// lease that is due at now can no longer be settled. The event is valid in both
+// cases, because a consumer may be waiting for a record whose lease just expired
+// (LSE-5).
 func (t *Table) Settle(now int64, op model.SettleOp, offset, nonce int64) (Event, bool) {
 	was := t.blocked()
 	expired := t.expire(now)
@@ -40,9 +41,10 @@ func (t *Table) Settle(now int64, op model.SettleOp, offset, nonce int64) (Event
 	return Event{Wake: expired}, false
 }
 
-// Release gives reservations back as if they had never been made: the deliveries are not
-// counted, and the records keep their turn. For reservations that reached no consumer. It
-// says how many still held: above zero, wake the waiters.
+// Release undoes reservations that never reached a consumer. The deliveries are not
+// counted, and the records return to the front of the queue. It returns how many
+// reservations were still valid; if that is above zero, the caller must wake the
+// waiters.
 func (t *Table) Release(leases []Lease) (n int) {
 	for _, r := range slices.Backward(leases) {
 		if l, ok := t.find(r.Offset, r.Nonce); ok {
@@ -54,10 +56,11 @@ func (t *Table) Release(leases []Lease) (n int) {
 	return n
 }
 
-// Corrupt resolves leases whose records can never be read, and whatever is neither
-// resolved nor leased behind the first of them and below to: a whole stretch of the log may
-// be damaged. It says how many offsets that were, and takes time by the number of runs, not
-// of offsets. The caller counts and logs it.
+// Corrupt skips records that can never be read: the given leases, and every offset
+// between the first of them and to that is neither resolved nor leased, because a
+// whole range of the log may be damaged. It returns the number of skipped offsets,
+// which the caller counts and logs. The cost depends on the number of runs, not of
+// offsets.
 func (t *Table) Corrupt(leases []Lease, to int64) (n int64, ev Event) {
 	was, committed := t.blocked(), t.committed
 	t.take(leases, to, func(s stretch) {
@@ -68,9 +71,9 @@ func (t *Table) Corrupt(leases []Lease, to int64) (n int64, ev Event) {
 	return n, Event{Dirty: t.committed != committed, Wake: was && !t.blocked()}
 }
 
-// SetAside is Corrupt for records that cannot be read now: nobody is handed them for the
-// time of rest, which is the same in every call. These deliveries are not counted. It says
-// how many offsets that were.
+// SetAside is like Corrupt for records that cannot be read now. It defers them for
+// the backoff rest, which must be the same in every call. The failed deliveries are
+// not counted. It returns the number of deferred offsets.
 func (t *Table) SetAside(now int64, leases []Lease, to int64, rest time.Duration) (n int64, ev Event) {
 	was := t.blocked()
 	t.take(leases, to, func(s stretch) {
@@ -80,14 +83,14 @@ func (t *Table) SetAside(now int64, leases []Lease, to int64, rest time.Duration
 			t.unread[k].End = s.End
 			return
 		}
-		t.unread = append(t.unread, aside{s, now + int64(rest)})
+		t.unread = append(t.unread, deferredStretch{s, now + int64(rest)})
 	})
 	t.next = max(t.next, to)
 	return n, Event{Wake: was && !t.blocked()}
 }
 
-// take ends the leases that still hold and calls f with every stretch of free offsets from
-// the first of them to to.
+// take releases the leases that are still valid, and calls f with every stretch of
+// available offsets in [leases[0].Offset, to).
 func (t *Table) take(leases []Lease, to int64, f func(stretch)) {
 	t.Release(leases)
 	from := leases[0].Offset
@@ -99,9 +102,10 @@ func (t *Table) take(leases []Lease, to int64, f func(stretch)) {
 	}
 }
 
-// Jump moves the frontier to oldest, the log's oldest retained offset, when it is
-// behind: everything below is gone, leases included. from is the frontier it
-// left; moved is false when there was no gap. The caller counts and logs it.
+// Jump moves the frontier forward to oldest, the log's oldest retained offset, and
+// drops everything below it, including leases. from is the previous frontier; moved
+// is false if the frontier was not behind oldest. The caller counts and logs the
+// jump.
 func (t *Table) Jump(oldest int64) (from int64, moved bool, ev Event) {
 	from = t.Frontier()
 	if oldest <= from {
@@ -113,7 +117,7 @@ func (t *Table) Jump(oldest int64) (from int64, moved bool, ev Event) {
 		}
 	}
 	t.waiting.cut(0, oldest, nil)
-	t.unread = slices.DeleteFunc(t.unread, func(a aside) bool { return a.End <= oldest })
+	t.unread = slices.DeleteFunc(t.unread, func(a deferredStretch) bool { return a.End <= oldest })
 	for i := range t.unread {
 		t.unread[i].Start = max(t.unread[i].Start, oldest)
 	}
@@ -125,22 +129,23 @@ func (t *Table) Jump(oldest int64) (from int64, moved bool, ev Event) {
 	return from, true, Event{Dirty: true, Wake: true}
 }
 
-// Expire ends every lease that is due and reports how many leases and rests have
-// ended by time since the last call, whichever call noticed them: above zero,
-// wake the waiters. On a table with nothing out it also gives back the memory that
-// a burst left behind.
+// Expire ends every lease that is due. It returns how many leases and backoffs have
+// expired since the last call, including those that other methods noticed first. If
+// that is above zero, the caller must wake the waiters. When no lease is left,
+// Expire also frees the memory that a burst left behind.
 func (t *Table) Expire(now int64) int {
 	t.expire(now)
 	n := t.lapsed.n
-	t.lapsed = lapses{}
+	t.lapsed = expirations{}
 	if len(t.leases) == 0 {
 		t.shrink()
 	}
 	return n
 }
 
-// NextExpiry is when Expire next has something to report; false means never, as
-// things stand. The instant lies in the past when another call noticed it first.
+// NextExpiry returns when Expire will next have something to report; ok is false if
+// nothing is pending. The time is in the past if another method has already noticed
+// an expiry.
 func (t *Table) NextExpiry() (at int64, ok bool) {
 	if t.lapsed.n > 0 {
 		return t.lapsed.at, true
@@ -158,7 +163,8 @@ func (t *Table) NextExpiry() (at int64, ok bool) {
 	return at, ok
 }
 
-// expire ends what is due at now and reports whether anything was.
+// expire ends the leases and backoffs that are due at now, and reports whether
+// there were any.
 func (t *Table) expire(now int64) bool {
 	before := t.lapsed.n
 	for len(t.due) > 0 && t.due[0].expires <= now {
@@ -169,11 +175,11 @@ func (t *Table) expire(now int64) bool {
 		l := t.leases[d.offset]
 		delete(t.leases, d.offset)
 		t.waiting.pushBack(single(d.offset, l.count, t.hwm))
-		t.noteLapse(d.expires)
+		t.noteExpiration(d.expires)
 	}
 	rested := 0
 	for rested < len(t.unread) && t.unread[rested].until <= now {
-		t.noteLapse(t.unread[rested].until)
+		t.noteExpiration(t.unread[rested].until)
 		rested++
 	}
 	for _, a := range slices.Backward(t.unread[:rested]) {
@@ -183,7 +189,7 @@ func (t *Table) expire(now int64) bool {
 	return t.lapsed.n > before
 }
 
-func (t *Table) noteLapse(at int64) {
+func (t *Table) noteExpiration(at int64) {
 	if t.lapsed.n == 0 {
 		t.lapsed.at = at
 	}
@@ -227,7 +233,8 @@ func (t *Table) compact() {
 	t.due.fix()
 }
 
-// resolve marks an offset settled or skipped, in set unless it is the frontier.
+// resolve marks an offset as settled or skipped. It advances the frontier if the
+// offset is the frontier, and otherwise adds the offset to set.
 func (t *Table) resolve(set *runs, offset int64) {
 	if offset != t.Frontier() {
 		set.add(offset)
@@ -237,7 +244,7 @@ func (t *Table) resolve(set *runs, offset int64) {
 	t.advance()
 }
 
-// advance moves the frontier over what is resolved above it.
+// advance moves the frontier past the resolved offsets directly above it.
 func (t *Table) advance() {
 	for {
 		end := t.corrupt.skip(t.ahead.skip(t.Frontier()))
@@ -251,8 +258,8 @@ func (t *Table) advance() {
 	t.next = max(t.next, t.Frontier())
 }
 
-// shrink gives back the memory of a burst. Every lease has had a deadline, so the
-// capacity of that heap bounds the others'.
+// shrink frees the memory of a burst. Every lease has had a deadline, so the heap's
+// capacity also bounds the size that the lease map reached.
 func (t *Table) shrink() {
 	if cap(t.due) > keptEntries {
 		t.leases, t.due = nil, nil

@@ -6,16 +6,17 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// State is all that a table knows, for another node to go on with it: handles stay good, and
-// nothing is handed out twice. Instants become what is left, for clocks differ.
+// State is a table's full state, for a leadership transfer. With it, handles stay
+// valid on the new leader and nothing is delivered twice. Deadlines are stored as
+// remaining durations, because the nodes' clocks differ.
 type State struct {
 	Position model.Position `json:"position"`
 	Next     int64          `json:"next"` // lowest offset never leased
 	Leases   []Held         `json:"leases,omitempty"`
-	Waiting  []Waiting      `json:"waiting,omitempty"` // free again, in the order in which they are handed out
+	Waiting  []Waiting      `json:"waiting,omitempty"` // available again, in delivery order
 }
 
-// Held is a lease that is out.
+// Held is an outstanding lease.
 type Held struct {
 	Offset int64         `json:"offset"`
 	Nonce  int64         `json:"nonce"`
@@ -23,13 +24,14 @@ type Held struct {
 	Left   time.Duration `json:"left"`
 }
 
-// Waiting is a stretch of records that were leased, so many times, and are free again.
+// Waiting is a range of records that were delivered Count times and are available
+// again.
 type Waiting struct {
 	model.Run
 	Count int `json:"count"`
 }
 
-// State is the table as of now.
+// State returns the table's state at now.
 func (t *Table) State(now int64) State {
 	t.expire(now)
 	s := State{Position: t.Position(nil), Next: t.fresh()}
@@ -42,7 +44,7 @@ func (t *Table) State(now int64) State {
 	for _, w := range t.waiting.live() {
 		s.Waiting = append(s.Waiting, Waiting{w.Run, w.count})
 	}
-	for _, a := range t.unread { // another node's disk may have them
+	for _, a := range t.unread { // the new leader's disk may be able to read them
 		s.Waiting = append(s.Waiting, Waiting{a.Run, a.count})
 	}
 	for _, r := range t.corrupt.live() {
@@ -51,8 +53,8 @@ func (t *Table) State(now int64) State {
 	return s
 }
 
-// Resume returns a table that continues from s; false when s does not account for every record
-// that was handed out, and a table from its position alone is what is left.
+// Resume returns a table that continues from s. If s does not account for every
+// delivered record, Resume returns false and a table built from s.Position alone.
 func Resume(caps Caps, s State, now int64, nonce func() int64) (*Table, bool) {
 	t := New(caps, s.Position, nonce)
 	known := t.ahead.within(t.Frontier(), s.Next)

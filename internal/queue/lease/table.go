@@ -1,38 +1,45 @@
-// Package lease is the in-flight table of one partition: which records are out
-// with a consumer, which are settled, and which comes next. It is a pure state
-// machine: no I/O, no clock, no goroutine and no lock. The partition that owns a
-// table serialises every call and passes the time in as nanoseconds of one
-// monotonic clock (docs/spec/delivery.md).
+// Package lease implements the in-flight table of one partition, which tracks which
+// records are leased to consumers, which are settled, and which is delivered next.
+// It is a pure state machine with no I/O, clock, goroutine or lock. The partition
+// that owns a table serialises all calls and passes in the time as nanoseconds of
+// one monotonic clock (docs/spec/delivery.md).
 //
 // # State
 //
-// The frontier is the oldest unresolved offset; everything below it is settled
-// or skipped. Above it an offset is in exactly one of six places: the settled
-// runs (ahead), the skipped runs (corrupt), the leases, those set aside because they
-// cannot be read for now (unread), those that were leased and are free again (waiting)
-// or, from next on, untouched.
+// An offset is resolved once it is settled or skipped. The frontier is the oldest
+// unresolved offset. Every offset from the frontier on is in exactly one of six
+// states:
+//
+//	ahead      settled out of order
+//	corrupt    skipped as damaged
+//	leases     leased to a consumer
+//	unread     deferred, because it cannot be read at the moment
+//	waiting    leased before and available again
+//	untouched  never leased (from next on)
 //
 // # Order
 //
-// Records are handed out in the order of their offsets. One that was given back, by a
-// nack or by the end of its lease, goes behind those that waited then; one that nobody
-// was shown keeps its turn. So a message that always fails holds up no other.
+// Records are delivered in offset order. After a nack or an expired lease, a record
+// goes behind all records that were available at that moment, so a message that
+// always fails blocks no other. A reserved record that never reached a consumer
+// keeps its position.
 //
 // # Bounds
 //
-// What was passed over leaves a gap among the settled runs. Caps.MaxAckedAhead bounds the
-// gaps, the records given back and the stretches set aside, each: at it, only what was
-// passed over is handed out. Acks are never refused, so that MaxInFlight leases may still
-// add one of each: a table holds at most MaxAckedAhead + MaxInFlight settled runs, and as
-// many records that wait. (A stretch that can be read again after it could not comes back
-// whole, with the records of one frame of the log.)
+// An unsettled record below a settled one leaves a gap between the settled runs.
+// Caps.MaxAckedAhead limits both the number of gaps and the number of waiting
+// records plus deferred ranges. When either reaches the limit, only waiting records
+// and records in gaps are delivered. Acks are never rejected, so each of the
+// MaxInFlight leases can still add one more: a table holds at most MaxAckedAhead +
+// MaxInFlight settled runs, and as many waiting records. (The exception is a
+// deferred range, which returns whole, with the records of one log frame.)
 //
 // # Cost
 //
-// Reserve and an in-order ack take O(log n) and allocate nothing once the table
-// has reached its working size; an out-of-order ack moves at most half of the
-// settled runs, 16 bytes each. A table that was never used holds no memory of its
-// own, and Expire gives the memory of a burst back.
+// Reserve and an in-order ack take O(log n) and allocate nothing once the table has
+// reached its working size. An out-of-order ack moves at most half of the settled
+// runs, at 16 bytes each. An unused table allocates no extra memory, and Expire
+// frees the memory of a burst.
 package lease
 
 import (
@@ -42,56 +49,56 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Caps are the limits of a topic that a table applies. Changing them revokes no
-// lease: it only stops new ones (LSE-6).
+// Caps are the topic limits that a table enforces. Changing them revokes no lease;
+// it only affects new ones (LSE-6).
 type Caps struct {
-	MaxInFlight   int           // leases at once
-	MaxAckedAhead int           // gaps left behind before only they are handed out, see Table.Gaps
-	Visibility    time.Duration // life of a lease from its start or last extension
+	MaxInFlight   int           // concurrent leases
+	MaxAckedAhead int           // at this many gaps, only records left behind are delivered; see Table.Gaps
+	Visibility    time.Duration // duration of a lease from its start or last extension
 }
 
 // Lease is one reservation of one record.
 type Lease struct {
 	Offset  int64
-	Nonce   int64 // names this delivery; see model.Handle
+	Nonce   int64 // identifies this delivery; see model.Handle
 	Expires int64 // first instant it is no longer live, in the caller's monotonic nanoseconds
 	Count   int   // deliveries of this record so far, this one included
 }
 
-// Event says what a change means to others.
+// Event tells the caller what to do after a change to the table.
 type Event struct {
 	Dirty bool // Position changed: tell the offset committer, after unlocking
 	Wake  bool // a record may have become available: wake waiters, after unlocking
 }
 
-// Table is the in-flight table of one partition. The owner locks it.
+// Table is the in-flight table of one partition. It is not safe for concurrent use.
 type Table struct {
 	caps  Caps
 	nonce func() int64
 
 	committed int64 // last offset of the resolved prefix, -1 = none
 	next      int64 // lowest offset never leased by this table; > committed
-	hwm       int64 // high watermark, as far as the owner told
+	hwm       int64 // the highest high watermark that the caller has passed in
 	leases    map[int64]lease
-	due       heap    // one live deadline per lease; the others are stale
-	dueID     uint64  // of the newest deadline
-	waiting   queue   // leased before and free again
-	unread    []aside // cannot be read for now; the first to be tried again comes first
-	ahead     runs    // settled, above the frontier
-	corrupt   runs    // skipped as damaged, above the frontier; never persisted
+	due       heap              // one live deadline per lease; the others are stale
+	dueID     uint64            // id of the newest deadline
+	waiting   queue             // leased before and available again
+	unread    []deferredStretch // deferred after a read error, in order of retry time
+	ahead     runs              // settled, above the frontier
+	corrupt   runs              // skipped as damaged, above the frontier; never persisted
 
-	lapsed lapses
+	lapsed expirations
 }
 
-// lapses are what ended by time since the last Expire: leases, and the rests of what could
-// not be read.
-type lapses struct {
+// expirations counts the leases and read backoffs that have expired since the last
+// Expire.
+type expirations struct {
 	n  int
-	at int64 // when the first of them ended
+	at int64 // when the first of them expired
 }
 
-// aside is a stretch that cannot be read before the time until.
-type aside struct {
+// deferredStretch is an unreadable stretch that is not retried before until.
+type deferredStretch struct {
 	stretch
 	until int64
 }
@@ -112,12 +119,12 @@ func New(caps Caps, pos model.Position, nonce func() int64) *Table {
 	return t
 }
 
-// Grow tells that records below hwm are visible: what is given back from now on goes behind
-// them.
+// Grow tells the table that the records below hwm are visible. Records that are
+// nacked or expire from now on are queued behind them.
 func (t *Table) Grow(hwm int64) { t.hwm = max(t.hwm, hwm) }
 
-// Reserve leases up to limit records below hwm, at most model.ScanMessagesMax, in the order
-// of the package comment, and appends them to dst.
+// Reserve leases up to limit records below hwm, but at most model.ScanMessagesMax,
+// and appends them to dst. The package comment describes the order.
 func (t *Table) Reserve(dst []Lease, now, hwm int64, limit int) []Lease {
 	t.Grow(hwm)
 	t.expire(now)
@@ -136,7 +143,7 @@ func (t *Table) reserve(now, hwm int64) (Lease, bool) {
 		return Lease{}, false
 	}
 	fresh := t.fresh()
-	open := fresh < hwm && t.mayPass(fresh)
+	open := fresh < hwm && t.mayDeliverFresh(fresh)
 	switch {
 	case t.waiting.size > 0 && (!open || t.waiting.live()[0].after <= fresh):
 		offset, count := t.waiting.pop()
@@ -148,7 +155,7 @@ func (t *Table) reserve(now, hwm int64) (Lease, bool) {
 	return Lease{}, false
 }
 
-// lease takes an offset that was delivered count times.
+// lease leases an offset that has been delivered count times before.
 func (t *Table) lease(now, offset int64, count int) Lease {
 	if t.leases == nil {
 		t.leases = make(map[int64]lease)
@@ -157,7 +164,8 @@ func (t *Table) lease(now, offset int64, count int) Lease {
 	return Lease{Offset: offset, Nonce: l.nonce, Expires: t.start(now, offset, l), Count: l.count}
 }
 
-// start begins a lease's time, or begins it anew, and returns when it ends.
+// start starts or restarts a lease's visibility timeout and returns its expiry
+// time.
 func (t *Table) start(now, offset int64, l lease) (expires int64) {
 	expires = t.expiry(now)
 	t.dueID++
@@ -167,7 +175,7 @@ func (t *Table) start(now, offset int64, l lease) (expires int64) {
 	return expires
 }
 
-// fresh is the lowest offset that was never leased and is not resolved.
+// fresh returns the lowest offset that was never leased and is not resolved.
 func (t *Table) fresh() int64 {
 	for {
 		end := t.corrupt.skip(t.ahead.skip(t.next))
@@ -178,15 +186,17 @@ func (t *Table) fresh() int64 {
 	}
 }
 
-// Gaps is what Caps.MaxAckedAhead bounds: the gaps below settled runs, or the records and
-// stretches that were given back or set aside, whichever are more.
+// Gaps returns the value that Caps.MaxAckedAhead limits: the number of gaps below
+// settled runs, or the number of waiting records plus deferred stretches, whichever
+// is larger.
 func (t *Table) Gaps() int {
 	return max(len(t.ahead.live()), int(min(t.waiting.size, math.MaxInt32))+len(t.unread))
 }
 
-// mayPass reports whether fresh, the lowest offset that was never leased, may be handed
-// out: it lies in a gap, or there may be one more.
-func (t *Table) mayPass(fresh int64) bool {
+// mayDeliverFresh reports whether fresh, the lowest offset that was never leased,
+// may be delivered: either there is room for another gap, or fresh lies in an
+// existing gap.
+func (t *Table) mayDeliverFresh(fresh int64) bool {
 	if t.Gaps() < t.caps.MaxAckedAhead {
 		return true
 	}
@@ -194,16 +204,16 @@ func (t *Table) mayPass(fresh int64) bool {
 	return len(settled) > 0 && fresh < settled[len(settled)-1].Start
 }
 
-// Held reports whether records below hwm wait because of Caps.MaxAckedAhead.
+// Held reports whether Caps.MaxAckedAhead is holding back records below hwm.
 func (t *Table) Held(hwm int64) bool {
 	if t.Gaps() < t.caps.MaxAckedAhead {
 		return false
 	}
 	fresh := t.fresh()
-	return fresh < hwm && !t.mayPass(fresh)
+	return fresh < hwm && !t.mayDeliverFresh(fresh)
 }
 
-// blocked reports whether a cap keeps the table from handing anything out.
+// blocked reports whether a cap prevents all deliveries.
 func (t *Table) blocked() bool {
 	return len(t.leases) >= t.caps.MaxInFlight || t.waiting.size == 0 && t.Held(math.MaxInt64)
 }
@@ -215,36 +225,39 @@ func (t *Table) expiry(now int64) int64 {
 	return math.MaxInt64
 }
 
-// SetCaps replaces the limits. It revokes nothing, and the visibility applies to
-// leases taken or extended from now on. Wake is set when a cap was in the way.
+// SetCaps replaces the limits. It revokes no lease, and the new visibility timeout
+// applies to leases that are taken or extended from now on. Wake is set if the
+// change unblocks deliveries.
 func (t *Table) SetCaps(caps Caps) Event {
 	was := t.blocked()
 	t.caps = caps
 	return Event{Wake: was && !t.blocked()}
 }
 
-// Frontier is the oldest unresolved offset.
+// Frontier returns the oldest unresolved offset.
 func (t *Table) Frontier() int64 { return t.committed + 1 }
 
-// Position is what may be persisted: the resolved prefix and the settled runs
-// above it, copied into dst[:0]. Skipped offsets above the frontier are not part
-// of it; they are found again by reading.
+// Position returns the state to persist: the resolved prefix and the settled runs
+// above it, which are copied into dst[:0]. Skipped offsets above the frontier are
+// left out, because reading them reveals the damage again.
 func (t *Table) Position(dst []model.Run) model.Position {
 	return model.Position{Committed: t.committed, Ahead: append(dst[:0], t.ahead.live()...)}
 }
 
-// InFlight is the number of leases, those that are due but not yet ended included.
+// InFlight returns the number of leases, including those that are due but not yet
+// expired.
 func (t *Table) InFlight() int { return len(t.leases) }
 
-// Available is how many records below hwm could be reserved now at least, leases that are
-// due but not yet ended aside. It is above zero exactly when Reserve would yield a record.
+// Available returns a lower bound on how many records below hwm could be reserved
+// now, not counting leases that are due but not yet expired. It is above zero
+// exactly when Reserve would return a record.
 func (t *Table) Available(hwm int64) int64 {
 	room := int64(t.caps.MaxInFlight - len(t.leases))
 	if room <= 0 {
 		return 0
 	}
 	free, fresh := t.waiting.size, t.fresh()
-	if !t.mayPass(fresh) {
+	if !t.mayDeliverFresh(fresh) {
 		hwm = 0
 	} else if t.Gaps() >= t.caps.MaxAckedAhead {
 		hwm = min(hwm, t.ahead.next(fresh)) // the rest of this gap

@@ -1,7 +1,7 @@
-// Package replicaset holds the rules by which a partition's replica set changes: how far its leader
-// may commit, which change the leader proposes next, and who takes over when the leader fails.
-// They are pure functions. Package replica applies them on a partition's leader, package controller
-// on the Raft leader, and the protocol model in package replica's tests searches them for faults.
+// Package replicaset holds the rules by which a partition's replica set changes: how far its leader may commit, which
+// change the leader proposes next, and which replica takes over when the leader fails. The rules are pure functions.
+// Package replica applies them on a partition's leader, package controller applies them on the Raft leader, and the
+// model checker in package replica's tests searches them for faults.
 package replicaset
 
 import (
@@ -20,26 +20,26 @@ type Lead struct {
 	Set       *model.ReplicaSet
 	Self      model.Volume
 	MinInSync int
-	End       int64          // of the leader's log: all before is synced here
-	Began     int64          // where its log ended when it began to lead
-	Committed int64          // how far its high watermark is
-	Pending   []model.Volume // proposed to be taken in, and not decided yet
-	Lacking   []model.Volume // whose logs end before Committed, by their own word
+	End       int64          // end of the leader's log; everything before it is synced locally
+	Began     int64          // end of the log at the start of this leader term
+	Committed int64          // the high watermark
+	Pending   []model.Volume // replicas whose addition to InSync is proposed and not yet decided
+	Lacking   []model.Volume // replicas that reported a log end below Committed
 
-	// Undecided is set while a change may be applied at this epoch that hands the lead over, or
-	// that a process before this one proposed. A newer epoch ends it, and nothing else.
+	// Undecided is set while a change may still be applied at this epoch that names another leader, or that an earlier
+	// process proposed. Only a newer epoch clears it.
 	Undecided bool
 
-	// Confirmed is how far a volume has synced this log, as it told this leader since it
-	// began to lead; -1 = it told nothing.
+	// Confirmed returns the offset up to which a replica has confirmed syncing this log in the current leader term, or
+	// -1 if it has confirmed nothing.
 	Confirmed func(model.Volume) int64
-	// Silent reports whether a volume, in sync or not, owes an answer for too long (RS-5).
+	// Silent reports whether a replica, in sync or not, has timed out (RS-5).
 	Silent func(model.Volume) bool
 }
 
-// Commits reports whether anything new may be appended and committed: not while too few are in
-// sync (RS-6), nor while one that is not may lead next (RS-7a; a lowered MinInSync does not change
-// the record), nor while another may lead by a change under way (RS-3a, RS-9).
+// Commits reports whether the leader may append and commit new records. It may not while too few replicas are in sync
+// (RS-6), while a replica outside InSync is eligible to lead (RS-7a; lowering MinInSync does not change the replica
+// set), or while a change in flight may name another leader (RS-3a, RS-9).
 func (l *Lead) Commits() bool {
 	return !l.Undecided && l.Enough() && len(l.Set.Eligible) == 0
 }
@@ -47,7 +47,8 @@ func (l *Lead) Commits() bool {
 // Enough reports whether at least MinInSync replicas are in sync.
 func (l *Lead) Enough() bool { return len(l.Set.InSync) >= l.MinInSync }
 
-// CommitTo is how far the high watermark may be: where every copy that counts has come (RS-2).
+// CommitTo returns how far the high watermark may advance: to the offset that all in-sync and pending replicas have
+// confirmed (RS-2).
 func (l *Lead) CommitTo() int64 {
 	if !l.Commits() {
 		return l.Committed
@@ -63,22 +64,23 @@ func (l *Lead) CommitTo() int64 {
 	return max(to, l.Committed)
 }
 
-// mayJoin reports whether a copy answers, and holds all that one in sync has to (RS-2a).
+// mayJoin reports whether a replica responds and has every record that an in-sync replica must have (RS-2a).
 func (l *Lead) mayJoin(v model.Volume) bool {
 	return !l.Silent(v) && l.Confirmed(v) >= max(l.Began, l.Committed)
 }
 
 func (l *Lead) lacks(v model.Volume) bool { return slices.Contains(l.Lacking, v) }
 
-// Next is the change of the record that the leader wants now, false for none. known are the
-// volumes that it copies to. One that changes the leader is made by a hand-over alone; one that
-// changes nothing decides what is under way. It is asked while no answer to a proposal is awaited.
+// Next returns the change of the replica set that the leader should propose now, or false if there is none. known lists
+// the followers that may be added to InSync. A change of Leader must be carried out as a leadership transfer. An
+// unchanged set only increments the epoch, which resolves any proposal in flight. The leader calls Next only while it
+// is not waiting for the outcome of a proposal.
 func (l *Lead) Next(known []model.Volume) (set model.ReplicaSet, ok bool) {
 	s := *l.Set
 	if l.Undecided {
 		return s, true
 	}
-	if slices.ContainsFunc(s.InSync, l.lacks) || slices.ContainsFunc(s.Eligible, l.lacks) { // its disk lost records: it must not lead (RS-7a)
+	if slices.ContainsFunc(s.InSync, l.lacks) || slices.ContainsFunc(s.Eligible, l.lacks) { // a replica that lost records must not lead (RS-7a)
 		s.InSync, s.Eligible = slices.DeleteFunc(slices.Clone(s.InSync), l.lacks), slices.DeleteFunc(slices.Clone(s.Eligible), l.lacks)
 		return s, true
 	}
@@ -97,7 +99,7 @@ func (l *Lead) Next(known []model.Volume) (set model.ReplicaSet, ok bool) {
 			missing = true
 		}
 	}
-	for _, v := range s.Eligible { // wished or not, it stands in for one that is missing (RS-7a)
+	for _, v := range s.Eligible { // even outside the target, it substitutes for a missing replica (RS-7a)
 		if _, in := model.VolumeOf(inSync, v.Node); !in && missing && len(inSync) < l.MinInSync && slices.Contains(known, v) && l.mayJoin(v) {
 			inSync = append(inSync, v)
 		}
@@ -115,9 +117,10 @@ func (l *Lead) Next(known []model.Volume) (set model.ReplicaSet, ok bool) {
 	return s.WithInSync(wanted, l.MinInSync), true
 }
 
-// TakeOver is the set after its leader fell silent: the first copy that may lead and answers
-// takes over (RS-7). false: there is none, and the partition waits for its leader. One that would be left
-// alone gives the others up itself, once it has looked at its log (RS-4c).
+// TakeOver returns the replica set after a failover. The new leader is the first in-sync or eligible replica that
+// responds, preferring the order of Replicas (RS-7). If there is none, TakeOver returns false and the partition waits
+// for its old leader. If the new leader is the only replica left in sync, the others stay eligible until it has checked
+// its log and removes them itself (RS-4c).
 func TakeOver(s model.ReplicaSet, minInSync int, answers func(model.Volume) bool) (model.ReplicaSet, bool) {
 	var able []model.Volume
 	for _, v := range slices.Concat(s.InSync, s.Eligible) {

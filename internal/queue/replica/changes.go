@@ -11,19 +11,19 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 )
 
-// changeTimeout bounds one try to change records.
+// changeTimeout bounds one attempt to change replica sets.
 const changeTimeout = 5 * time.Second
 
-// changes are the changes of records that leaders of this node want. They go to the Raft
-// leader together, one request at a time, and again until each record has another epoch:
-// only that decides whether a change was made.
+// changes queues the replica set changes that this node's leaders propose. They go to the Raft leader in batches, one
+// request at a time. Each is retried until its set has a new epoch, because only that tells whether the change was
+// applied.
 type changes struct {
 	mu      sync.Mutex // guards what follows; taken after a leader's
 	waiting []*Leader
 	running bool
 }
 
-// add queues the change that a leader has asked for. Caller holds the leader's lock.
+// add queues a leader's proposal. Caller holds the leader's lock.
 func (c *changes) add(n *Node, l *Leader) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -62,14 +62,14 @@ func (c *changes) run(n *Node) {
 	}
 }
 
-// change proposes what leaders asked for, and answers those whose record is as it was.
+// change submits the leaders' proposals, and returns the leaders whose epoch has not changed.
 func (n *Node) change(batch []*Leader) (left []*Leader, err error) {
 	var (
 		list  []catalog.ReplicaChange
 		whose []*Leader
 	)
 	for _, l := range batch {
-		if c, ok := l.wanted(); ok {
+		if c, ok := l.pendingChange(); ok {
 			list, whose = append(list, c), append(whose, l)
 		}
 	}
@@ -79,36 +79,36 @@ func (n *Node) change(batch []*Leader) (left []*Leader, err error) {
 	ctx, cancel := context.WithTimeout(n.ctx, changeTimeout)
 	defer cancel()
 	if err = n.opts.Metadata.ChangeReplicas(ctx, list); errors.Is(err, model.ErrConflict) {
-		err = nil // the records say what they are now
+		err = nil // the metadata shows the current replica sets
 	}
 	for i, l := range whose {
-		l.Update() // which queues the next change, if there is one
-		if c, ok := l.wanted(); ok && c.Epoch == list[i].Epoch {
+		l.Update() // also queues the next change, if there is one
+		if c, ok := l.pendingChange(); ok && c.Epoch == list[i].Epoch {
 			left = append(left, l)
 		}
 	}
 	return left, err
 }
 
-// wanted is the change that is asked for and not decided.
-func (l *Leader) wanted() (c catalog.ReplicaChange, ok bool) {
+// pendingChange returns the change that is proposed and not yet decided.
+func (l *Leader) pendingChange() (c catalog.ReplicaChange, ok bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.asked == nil || l.ended != nil {
+	if l.proposed == nil || l.ended != nil {
 		return c, false
 	}
 	return catalog.ReplicaChange{
-		Topic: l.key.Topic, ID: l.id, Partition: l.key.Partition, Epoch: l.lead.Set.Epoch, Set: *l.asked,
+		Topic: l.key.Topic, ID: l.id, Partition: l.key.Partition, Epoch: l.lead.Set.Epoch, Set: *l.proposed,
 	}, true
 }
 
-// look has the leader see whether a copy has been silent for too long, and whether its node came
-// back with another volume: that changes no record.
-func (l *Leader) look() {
+// recheck checks whether a follower has timed out, or its node has returned with a different data directory. Neither
+// event changes the replica set, so Update does not see them.
+func (l *Leader) recheck() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.ended == nil {
-		l.enlist()
+		l.updateFollowers()
 	}
-	l.decide()
+	l.reconcile()
 }

@@ -6,22 +6,22 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Short is ErrNotEnoughReplicas while too few copies are in sync (RS-6). It waits for nothing.
+// Short returns ErrNotEnoughReplicas while too few replicas are in sync (RS-6). It does not block.
 func (l *Leader) Short() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.short()
+	return l.checkEnoughInSync()
 }
 
-func (l *Leader) short() error {
+func (l *Leader) checkEnoughInSync() error {
 	if l.ended != nil || l.lead.Enough() || l.lead.Undecided {
 		return nil
 	}
 	return fmt.Errorf("%w: %s has %d copies in sync, a commit needs %d", model.ErrNotEnoughReplicas, l.key, len(l.lead.Set.InSync), l.lead.MinInSync)
 }
 
-// Ready is nil when a commit may begin: all before is committed, and enough copies are in
-// sync (RS-6). It waits while that is being found out. One commit at a time asks.
+// Ready returns nil when a commit may start: all earlier records are committed, and enough replicas are in sync (RS-6).
+// It blocks until that is known. Only one commit at a time may call it.
 func (l *Leader) Ready() error {
 	epoch, fresh, err := l.ready()
 	if err == nil {
@@ -33,51 +33,51 @@ func (l *Leader) Ready() error {
 func (l *Leader) ready() (epoch uint64, fresh bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if err := l.settled(); err != nil {
+	if err := l.awaitCommitted(); err != nil {
 		return 0, false, err
 	}
-	fresh, l.fresh = l.fresh, false
+	fresh, l.needsSegment = l.needsSegment, false
 	return l.lead.Set.Epoch, fresh, nil
 }
 
-// Settled is Ready for who only wants to know that all there is is committed.
+// Settled is like Ready, for callers that only need to know that the whole log is committed.
 func (l *Leader) Settled() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.settled()
+	return l.awaitCommitted()
 }
 
-// settled is Settled. Caller holds mu.
-func (l *Leader) settled() error {
+// awaitCommitted implements Settled. Caller holds mu.
+func (l *Leader) awaitCommitted() error {
 	for {
 		switch {
 		case l.ended != nil:
 			return l.ended
-		case l.short() != nil:
-			return l.short()
+		case l.checkEnoughInSync() != nil:
+			return l.checkEnoughInSync()
 		case l.lead.Commits() && l.endKnown() && l.lead.Committed >= l.log.End():
-			l.ending = endFixed
+			l.endState = endFixed
 			return nil
 		}
-		l.moved.Wait()
+		l.stateChanged.Wait()
 	}
 }
 
-// Confirm has what was appended sent, and waits until it is committed. An error leaves open
-// whether it ever will be.
+// Confirm sends the appended records to the followers, and waits until they are committed up to end. After an error,
+// the records may or may not be committed later.
 func (l *Leader) Confirm(end int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.lead.End, l.refusal = l.log.End(), refusal{}
-	for _, f := range l.copies {
-		f.kick()
+	l.lead.End, l.commitFailure = l.log.End(), commitFailure{}
+	for _, f := range l.followers {
+		f.schedule()
 	}
-	l.decide()
+	l.reconcile()
 	for l.lead.Committed < end {
 		if l.ended != nil {
 			return l.ended
 		}
-		l.moved.Wait()
+		l.stateChanged.Wait()
 	}
 	return nil
 }

@@ -16,29 +16,29 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// Copy is this node's copy of a partition that another node leads: its log, written by the
-// leader's word alone, and what lies beside it.
+// Copy is a follower: this node's replica of a partition that another node leads. Its log and sidecar files change only
+// at the leader's request.
 type Copy struct {
 	key    model.PartitionKey
 	dir    string
 	fs     disk.FS
 	logger *slog.Logger
 
-	recovered uint64 // epoch of the recovery whose history it holds; 0 = there was none
+	recovered uint64 // epoch of the forced recovery whose history it holds; 0 = none
 
-	mu     sync.Mutex // one step at a time; guards what follows
+	mu     sync.Mutex // serializes requests; guards what follows
 	log    *commitlog.Log
-	epoch  uint64      // the newest that a leader named
-	seq    uint64      // of the newest step of that epoch
-	handed atomic.Bool // the last leader left its queue here
-	hasDir bool        // it is known to be durable
+	epoch  uint64      // the newest epoch in any request
+	seq    uint64      // the highest sequence number in that epoch
+	handed atomic.Bool // the last leader transferred its queue state here
+	hasDir bool        // the directory is known to be durable
 	closed bool
 }
 
-// OpenCopy opens the copy whose log is opened with o. One from before the recovery at epoch
-// recovered begins anew.
+// OpenCopy opens a follower, using o for its log. A replica that predates the forced recovery at epoch recovered is
+// discarded and starts empty.
 func OpenCopy(o commitlog.Options, recovered uint64) (*Copy, error) {
-	left, err := leaveOldHistory(o.FS, o.Dir, recovered, o.Clock.Now())
+	left, err := discardOldHistory(o.FS, o.Dir, recovered, o.Clock.Now())
 	if left {
 		o.Logger.Warn("a partition was recovered without this copy, which is given up and made anew", "topic", o.Topic, "partition", o.Partition)
 	}
@@ -54,11 +54,11 @@ func OpenCopy(o commitlog.Options, recovered uint64) (*Copy, error) {
 	return &Copy{key: key, dir: o.Dir, fs: o.FS, logger: o.Logger, log: log, recovered: recovered}, nil
 }
 
-// Outdated reports whether a step is of a history that began after the copy was opened.
+// Outdated reports whether a request belongs to a forced recovery that happened after the follower was opened.
 func (c *Copy) Outdated(s *peer.CopyStep) bool { return s.Recovered > c.recovered }
 
-// Take makes one step of the leader. One that comes while another is being made is refused: the
-// disk may hang.
+// Take applies one append request from the leader. It rejects a request that arrives while another is running, because
+// the disk may be hung.
 func (c *Copy) Take(s *peer.CopyStep) peer.CopyAnswer {
 	if !c.mu.TryLock() {
 		return peer.CopyAnswer{Status: peer.CopyUnable}
@@ -71,13 +71,13 @@ func (c *Copy) Take(s *peer.CopyStep) peer.CopyAnswer {
 		return peer.CopyAnswer{Status: peer.CopyDeposed}
 	}
 	if s.Epoch == c.epoch && s.Seq < c.seq {
-		return peer.CopyAnswer{Status: peer.CopyUnable} // overtaken: its files may be older than those here
+		return peer.CopyAnswer{Status: peer.CopyUnable} // out of order: its files may be older than the local ones
 	}
 	c.epoch, c.seq = s.Epoch, s.Seq
-	if s.At == nowhere() && c.ahead(s) {
+	if s.At == invalidPlace() && c.ahead(s) {
 		return peer.CopyAnswer{Status: peer.CopyAhead, Place: c.log.Place()}
 	}
-	err := c.step(s)
+	err := c.apply(s)
 	a := peer.CopyAnswer{Status: peer.CopyDone, Place: c.log.Place()}
 	if errors.Is(err, commitlog.ErrPlace) {
 		a.Status = peer.CopyElsewhere
@@ -93,7 +93,7 @@ func (c *Copy) Take(s *peer.CopyStep) peer.CopyAnswer {
 	return a
 }
 
-// ahead answers the question of a step, see follower.question.
+// ahead reports whether this log is ahead of the leader's, by the condition in a probe. See follower.probeCondition.
 func (c *Copy) ahead(s *peer.CopyStep) bool {
 	if !s.Cut {
 		return s.To.Salt != 0 && c.log.HighWatermark() > s.To.End
@@ -102,13 +102,13 @@ func (c *Copy) ahead(s *peer.CopyStep) bool {
 	return err == nil && len(chunk.Frames) > 0
 }
 
-// step changes the log first: what lies beside it stands for what is in it.
-func (c *Copy) step(s *peer.CopyStep) (err error) {
+// apply carries out a request. It changes the log first, because the sidecar files refer to records in the log.
+func (c *Copy) apply(s *peer.CopyStep) (err error) {
 	at := c.log.Place()
 	switch {
 	case at != s.At:
 		return commitlog.ErrPlace
-	case s.Cut && s.To == nowhere():
+	case s.Cut && s.To == invalidPlace():
 		return c.log.Cut(at, commitlog.Place{End: c.log.HighWatermark()})
 	case s.Cut:
 		return c.log.Cut(at, s.To)
@@ -124,31 +124,31 @@ func (c *Copy) step(s *peer.CopyStep) (err error) {
 		}
 	}
 	c.log.Advance(s.Committed)
-	return c.keep(s.Files)
+	return c.storeSidecars(s.Files)
 }
 
-// keep stores what lies beside the log.
-func (c *Copy) keep(files []peer.CopyFile) error {
-	if len(files) > 0 && !c.hasDir { // a log without a record has no directory yet
+// storeSidecars writes sidecar files durably.
+func (c *Copy) storeSidecars(files []peer.CopyFile) error {
+	if len(files) > 0 && !c.hasDir { // an empty log has no directory yet
 		if err := disk.MkdirDurable(c.fs, c.dir); err != nil {
 			return err
 		}
 	}
 	var group errgroup.Group
-	group.SetLimit(keepsMax)
+	group.SetLimit(sidecarWritesMax)
 	for _, f := range files {
-		group.Go(func() error { return c.keepFile(f) })
+		group.Go(func() error { return c.storeSidecar(f) })
 	}
 	err := group.Wait()
 	c.hasDir = err == nil && (c.hasDir || len(files) > 0)
 	return err
 }
 
-// keepsMax is how many files are stored side by side, and so share the disk's syncs: there is one for each
-// child, and commits wait behind them.
-const keepsMax = 32
+// sidecarWritesMax is how many files are written concurrently, so that they share disk syncs. There is one file per
+// child topic, and commits wait behind them.
+const sidecarWritesMax = 32
 
-func (c *Copy) keepFile(f peer.CopyFile) error {
+func (c *Copy) storeSidecar(f peer.CopyFile) error {
 	if !IsBeside(f.Name) && f.Name != handOverFile {
 		return fmt.Errorf("%w: file %q does not belong beside a log", model.ErrInvalid, f.Name)
 	}
@@ -161,10 +161,10 @@ func (c *Copy) keepFile(f peer.CopyFile) error {
 	return nil
 }
 
-// Handed reports whether the leader left its queue here, for this node to go on with.
+// Handed reports whether the leader transferred its queue state here for this node to continue from.
 func (c *Copy) Handed() bool { return c.handed.Load() }
 
-// Close ends the copy; the partition's directory is somebody else's from then on.
+// Close closes the follower, which then no longer touches the partition's directory.
 func (c *Copy) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -1,4 +1,6 @@
-// Package replica keeps the copies of a partition: the leader's side, which sends what it
-// appends and knows who has it, and the side of those who take it. What is decided about them
-// is in rules.go, as functions of values.
+// Package replica replicates partition logs from their leaders to their followers.
+//
+// A Leader sends one partition's records to its followers, tracks what they have confirmed, advances the high watermark
+// and proposes changes of the replica set. A Copy is the follower's side. A Node holds what all leaders on one node
+// share. The rules for changing a replica set are in package replicaset, and DESIGN.md describes the protocol.
 package replica

@@ -8,41 +8,41 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Flush waits until every copy in sync has what lies beside the log now, and has
-// dropped what was trimmed. No other copy comes into sync without it, but see unreadTries.
-// It fails where a file cannot be read.
+// Flush waits until every in-sync follower has the current sidecar files and has dropped the trimmed records. No other
+// follower joins InSync without them, except as described at sidecarReadTries. Flush fails if a file cannot be read.
 func (l *Leader) Flush(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.tell()
-	news := l.news
-	l.flushed = news
-	l.decide() // a follower on a node that is down is not waited for
-	lacks := func(f *follower) bool { return f.told < news && f.counts() }
-	err := l.waitWhile(ctx, func() bool { return l.lead.Undecided || slices.ContainsFunc(l.copies, lacks) })
-	if err == nil && slices.ContainsFunc(l.copies, func(f *follower) bool { return f.unread > 0 && f.counts() }) {
-		return fmt.Errorf("%w: the copies of %s are behind: %w", model.ErrUnavailable, l.key, errUnread)
+	l.notifyFollowers()
+	news := l.sidecarVersion
+	l.flushedVersion = news
+	l.reconcile() // a follower on a node that is down is not waited for
+	lacks := func(f *follower) bool { return f.sidecarVersion < news && f.inSyncOrPending() }
+	err := l.waitWhile(ctx, func() bool { return l.lead.Undecided || slices.ContainsFunc(l.followers, lacks) })
+	if err == nil && slices.ContainsFunc(l.followers, func(f *follower) bool { return f.skippedUpdates > 0 && f.inSyncOrPending() }) {
+		return fmt.Errorf("%w: the copies of %s are behind: %w", model.ErrUnavailable, l.key, errSidecarUnreadable)
 	}
 	return err
 }
 
-// waitWhile waits for the copies, at most until ctx or the leader ends. Caller holds mu.
+// waitWhile blocks while open returns true, or until ctx or the leader ends. Caller holds mu.
 func (l *Leader) waitWhile(ctx context.Context, open func() bool) error {
 	defer context.AfterFunc(ctx, func() {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.moved.Broadcast()
+		l.stateChanged.Broadcast()
 	})()
 	for l.ended == nil && open() {
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("wait for the copies of %s: %w", l.key, err)
 		}
-		l.moved.Wait()
+		l.stateChanged.Wait()
 	}
 	return l.ended
 }
 
-// CheckSuccessors is ErrNotEnoughReplicas while a copy may take over that Flush does not wait for (RS-7a).
+// CheckSuccessors returns ErrNotEnoughReplicas while a replica that Flush does not wait for is eligible to become
+// leader (RS-7a).
 func (l *Leader) CheckSuccessors() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -52,14 +52,14 @@ func (l *Leader) CheckSuccessors() error {
 	return nil
 }
 
-// Inherited is where the log ended when this stint began. An earlier leader may have committed all of that.
+// Inherited returns the log end at the start of this term. An earlier leader may have committed everything up to it.
 func (l *Leader) Inherited() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.lead.Began
 }
 
-// LostEnd reports whether the log is known to have lost its last records, which a copy may have.
+// LostEnd reports whether the log is considered to have lost its last records, which a follower may have.
 func (l *Leader) LostEnd() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -16,109 +16,113 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// Bounds of what one step carries.
+// Size limits of one append request.
 const (
-	chunkMax    = 1 << 20 // bytes of frames, or one frame
-	liveMax     = 4 << 20 // the same for a copy in sync: each step costs commits a sync there
-	segmentsMax = 64      // newest segments that a copy tells of
-	filesMax    = 250     // small files beside a log
-	fileMax     = 2 << 20 // bytes of one
+	chunkMax    = 1 << 20 // bytes of frames; a single frame may be larger
+	liveMax     = 4 << 20 // the same for an in-sync follower, where each request costs commits one sync
+	segmentsMax = 64      // newest segments that a follower reports
+	filesMax    = 250     // sidecar files
+	fileMax     = 2 << 20 // bytes of one sidecar file
 )
 
-// unreadTries is how often the files beside a log are read before a copy comes into sync without one
-// that the disk does not give.
-const unreadTries = 3
+// sidecarReadTries is how often the leader tries an unreadable sidecar file before it lets a follower join InSync
+// without that file.
+const sidecarReadTries = 3
 
-// follower is what a leader knows of one copy. Its fields are guarded by the leader's lock.
+// follower is the leader's view of one other replica. Its fields are guarded by the leader's lock.
 type follower struct {
 	l      *Leader
 	volume model.Volume
 	link   *link
 
-	gone      bool // the leader does not copy there any more
-	busy      bool // its link has it, until there is nothing to send
-	placed    bool // place is where the copy is, as it said in this stint
-	place     commitlog.Place
-	cut       *commitlog.Place  // where it has to go back to first
-	confirmed int64             // -1 = nothing in this stint
-	aim       int64             // where the leader's log ended when the step under way was made
-	near      bool              // its last step got there, see awaited
-	owes      time.Time         // since when it owes a confirmation; zero = it owes none
-	told      int               // which of the leader's news it has, see Leader.news
-	telling   int               // which it has when the step under way is made
-	skips     bool              // that step goes without a file that cannot be read
-	unread    int               // how often in a row it was told so
-	sums      map[string]uint32 // of the files it has; the link's while busy
-	overdue   *peer.CopyStep    // made when its request had gone, so it goes with the next; the link's while busy
-	outage    outage            // zero = it answered the last read
-	failures  failures
-	refusals  failures // of hand-overs, as the one who is meant to lead
+	removed          bool // the leader no longer replicates to it
+	busy             bool // the link owns it until there is nothing left to send
+	placed           bool // the follower has reported place in this term
+	place            commitlog.Place
+	truncateTo       *commitlog.Place  // the position that it must truncate to first
+	confirmed        int64             // confirmed log end; -1 = none in this term
+	targetEnd        int64             // the leader's log end when the request in flight was built
+	nearEnd          bool              // its last request reached targetEnd; see awaited
+	waitingSince     time.Time         // since when a confirmation is outstanding; zero = none is
+	sidecarVersion   int               // the Leader.sidecarVersion that it has
+	sendingVersion   int               // the version that it will have after the request in flight
+	skipsFile        bool              // that request omits an unreadable file
+	skippedUpdates   int               // consecutive updates that omitted a file
+	sums             map[string]uint32 // checksums of its sidecar files; owned by the link while busy
+	overdue          *peer.CopyStep    // built too late for its RPC, so it goes with the next; owned by the link while busy
+	outage           outage            // zero = it responded to the last read
+	failures         failures
+	transferFailures failures // failed leadership transfers to it as the preferred leader
 }
 
-// kick has the follower sent what it lacks. Caller holds the leader's lock.
-func (f *follower) kick() {
-	if f.busy || f.gone {
+// schedule queues the follower so that it is sent what it lacks. Caller holds the leader's lock.
+func (f *follower) schedule() {
+	if f.busy || f.removed {
 		return
 	}
 	f.busy = true
-	if f.owes.IsZero() {
-		f.owes = f.l.now()
+	if f.waitingSince.IsZero() {
+		f.waitingSince = f.l.now()
 	}
 	f.link.push(f)
 }
 
-// hasAll reports whether there is nothing to send or to ask while the log ends at end. Caller holds the leader's lock.
+// hasAll reports whether the follower needs no request, given that the log ends at end. Caller holds the leader's lock.
 func (f *follower) hasAll(end int64) bool {
-	return f.placed && f.cut == nil && f.told == f.l.news && f.place.End >= end
+	return f.placed && f.truncateTo == nil && f.sidecarVersion == f.l.sidecarVersion && f.place.End >= end
 }
 
-// inSync reports whether the record has it so. Caller holds the leader's lock.
+// inSync reports whether the follower is in InSync. Caller holds the leader's lock.
 func (f *follower) inSync() bool { return slices.Contains(f.l.lead.Set.InSync, f.volume) }
 
-// lacks reports whether it has said that its log ends before what is committed: by the high watermark, which after
-// a crash stands before the last commit, or by the record. Caller holds the leader's lock.
+// lacks reports whether the follower has reported a log that lacks committed records. That shows from the high
+// watermark, which after a crash is before the last commit, or from ReplicaSet.Used if the follower's log is empty.
+// Caller holds the leader's lock.
 func (f *follower) lacks() bool {
 	lead := &f.l.lead
 	return f.confirmed >= 0 && f.confirmed < lead.Committed || f.confirmed == 0 && lead.Set.Used && lead.Began > 0
 }
 
-// counts reports whether it is in sync, or proposed to be. Caller holds the leader's lock.
-func (f *follower) counts() bool { return f.inSync() || slices.Contains(f.l.lead.Pending, f.volume) }
+// inSyncOrPending reports whether the follower is in sync or proposed to be. Caller holds the leader's lock.
+func (f *follower) inSyncOrPending() bool {
+	return f.inSync() || slices.Contains(f.l.lead.Pending, f.volume)
+}
 
-// awaited reports whether commits wait for it: it is in sync, or about to be. Else one that is a
-// round trip behind would stay so for as long as there are commits. Caller holds the leader's lock.
-func (f *follower) awaited() bool { return f.near && !f.l.silent(f.volume) || f.counts() }
+// awaited reports whether commits wait for the follower, because it is in sync or nearly so. Otherwise a follower that
+// is one round trip behind could never catch up while commits continue. Caller holds the leader's lock.
+func (f *follower) awaited() bool { return f.nearEnd && !f.l.timedOut(f.volume) || f.inSyncOrPending() }
 
-// plan decides on the next step towards the copy, and answers what reads it from the disk; nil when there is none
-// now. Only the link that has the follower calls them.
-func (f *follower) plan() (read func() (peer.CopyStep, error)) {
+// planRequest chooses the follower's next append request, and returns a function that reads it from the disk, or nil if
+// there is nothing to send. Only the link that owns the follower may call either function.
+func (f *follower) planRequest() (read func() (peer.CopyStep, error)) {
 	l := f.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	end, news := l.log.End(), l.news
+	end, news := l.log.End(), l.sidecarVersion
 	behind := f.place.End < end
-	// One that lacks what it once confirmed gets nothing while it may lead: half refilled, it would not know of its loss.
-	ousting := f.lacks() && (f.mayLead() || f.counts())
-	if l.ended != nil || f.gone || ousting || f.hasAll(end) {
-		f.busy, f.owes, f.failures = false, time.Time{}, failures{}
+	// A follower that lost confirmed records is sent nothing while it may become leader. Once partly refilled, it could
+	// no longer detect its loss.
+	ousting := f.lacks() && (f.mayLead() || f.inSyncOrPending())
+	if l.ended != nil || f.removed || ousting || f.hasAll(end) {
+		f.busy, f.waitingSince, f.failures = false, time.Time{}, failures{}
 		if !f.inSync() {
-			l.decide() // it owes nothing any more
+			l.reconcile() // no confirmation is outstanding any more
 		}
-		l.moved.Broadcast()
+		l.stateChanged.Broadcast()
 		return nil
 	}
 	s := peer.CopyStep{
 		Topic: l.key.Topic, Partition: l.key.Partition, Incarnation: l.id, Epoch: l.lead.Set.Epoch, Volume: f.volume.Instance,
 		At: f.place, Committed: l.lead.Committed, Oldest: l.log.OldestOffset(), Recovered: l.lead.Set.Recovered,
 	}
-	f.aim, f.telling = end, f.told // unless the step carries the files
-	most, bare := chunkMax, !f.placed || f.cut != nil
+	f.targetEnd, f.sendingVersion = end, f.sidecarVersion // unless the request carries the files
+	most, bare := chunkMax, !f.placed || f.truncateTo != nil
 	switch {
 	case !f.placed:
-		s.At = nowhere() // it answers where it is
-		s.Cut, s.To = f.question()
-	case f.cut != nil:
-		s.Cut, s.To = true, *f.cut
+		s.At = invalidPlace() // a probe: the follower responds with its position
+		s.Cut, s.To = f.probeCondition()
+	case f.truncateTo != nil:
+		s.Cut, s.To = true, *f.truncateTo
 	case f.awaited():
 		most = liveMax
 	}
@@ -130,30 +134,32 @@ func (f *follower) plan() (read func() (peer.CopyStep, error)) {
 	}
 }
 
-// fill adds to a step the files of some news, and where the copy is behind most bytes of frames.
+// fill adds data to a request: the sidecar files if the follower lacks version news, and up to most bytes of frames if
+// it is behind.
 func (f *follower) fill(s peer.CopyStep, news int, behind bool, most int) (_ peer.CopyStep, err error) {
 	l := f.l
-	if f.told != news {
-		if s.Files, f.skips, err = f.files(); err != nil {
+	if f.sidecarVersion != news {
+		if s.Files, f.skipsFile, err = f.files(); err != nil {
 			return s, err
 		}
-		f.telling = news
+		f.sendingVersion = news
 	}
-	committed := l.log.HighWatermark()  // no file stands for more
-	if behind && s.At.End >= s.Oldest { // else it has to drop what it has first
+	committed := l.log.HighWatermark()  // no sidecar file refers to a later offset
+	if behind && s.At.End >= s.Oldest { // otherwise the follower must first drop its log
 		s.Chunk, err = l.log.Frames(nil, s.At.End, most)
 		if err == nil && s.Chunk.Lost {
-			s.Chunk, err = f.overGap(s.At.End, s.Chunk)
+			s.Chunk, err = f.fillGap(s.At.End, s.Chunk)
 		}
 	}
 	if err != nil || max(s.At.End, s.Chunk.Next) < committed {
-		// A position past the end of a copy would hide new records, should that ever lead (RS-15).
-		s.Files, f.sums, f.telling = nil, nil, f.told
+		// A consumer position past the follower's log end would hide new records if that follower became leader
+		// (RS-15).
+		s.Files, f.sums, f.sendingVersion = nil, nil, f.sidecarVersion
 	}
 	return s, err
 }
 
-// takeOverdue is the step that missed its request, if the copy still is one of this stint.
+// takeOverdue returns the request that missed its RPC, if the follower still belongs to this term.
 func (f *follower) takeOverdue() (s peer.CopyStep, ok bool) {
 	if f.overdue == nil {
 		return s, false
@@ -161,33 +167,33 @@ func (f *follower) takeOverdue() (s peer.CopyStep, ok bool) {
 	s, f.overdue = *f.overdue, nil
 	f.l.mu.Lock()
 	defer f.l.mu.Unlock()
-	return s, f.l.ended == nil && !f.gone
+	return s, f.l.ended == nil && !f.removed
 }
 
-// answered takes what became of a step and reports whether the copy is to be left alone for
-// a moment. cut is what locate said of a copy that is elsewhere.
-func (f *follower) answered(a *peer.CopyAnswer, cut *commitlog.Place) (rest bool) {
+// applyResponse applies the response to an append request, and reports whether to back off before the next one. cut is
+// the result of locate for a follower that was at an unexpected position.
+func (f *follower) applyResponse(a *peer.CopyAnswer, cut *commitlog.Place) (rest bool) {
 	l := f.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	defer l.decide()
-	f.near = a.Status == peer.CopyDone && a.Place.End >= f.aim
+	defer l.reconcile()
+	f.nearEnd = a.Status == peer.CopyDone && a.Place.End >= f.targetEnd
 	if a.Status != peer.CopyDone {
-		f.sums = nil // it did not take the files
+		f.sums = nil // the follower did not store the files
 	}
 	switch a.Status {
 	case peer.CopyDone:
-		if f.cut != nil && f.cut.Salt == 0 && *f.cut != nowhere() { // to no place in common: what is left is looked at again
-			f.placed, f.cut, f.near = false, nil, false
+		if f.truncateTo != nil && f.truncateTo.Salt == 0 && *f.truncateTo != invalidPlace() { // not truncated to a common position, so probe again
+			f.placed, f.truncateTo, f.nearEnd = false, nil, false
 			return false
 		}
-		rest = f.placed && a.Place == f.place && f.told == f.telling // it stands, and so it would for ever
-		if f.told != f.telling {
-			f.tookFiles()
+		rest = f.placed && a.Place == f.place && f.sidecarVersion == f.sendingVersion // no progress, so an immediate retry would spin
+		if f.sidecarVersion != f.sendingVersion {
+			f.noteSidecarsSent()
 		}
-		f.place, f.placed, f.cut, f.told = a.Place, true, nil, f.telling
+		f.place, f.placed, f.truncateTo, f.sidecarVersion = a.Place, true, nil, f.sendingVersion
 	case peer.CopyElsewhere:
-		f.place, f.placed, f.cut = a.Place, true, cut
+		f.place, f.placed, f.truncateTo = a.Place, true, cut
 		if cut != nil {
 			return false
 		}
@@ -196,40 +202,40 @@ func (f *follower) answered(a *peer.CopyAnswer, cut *commitlog.Place) (rest bool
 		l.stepDown(f)
 		return true
 	case peer.CopyLeaving:
-		f.placed, f.owes = false, l.now().Add(-silentAfter) // so commits need not wait for that
+		f.placed, f.waitingSince = false, l.now().Add(-followerTimeout) // time out now, so that commits do not wait
 		return true
 	default:
 		f.placed = false
 		f.failures.add(l.now(), f.link.backAt())
 		return true
 	}
-	if f.place.End > f.confirmed || a.Status == peer.CopyDone && !rest && f.place.End >= f.aim {
-		f.owes = l.now() // it gets on, or has all that it was sent
+	if f.place.End > f.confirmed || a.Status == peer.CopyDone && !rest && f.place.End >= f.targetEnd {
+		f.waitingSince = l.now() // the follower made progress, or has all that it was sent
 	}
-	if f.place.End > max(f.confirmed, l.log.OldestOffset()) { // to get to the oldest, it need take no record
+	if f.place.End > max(f.confirmed, l.log.OldestOffset()) { // reaching the oldest offset needs no write of a record
 		f.failures = failures{}
 	}
-	f.confirmed = f.place.End // less than before, if its disk lost records
+	f.confirmed = f.place.End // may decrease, if its disk lost records
 	return rest
 }
 
-// tookFiles notes whether the copy has got all files; if not, they are read again in a moment. Caller holds
+// noteSidecarsSent records whether the follower got all sidecar files. If not, it schedules another read. Caller holds
 // the leader's lock.
-func (f *follower) tookFiles() {
-	if !f.skips {
-		f.unread = 0
+func (f *follower) noteSidecarsSent() {
+	if !f.skipsFile {
+		f.skippedUpdates = 0
 		return
 	}
-	f.unread++
+	f.skippedUpdates++
 	f.l.Touched()
 }
 
-// files are the small files beside the log that the copy does not have as they are. One that the disk does
-// not give is skipped, for commits and hand-overs must not wait for it.
+// files returns the sidecar files that differ on the follower. It skips unreadable files, because commits and
+// leadership transfers must not wait for them.
 func (f *follower) files() (out []peer.CopyFile, skipped bool, err error) {
 	l := f.l
 	files, err := ReadBeside(l.n.opts.FS, l.dir)
-	if skipped = errors.Is(err, errUnread); skipped {
+	if skipped = errors.Is(err, errSidecarUnreadable); skipped {
 		l.n.warn.Warn(l.n.opts.Logger, "beside "+l.key.String(), "copies lack a position or cursor: their leader cannot read it",
 			"topic", l.key.Topic, "partition", l.key.Partition, "err", err)
 		err = nil
@@ -237,7 +243,7 @@ func (f *follower) files() (out []peer.CopyFile, skipped bool, err error) {
 	return f.changed(files), skipped, err
 }
 
-// changed are those of some files that the copy does not have as they are. It is taken to get them.
+// changed returns the files that differ on the follower, and assumes that the follower will receive them.
 func (f *follower) changed(files []peer.CopyFile) (out []peer.CopyFile) {
 	for _, file := range files {
 		if sum := crc32.ChecksumIEEE(file.Data); f.sums[file.Name] != sum {
@@ -251,14 +257,14 @@ func (f *follower) changed(files []peer.CopyFile) (out []peer.CopyFile) {
 	return out
 }
 
-var errUnread = errors.New("a position or cursor cannot be read")
+var errSidecarUnreadable = errors.New("a position or cursor cannot be read")
 
-// ReadBeside reads the small files beside the log in a directory. Where the disk does not give one, the
-// others come with the error.
+// ReadBeside reads the sidecar files in a partition's directory. If a file is unreadable, it returns the other files
+// together with the error.
 func ReadBeside(fsys disk.FS, dir string) (out []peer.CopyFile, err error) {
 	infos, err := fsys.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil // a log without a record
+		return nil, nil // an empty log has no directory
 	}
 	if err != nil {
 		return nil, err
@@ -273,14 +279,14 @@ func ReadBeside(fsys disk.FS, dir string) (out []peer.CopyFile, err error) {
 		case err == nil:
 			out = append(out, peer.CopyFile{Name: i.Name, Data: b})
 		case !errors.Is(err, fs.ErrNotExist):
-			unread = fmt.Errorf("%w: %w", errUnread, err)
+			unread = fmt.Errorf("%w: %w", errSidecarUnreadable, err)
 		}
 	}
 	return out, unread
 }
 
-// IsBeside reports whether a file of a partition's directory goes to its copies: consumer
-// positions and cursors do, the log's own files do not.
+// IsBeside reports whether a file in a partition's directory is a sidecar file that is replicated. Consumer positions
+// and fan-out cursors are, and the log's own files are not.
 func IsBeside(name string) bool {
 	return model.PathElement(name) == nil && (strings.HasSuffix(name, ".position") || strings.HasSuffix(name, ".offset"))
 }

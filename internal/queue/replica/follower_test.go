@@ -126,7 +126,7 @@ func TestRS12NoCommitWaitsBehindCatchingUp(t *testing.T) {
 		p.commit(1)
 		pass(5 * time.Second)
 		p.node.mu.Lock()
-		p.node.paid = time.Now().Add(time.Minute)
+		p.node.throttledUntil = time.Now().Add(time.Minute)
 		p.node.mu.Unlock()
 		lossy.Store(false)
 		pass(retryMax)
@@ -151,7 +151,7 @@ func TestRS5CopyThatLostItsLogIsTakenOut(t *testing.T) {
 		p.hear = func(string, *peer.CopyStep) error { <-time.After(time.Second / 2); return nil }
 		b := p.join("b", disktest.NewSim(2), 0)
 		p.lead()
-		pass(2 * silentAfter)
+		pass(2 * followerTimeout)
 		if len(p.set().InSync) != 1 {
 			t.Errorf("in sync with %d of %d committed records", b.log.End(), p.log.HighWatermark())
 		}
@@ -161,7 +161,7 @@ func TestRS5CopyThatLostItsLogIsTakenOut(t *testing.T) {
 
 // A copy comes back on its volume without its log: before it is missed, or when it may still take over.
 func TestRS7aCopyThatLostItsLogMayNotTakeOver(t *testing.T) {
-	for _, away := range []time.Duration{0, 2 * silentAfter} {
+	for _, away := range []time.Duration{0, 2 * followerTimeout} {
 		inBubble(t, []string{"a", "b"}, []string{"a", "b"}, func(p *pair) {
 			p.view.MinInSync = 2
 			var refills atomic.Bool
@@ -180,7 +180,7 @@ func TestRS7aCopyThatLostItsLogMayNotTakeOver(t *testing.T) {
 			pass(away)
 			b := p.join("b", disktest.NewSim(3), 0)
 			for range 3 {
-				pass(max(filesEvery, retryMax))
+				pass(max(sidecarInterval, retryMax))
 				if _, ok := replicaset.TakeOver(p.set(), 2, func(model.Volume) bool { return true }); ok {
 					t.Errorf("away for %v: may lead with %d of 3 committed records: %+v", away, b.log.End(), p.set())
 				}

@@ -14,59 +14,60 @@ import (
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
-// Leader is the leading side of one partition: it knows its copies, has records sent to them,
-// and moves the high watermark. It lives from when this node opens the partition to lead it
-// until End.
+// Leader is the leader's side of one partition. It tracks the followers, has records sent to them, and advances the
+// high watermark. It lives from when this node opens the partition as leader until End.
 type Leader struct {
 	n     *Node
 	key   model.PartitionKey
 	id    model.Incarnation
 	since *atomic.Uint64 // see Node.Lead
-	dir   string         // what lies beside the log
+	dir   string         // directory of the sidecar files
 	log   *commitlog.Log
-	// handOver is told, on a goroutine of its own, that the lead is to go to another node.
+	// handOver is called on its own goroutine to transfer leadership to another node.
 	handOver func(l *Leader, to string)
 
-	certain atomic.Bool // nobody else may lead by a change under way; set under mu
-	soon    atomic.Bool // there will be news in a moment
+	leadershipCertain atomic.Bool // no change in flight can name another leader; set under mu
+	updateScheduled   atomic.Bool // Touched has scheduled an update of the followers
 
-	// locating holds one while a copy's log is held against this one; taken before mu. It is no mutex because
-	// to wait for it is to wait for another node.
+	// locating is a semaphore, held while a follower's log is compared with this log, and taken before mu. It is not a
+	// mutex because its holder may wait for another node.
 	locating chan struct{}
 
-	marking sync.Mutex    // held while the directory is marked as recovered
-	marked  atomic.Uint64 // with which epoch it was
-	unsure  bool          // a mark that is there may not be durable; guarded by marking
+	marking        sync.Mutex    // held while the directory is marked as recovered
+	marked         atomic.Uint64 // the epoch of that mark
+	markNotDurable bool          // an existing mark may not be durable; guarded by marking
 
-	mu        sync.Mutex // guards what follows; never held while a disk or a node is waited for
-	moved     sync.Cond  // the high watermark, the record, or ended
-	lead      replicaset.Lead
-	minInSync int       // of the topic; see needed
-	beganAt   time.Time // the stint
-	ending    ending
-	copies    []*follower
-	asked     *model.ReplicaSet // proposed, and not decided yet
-	leaving   bool              // the lead is about to be handed over
-	gaveWay   bool              // it was to be, for this node's log is damaged
-	lostEnd   bool              // the log has lost its last records, or may have, and another copy may have them
-	older     bool              // it may be older than it was, until the copies have said otherwise
-	refusal   refusal
-	ended     error
-	news      int  // counts what else copies are to know: files beside the log, and what is gone
-	flushed   int  // the news without which no copy comes into sync
-	fresh     bool // the next commit begins a segment: this stint has none yet
+	mu                  sync.Mutex // guards what follows; never held while waiting for a disk or a node
+	stateChanged        sync.Cond  // signals a change of the high watermark, the replica set or ended
+	lead                replicaset.Lead
+	minInSync           int       // the configured minimum; see requiredInSync
+	termStart           time.Time // start of the leader term
+	endState            logEndState
+	followers           []*follower
+	proposed            *model.ReplicaSet // proposed and not yet decided
+	transferring        bool              // a leadership transfer is starting
+	triedDamageTransfer bool              // a transfer was already tried because the local log is damaged
+	lostEnd             bool              // the log may have lost its last records, and a follower may have them
+	maybeRestored       bool              // the log may be from an older snapshot, and no follower has ruled that out
+	commitFailure       commitFailure
+	ended               error
+	sidecarVersion      int  // incremented when sidecar files change or the log is trimmed
+	flushedVersion      int  // the sidecarVersion that a follower needs to join InSync
+	needsSegment        bool // this term has no segment yet, so the next commit starts one
 }
 
-// Lead begins to lead a partition whose record has a replica set. The log was opened for it
-// and shows nothing yet of which the copies may lack something. since is the newest epoch at which
-// a change may have been proposed that nobody here knows of: by the process before this one, or by
-// an earlier leader of the partition, which raises it at its end. older: the log may have been put back (RS-3c).
+// Lead starts leading a partition that has a replica set. The log must have been opened for this purpose, and must not
+// yet expose records that a follower may lack.
+//
+// since is the newest epoch at which a change unknown to this leader may have been proposed, either by the previous
+// process or by an earlier Leader of the partition, which raises since when it ends. older means that the log may have
+// been restored from an older snapshot (RS-3c).
 func (n *Node) Lead(key model.PartitionKey, id model.Incarnation, since *atomic.Uint64, dir string, log *commitlog.Log, older bool,
 	handOver func(l *Leader, to string),
 ) (*Leader, error) {
-	l := &Leader{n: n, key: key, id: id, since: since, dir: dir, log: log, older: older, handOver: handOver, locating: make(chan struct{}, 1)}
-	l.moved.L = &l.mu
-	l.lead = replicaset.Lead{Self: n.opts.Self, Confirmed: l.confirmed, Silent: l.silent}
+	l := &Leader{n: n, key: key, id: id, since: since, dir: dir, log: log, maybeRestored: older, handOver: handOver, locating: make(chan struct{}, 1)}
+	l.stateChanged.L = &l.mu
+	l.lead = replicaset.Lead{Self: n.opts.Self, Confirmed: l.confirmed, Silent: l.timedOut}
 	n.watch(l)
 	l.Update()
 	log.BorrowFrom(l.Borrow)
@@ -75,7 +76,7 @@ func (n *Node) Lead(key model.PartitionKey, id model.Incarnation, since *atomic.
 	return l, l.ended
 }
 
-// End ends the stint: nothing is sent or committed any more, and who waits gets err.
+// End ends the leader term. Nothing more is sent or committed, and waiting callers get err.
 func (l *Leader) End(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -84,25 +85,25 @@ func (l *Leader) End(err error) {
 
 func (l *Leader) end(err error) {
 	if l.ended == nil {
-		if l.asked != nil || l.lead.Undecided {
+		if l.proposed != nil || l.lead.Undecided {
 			l.since.Store(max(l.since.Load(), l.lead.Set.Epoch))
 		}
 		l.ended = err
 		l.n.unwatch(l)
-		l.certain.Store(false)
-		l.moved.Broadcast()
+		l.leadershipCertain.Store(false)
+		l.stateChanged.Broadcast()
 	}
 }
 
-// Update brings the leader up to its record. It goes on as long as no other led in between;
-// where that is not certain it begins a new stint.
+// Update applies the current replica set from the metadata. The term continues if no other node can have led in
+// between. Otherwise Update starts a new term.
 func (l *Leader) Update() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.ended != nil {
 		return
 	}
-	v, ok := l.n.opts.Metadata.Topic(l.key.Topic) // under mu: an older record never follows a newer one
+	v, ok := l.n.opts.Metadata.Topic(l.key.Topic) // under mu, so that an older set never follows a newer one
 	if !ok || v.ID != l.id {
 		l.end(fmt.Errorf("%w: %s", model.ErrLogClosed, l.key))
 		return
@@ -114,51 +115,53 @@ func (l *Leader) Update() {
 	}
 	l.minInSync = v.MinCopiesOf(set)
 	if l.lead.Set == nil || set.Epoch > l.lead.Set.Epoch+1 {
-		l.begin(set)
+		l.beginTerm(set)
 	} else if set.Epoch == l.lead.Set.Epoch+1 {
-		l.forgetDoubted(set)
-		l.lead.Set, l.lead.Pending, l.lead.Undecided, l.asked = set, nil, false, nil
+		l.forgetUnverified(set)
+		l.lead.Set, l.lead.Pending, l.lead.Undecided, l.proposed = set, nil, false, nil
 	}
-	l.enlist()
-	l.decide()
-	l.moved.Broadcast()
+	l.updateFollowers()
+	l.reconcile()
+	l.stateChanged.Broadcast()
 }
 
-// forgetDoubted forgets what copies once confirmed, where a change by another than this leader says that it may
-// not hold: of those that it takes out of sync, or of all if it changes nothing (Doubt). Caller holds mu.
-func (l *Leader) forgetDoubted(next *model.ReplicaSet) {
+// forgetUnverified discards confirmations that a change made by another node calls into question: those of the
+// followers that the change removes from InSync, or of all in-sync followers if the change is a no-op (see Doubt).
+// Caller holds mu.
+func (l *Leader) forgetUnverified(next *model.ReplicaSet) {
 	now := l.lead.Set
-	all := l.asked == nil && slices.Equal(next.InSync, now.InSync) && slices.Equal(next.Replicas, now.Replicas)
-	l.copies = slices.DeleteFunc(l.copies, func(f *follower) bool {
-		byLeader := l.asked != nil && !slices.Contains(l.asked.InSync, f.volume)
-		f.gone = f.inSync() && (all || !slices.Contains(next.InSync, f.volume) && !byLeader)
-		return f.gone
+	all := l.proposed == nil && slices.Equal(next.InSync, now.InSync) && slices.Equal(next.Replicas, now.Replicas)
+	l.followers = slices.DeleteFunc(l.followers, func(f *follower) bool {
+		byLeader := l.proposed != nil && !slices.Contains(l.proposed.InSync, f.volume)
+		f.removed = f.inSync() && (all || !slices.Contains(next.InSync, f.volume) && !byLeader)
+		return f.removed
 	})
 }
 
-// Deposed reports whether the leader ended because it saw another lead. It stays so, whoever leads by now.
+// Deposed reports whether the leader ended because it saw another node lead. The result stays true even if this node
+// leads again.
 func (l *Leader) Deposed() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return errors.Is(l.ended, model.ErrNotOwner)
 }
 
-// begin begins a stint: what copies said before does not count. Caller holds mu.
-func (l *Leader) begin(set *model.ReplicaSet) {
-	l.lead.Set, l.lead.Pending, l.lead.Undecided, l.asked, l.fresh = set, nil, set.Epoch <= l.since.Load(), nil, true
+// beginTerm starts a leader term, in which earlier confirmations do not count. Caller holds mu.
+func (l *Leader) beginTerm(set *model.ReplicaSet) {
+	l.lead.Set, l.lead.Pending, l.lead.Undecided, l.proposed, l.needsSegment = set, nil, set.Epoch <= l.since.Load(), nil, true
 	l.lead.Began, l.lead.End, l.lead.Committed = l.log.End(), l.log.End(), l.log.HighWatermark()
-	l.beganAt = l.now()
-	l.older = l.older && set.Used
-	l.lostEnd = l.log.Held() < l.lead.Committed || set.Used && (l.lead.End == 0 || l.older)
-	for _, f := range l.copies {
-		f.gone = true
+	l.termStart = l.now()
+	l.maybeRestored = l.maybeRestored && set.Used
+	l.lostEnd = l.log.Held() < l.lead.Committed || set.Used && (l.lead.End == 0 || l.maybeRestored)
+	for _, f := range l.followers {
+		f.removed = true
 	}
-	l.copies = nil
+	l.followers = nil
 }
 
-// enlist has a follower for each volume that is in sync or meant to hold a copy, or may be the only other
-// that has what this log lacks. Caller holds mu.
-func (l *Leader) enlist() {
+// updateFollowers keeps one follower for each replica that is in sync, in the target set, or eligible. An eligible
+// replica may be the only one with records that this log lacks. Caller holds mu.
+func (l *Leader) updateFollowers() {
 	var want []model.Volume
 	for _, v := range l.lead.Set.InSync {
 		if v != l.lead.Self {
@@ -182,20 +185,20 @@ func (l *Leader) enlist() {
 	for _, v := range want {
 		f := l.follower(v)
 		if f == nil {
-			f = &follower{l: l, volume: v, link: l.n.link(v.Node), confirmed: -1, told: -1}
+			f = &follower{l: l, volume: v, link: l.n.link(v.Node), confirmed: -1, sidecarVersion: -1}
 		}
 		have = append(have, f)
 	}
-	for _, f := range l.copies {
-		f.gone = l.find(have, f.volume) == nil
+	for _, f := range l.followers {
+		f.removed = l.find(have, f.volume) == nil
 	}
-	l.copies = have
-	for _, f := range l.copies {
-		f.kick()
+	l.followers = have
+	for _, f := range l.followers {
+		f.schedule()
 	}
 }
 
-func (l *Leader) follower(v model.Volume) *follower { return l.find(l.copies, v) }
+func (l *Leader) follower(v model.Volume) *follower { return l.find(l.followers, v) }
 
 func (l *Leader) find(in []*follower, v model.Volume) *follower {
 	for _, f := range in {
@@ -206,40 +209,41 @@ func (l *Leader) find(in []*follower, v model.Volume) *follower {
 	return nil
 }
 
-// confirmed and silent are those of Lead. Caller holds mu.
+// confirmed implements Lead.Confirmed, and timedOut implements Lead.Silent. Caller holds mu.
 func (l *Leader) confirmed(v model.Volume) int64 {
 	f := l.follower(v)
-	if f == nil || f.told < 0 || f.told < l.flushed && !f.inSync() || 0 < f.unread && f.unread < unreadTries && !f.counts() {
-		return -1 // it lacks what lies beside the log
+	if f == nil || f.sidecarVersion < 0 || f.sidecarVersion < l.flushedVersion && !f.inSync() || 0 < f.skippedUpdates && f.skippedUpdates < sidecarReadTries && !f.inSyncOrPending() {
+		return -1 // the follower lacks sidecar files
 	}
 	return f.confirmed
 }
 
-// lacks is follower.lacks as of now; lead.Lacking stands still while a change is under way. Caller holds mu.
+// lacks is the current value of follower.lacks. lead.Lacking is not updated while a change is in flight. Caller holds
+// mu.
 func (l *Leader) lacks(v model.Volume) bool {
 	f := l.follower(v)
 	return f != nil && f.lacks()
 }
 
-func (l *Leader) silent(v model.Volume) bool {
+func (l *Leader) timedOut(v model.Volume) bool {
 	f := l.follower(v)
-	return f != nil && !f.owes.IsZero() && (l.now().Sub(f.owes) >= silentAfter || !f.hasAll(l.log.End()) && f.link.down())
+	return f != nil && !f.waitingSince.IsZero() && (l.now().Sub(f.waitingSince) >= followerTimeout || !f.hasAll(l.log.End()) && f.link.down())
 }
 
-// decide moves the high watermark as far as it may go, and proposes the change of the record
-// that is due. Caller holds mu.
-func (l *Leader) decide() {
+// reconcile advances the high watermark as far as allowed, and proposes the next change of the replica set if one is
+// due. Caller holds mu.
+func (l *Leader) reconcile() {
 	if l.ended != nil {
 		return
 	}
-	if l.lostEnd && !l.unheard(l.lead.Set.InSync) && !l.unheard(l.lead.Set.Eligible) {
-		// Nobody has them. A change of nothing wakes those who wait for this leader.
-		l.lostEnd, l.older, l.lead.Undecided = false, false, true
+	if l.lostEnd && !l.anyUnprobed(l.lead.Set.InSync) && !l.anyUnprobed(l.lead.Set.Eligible) {
+		// No follower has the lost records. A no-op change wakes those who wait for this leader.
+		l.lostEnd, l.maybeRestored, l.lead.Undecided = false, false, true
 	}
-	l.lead.MinInSync = l.needed()
-	l.certain.Store(!l.lead.Undecided && !l.lostEnd)
+	l.lead.MinInSync = l.requiredInSync()
+	l.leadershipCertain.Store(!l.lead.Undecided && !l.lostEnd)
 	to := l.lead.CommitTo()
-	for _, f := range l.copies {
+	for _, f := range l.followers {
 		if f.awaited() {
 			to = min(to, f.confirmed)
 		}
@@ -247,37 +251,37 @@ func (l *Leader) decide() {
 	if to > l.lead.Committed {
 		l.lead.Committed = to
 		l.log.Advance(to)
-		l.moved.Broadcast()
-		if len(l.copies) > 0 {
-			l.Touched() // the last commit before a rest is told as well
+		l.stateChanged.Broadcast()
+		if len(l.followers) > 0 {
+			l.Touched() // followers must also learn of the last commit before an idle period
 		}
 	}
-	if l.asked != nil {
+	if l.proposed != nil {
 		return
 	}
-	l.offer()
-	known := make([]model.Volume, 0, len(l.copies))
+	l.offerLeadership()
+	known := make([]model.Volume, 0, len(l.followers))
 	l.lead.Lacking = l.lead.Lacking[:0]
-	for _, f := range l.copies {
+	for _, f := range l.followers {
 		if f.lacks() {
 			l.lead.Lacking = append(l.lead.Lacking, f.volume)
 		}
-		if !f.busy || f.awaited() { // else it waits its turn among those that catch up, and so would commits
+		if !f.busy || f.awaited() { // otherwise it is queued for catch-up, and commits would wait in that queue
 			known = append(known, f.volume)
 		}
 	}
-	if l.awaitsCopy() {
+	if l.awaitsLostRecords() {
 		known = nil
 	}
 	next, ok := l.lead.Next(known)
-	if next.Leader != l.lead.Set.Leader && l.spares(next.Leader) {
+	if next.Leader != l.lead.Set.Leader && l.inTransferBackoff(next.Leader) {
 		next, ok = *l.lead.Set, false
 	}
 	switch {
-	case !ok && !l.hidesUse():
+	case !ok && !l.needsUsedFlag():
 	case next.Leader != l.lead.Set.Leader:
-		if !l.leaving {
-			l.leaving = l.n.workers.Go(func() { l.handOver(l, next.Leader) })
+		if !l.transferring {
+			l.transferring = l.n.workers.Go(func() { l.handOver(l, next.Leader) })
 		}
 	default:
 		for _, v := range next.InSync {
@@ -289,28 +293,28 @@ func (l *Leader) decide() {
 	}
 }
 
-// propose asks for a change of the record until it has another epoch. Caller holds mu.
+// propose submits a change of the replica set, which is retried until the epoch changes. Caller holds mu.
 func (l *Leader) propose(next *model.ReplicaSet) {
 	next.Used = next.Used || l.lead.Committed > 0
-	l.asked = next
+	l.proposed = next
 	l.n.changes.add(l.n, l)
 }
 
-// Lag is how many records the copy lacks that is furthest behind.
+// Lag returns the number of records that the slowest follower lacks.
 func (l *Leader) Lag() (n int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, f := range l.copies {
+	for _, f := range l.followers {
 		n = max(n, l.log.End()-max(f.confirmed, l.log.OldestOffset()))
 	}
 	return n
 }
 
-// Behind is how many bytes each copy lacks that is being made, by node; nil = there is none.
+// Behind returns, by node, the bytes that each out-of-sync follower lacks. It returns nil if all are in sync.
 func (l *Leader) Behind() (bytes map[string]int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, f := range l.copies {
+	for _, f := range l.followers {
 		if f.inSync() {
 			continue
 		}
@@ -322,62 +326,62 @@ func (l *Leader) Behind() (bytes map[string]int64) {
 	return bytes
 }
 
-// Busy reports whether there is more to do than to wait for the next commit.
+// Busy reports whether the leader has any work besides waiting for the next commit.
 func (l *Leader) Busy() bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.ended != nil {
 		return false
 	}
-	for _, f := range l.copies {
+	for _, f := range l.followers {
 		if f.busy {
 			return true
 		}
 	}
-	return l.asked != nil || l.leaving || l.soon.Load() || !l.lead.Set.Settled()
+	return l.proposed != nil || l.transferring || l.updateScheduled.Load() || !l.lead.Set.Settled()
 }
 
-// Leads reports whether this node may hand out leases and settle them: not while another may lead
-// by a change under way (RS-3a), nor where it has not heard from the Raft leader for a while (RS-8). What
-// it heard counts before Update tells of it.
+// Leads reports whether this node may grant and settle leases. It may not while a change in flight may name another
+// leader (RS-3a), or if it has not heard from the Raft leader recently (RS-8). Leads reads the metadata itself, so it
+// sees a new leader before Update is called.
 func (l *Leader) Leads() bool {
-	if !l.certain.Load() || !l.n.opts.InTouch() {
+	if !l.leadershipCertain.Load() || !l.n.opts.InTouch() {
 		return false
 	}
 	v, ok := l.n.opts.Metadata.Topic(l.key.Topic)
 	return ok && v.ID == l.id && v.OwnerOf(l.key.Partition) == l.lead.Self.Node
 }
 
-// Touched says that something beside the log changed: a position, or a cursor. It costs one
-// look while that is known already.
+// Touched tells the leader that a sidecar file (a consumer position or a fan-out cursor) has changed. If an update is
+// already scheduled, it costs one atomic load.
 func (l *Leader) Touched() {
-	if l.soon.Load() || !l.soon.CompareAndSwap(false, true) {
+	if l.updateScheduled.Load() || !l.updateScheduled.CompareAndSwap(false, true) {
 		return
 	}
 	l.n.workers.Go(func() {
-		if clock.Sleep(l.n.ctx, l.n.opts.Clock, filesEvery) {
-			l.soon.Store(false) // first: what changes from here on is news again
+		if clock.Sleep(l.n.ctx, l.n.opts.Clock, sidecarInterval) {
+			l.updateScheduled.Store(false) // cleared first, so that any later change schedules another update
 			l.mu.Lock()
 			defer l.mu.Unlock()
-			l.tell()
+			l.notifyFollowers()
 		}
 	})
 }
 
-// Trimmed says that retention or a purge removed something: copies keep no more than their leader.
+// Trimmed tells the leader that retention or a purge removed records, so that the followers remove them too.
 func (l *Leader) Trimmed() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.tell()
+	l.notifyFollowers()
 }
 
-// tell has the copies brought up to the news. Caller holds mu.
-func (l *Leader) tell() {
-	l.news++
-	for _, f := range l.copies {
-		f.kick()
+// notifyFollowers has the sidecar files and the oldest offset sent to all followers. Caller holds mu.
+func (l *Leader) notifyFollowers() {
+	l.sidecarVersion++
+	for _, f := range l.followers {
+		f.schedule()
 	}
 }
 
-// now is a shorthand.
+// now returns the time on the node's clock.
 func (l *Leader) now() time.Time { return l.n.opts.Clock.Now() }

@@ -345,7 +345,7 @@ func TestRS5CopyThatAnswersEachStepStaysInSync(t *testing.T) {
 		pass(5 * time.Second)
 		p.mu.Lock()
 		p.hear = func(string, *peer.CopyStep) error {
-			<-time.After(filesEvery + silentAfter/10)
+			<-time.After(sidecarInterval + followerTimeout/10)
 			return nil
 		}
 		p.mu.Unlock()

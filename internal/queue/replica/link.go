@@ -11,43 +11,43 @@ import (
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
-// How many requests are under way to one node: those that commits wait for, and those that
-// bring copies up to date (RS-12).
+// Limits on the RPCs in flight to one node. Commits wait for live RPCs. Catch-up RPCs serve the other followers
+// (RS-12).
 const (
-	liveRequestsMax = 4
-	lateRequestsMax = 1
-	lateStepsMax    = 4 // copies that one request of the second kind brings on
+	liveRPCsMax         = 4
+	catchUpRPCsMax      = 1
+	catchUpFollowersMax = 4 // followers in one catch-up RPC
 )
 
-// link sends to the copies on one node. It has a goroutine for each request under way, and
-// none while there is nothing to send.
+// link sends append requests to the followers on one node. It has one goroutine per RPC in flight, and none while there
+// is nothing to send.
 type link struct {
-	n     *Node
-	node  string
-	turns turns
+	n         *Node
+	node      string
+	transfers transferLimiter
 
 	liveness liveness
 
-	mu      sync.Mutex // guards what follows; taken after a leader's
-	live    queue      // of copies that commits wait for
-	late    queue      // of the others
-	resting []*follower
-	pause   time.Duration // after the last failure; 0 = the last request did all it was for
-	away    bool          // the node did not answer a request without records, and none since
-	back    time.Time     // when that ended last
+	mu         sync.Mutex // guards what follows; taken after a leader's
+	live       queue      // followers that commits wait for
+	catchUp    queue      // all other followers
+	backingOff []*follower
+	backoff    time.Duration // the current backoff; 0 = the last RPC succeeded in full
+	away       bool          // an RPC without data failed, and none has succeeded since
+	back       time.Time     // when away was last cleared
 }
 
-// queue are followers whose step is due.
+// queue holds the followers that are due for a request.
 type queue struct {
 	waiting []*follower
-	running int // requests under way
+	running int // RPCs in flight
 }
 
 // push queues a follower. Caller holds its leader's lock.
 func (k *link) push(f *follower) {
-	q, most := &k.late, lateRequestsMax
+	q, most := &k.catchUp, catchUpRPCsMax
 	if f.awaited() {
-		q, most = &k.live, liveRequestsMax
+		q, most = &k.live, liveRPCsMax
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -57,13 +57,13 @@ func (k *link) push(f *follower) {
 	}
 }
 
-// take takes what the next request carries; nothing ends its goroutine.
+// take dequeues the followers for the next RPC. If it returns nil, the calling goroutine must exit.
 func (k *link) take(q *queue) []*follower {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	most := peer.CopyStepsMax
-	if q == &k.late {
-		most = lateStepsMax
+	if q == &k.catchUp {
+		most = catchUpFollowersMax
 	}
 	n := min(len(q.waiting), most)
 	if n == 0 || k.n.ctx.Err() != nil {
@@ -80,45 +80,45 @@ func (k *link) take(q *queue) []*follower {
 func (k *link) run(q *queue) {
 	for batch := k.take(q); batch != nil; batch = k.take(q) {
 		began := k.n.opts.Clock.Now()
-		if sent := k.send(batch); q == &k.late {
-			k.n.moved.Add(float64(sent))
-			clock.Sleep(k.n.ctx, k.n.opts.Clock, k.n.restAfter(began, sent))
+		if sent := k.send(batch); q == &k.catchUp {
+			k.n.catchUpBytes.Add(float64(sent))
+			clock.Sleep(k.n.ctx, k.n.opts.Clock, k.n.catchUpPause(began, sent))
 		}
 	}
 }
 
-// lateRest is for how many times as long as it worked the bringing up to date of copies rests while there
-// are commits, so that it slows them by a quarter at most (RS-12).
-const lateRest = 2
+// catchUpPauseFactor is how long catch-up pauses while the node is committing, as a multiple of the time that it
+// worked. The aim is to slow commits by at most a quarter (RS-12).
+const catchUpPauseFactor = 2
 
-// restAfter is how long the bringing up to date of copies rests after a request that sent so many bytes.
-func (n *Node) restAfter(began time.Time, bytes int) (rest time.Duration) {
+// catchUpPause returns how long catch-up pauses after an RPC that sent the given number of bytes.
+func (n *Node) catchUpPause(began time.Time, bytes int) (rest time.Duration) {
 	now := n.opts.Clock.Now()
 	if n.working() {
-		rest = min(lateRest*now.Sub(began), retryMax)
+		rest = min(catchUpPauseFactor*now.Sub(began), retryMax)
 	}
-	if n.opts.CatchUpRate == 0 || bytes == 0 { // a question does not wait for what was sent to other nodes
+	if n.opts.CatchUpRate == 0 || bytes == 0 { // a probe does not wait for bytes that were sent to other nodes
 		return rest
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.paid.Before(began) {
-		n.paid = began
+	if n.throttledUntil.Before(began) {
+		n.throttledUntil = began
 	}
-	n.paid = n.paid.Add(time.Duration(bytes) * time.Second / time.Duration(n.opts.CatchUpRate))
-	return max(rest, n.paid.Sub(now))
+	n.throttledUntil = n.throttledUntil.Add(time.Duration(bytes) * time.Second / time.Duration(n.opts.CatchUpRate))
+	return max(rest, n.throttledUntil.Sub(now))
 }
 
-// readMax is how long one request waits for its leaders' disk, however many steps it has.
+// readMax is how long one RPC waits for the local disk, however many append requests it carries.
 const readMax = time.Second
 
-// step is the next one of a follower. It is read from the disk, and if that is not done in time the follower comes
-// back by itself, and holds up no other.
-func (k *link) step(f *follower, until time.Time) (s peer.CopyStep, ok bool, err error) {
+// nextRequest builds a follower's next append request, which reads from the disk. If the read misses the deadline, the
+// follower is queued again when the read ends, so that it delays no other follower.
+func (k *link) nextRequest(f *follower, until time.Time) (s peer.CopyStep, ok bool, err error) {
 	if s, ok = f.takeOverdue(); ok {
 		return s, true, nil
 	}
-	read := f.plan()
+	read := f.planRequest()
 	if read == nil {
 		return s, false, nil
 	}
@@ -134,9 +134,9 @@ func (k *link) step(f *follower, until time.Time) (s peer.CopyStep, ok bool, err
 		case made <- s:
 		case <-late:
 			if s.err == nil {
-				f.overdue = &s.CopyStep // made anew it would be as late
+				f.overdue = &s.CopyStep // keep it, because building it again would be just as slow
 			}
-			k.rest(f)
+			k.retryLater(f)
 		}
 	}) {
 		return s, false, nil
@@ -149,16 +149,16 @@ func (k *link) step(f *follower, until time.Time) (s peer.CopyStep, ok bool, err
 	case <-timer.C():
 		close(late)
 		k.n.workers.Go(func() {
-			if clock.Sleep(k.n.ctx, k.n.opts.Clock, silentAfter) {
-				f.l.look() // its commits do not wait for ever: the copy is taken out, and may take over
+			if clock.Sleep(k.n.ctx, k.n.opts.Clock, followerTimeout) {
+				f.l.recheck() // so that commits do not wait forever: the follower leaves InSync, and may take over
 			}
 		})
 		return s, false, nil
 	}
 }
 
-// send makes one request of the next steps of some followers, and lets each go on. It returns
-// how many bytes arrived.
+// send sends the next append requests of some followers in one RPC, and queues each follower again. It returns the
+// number of bytes delivered.
 func (k *link) send(batch []*follower) int {
 	var (
 		steps []peer.CopyStep
@@ -168,14 +168,14 @@ func (k *link) send(batch []*follower) int {
 	)
 	for i, f := range batch {
 		if bytes > peer.CopyBytesMax-liveMax {
-			k.again(batch[i:])
+			k.requeue(batch[i:])
 			break
 		}
-		s, ok, err := k.step(f, until)
+		s, ok, err := k.nextRequest(f, until)
 		if err != nil {
 			k.n.warn.Warn(k.n.opts.Logger, "read "+f.l.key.String(), "a copy is not brought up to date: its leader cannot read its own log",
 				"topic", f.l.key.Topic, "partition", f.l.key.Partition, "copy", k.node, "err", err)
-			k.rest(f)
+			k.retryLater(f)
 		}
 		if !ok {
 			continue
@@ -189,7 +189,7 @@ func (k *link) send(batch []*follower) int {
 	if len(steps) == 0 {
 		return 0
 	}
-	answers, err := k.ask(steps)
+	answers, err := k.call(steps)
 	if err != nil {
 		k.failed(whose, err)
 		return 0
@@ -199,47 +199,48 @@ func (k *link) send(batch []*follower) int {
 		if a := &answers[i]; a.Status == peer.CopyElsewhere && !f.l.endsAt(a.Place) {
 			k.n.workers.Go(func() { k.locate(f, a) })
 			well = false
-		} else if !k.goOn(f, a, nil) || a.Status != peer.CopyDone { // to say where it is, a disk need take nothing
+		} else if !k.handleResponse(f, a, nil) || a.Status != peer.CopyDone { // even a disk that fails writes can report a position
 			well = false
 		}
 	}
 	if well {
 		k.mu.Lock()
-		k.pause = 0
+		k.backoff = 0
 		k.mu.Unlock()
 	}
 	return bytes
 }
 
-// locate finds out where a copy that is elsewhere goes on. That reads old segments, so no other waits for it.
+// locate finds where a follower at an unexpected position must continue. It reads old segments, so it runs on its own
+// goroutine.
 func (k *link) locate(f *follower, a *peer.CopyAnswer) {
 	cut, err := f.locate(a)
 	if err != nil {
 		k.n.warn.Warn(k.n.opts.Logger, "locate "+f.l.key.String(), "a copy is not brought up to date: its log cannot be held against the leader's",
 			"topic", f.l.key.Topic, "partition", f.l.key.Partition, "copy", k.node, "err", err)
 		f.l.mu.Lock()
-		f.placed, f.near, f.sums = false, false, nil // no failure of the copy: it answered
-		f.l.decide()
+		f.placed, f.nearEnd, f.sums = false, false, nil // not the follower's failure: it responded
+		f.l.reconcile()
 		f.l.mu.Unlock()
-		k.rest(f)
+		k.retryLater(f)
 		return
 	}
-	k.goOn(f, a, cut)
+	k.handleResponse(f, a, cut)
 }
 
-// goOn gives a follower its answer, and queues it again: at once, or else after a rest.
-func (k *link) goOn(f *follower, a *peer.CopyAnswer, cut *commitlog.Place) (atOnce bool) {
-	if f.answered(a, cut) {
-		k.rest(f)
+// handleResponse applies a response to a follower and queues the follower again, at once or after a backoff.
+func (k *link) handleResponse(f *follower, a *peer.CopyAnswer, cut *commitlog.Place) (atOnce bool) {
+	if f.applyResponse(a, cut) {
+		k.retryLater(f)
 		return false
 	}
-	k.again([]*follower{f})
+	k.requeue([]*follower{f})
 	return true
 }
 
 var errNoMember = errors.New("no such member is on record")
 
-func (k *link) ask(steps []peer.CopyStep) ([]peer.CopyAnswer, error) {
+func (k *link) call(steps []peer.CopyStep) ([]peer.CopyAnswer, error) {
 	m, ok := k.n.member(k.node)
 	if !ok {
 		return nil, errNoMember
@@ -256,8 +257,8 @@ func (k *link) ask(steps []peer.CopyStep) ([]peer.CopyAnswer, error) {
 	return answers, err
 }
 
-// again queues followers that may have more to send.
-func (k *link) again(fs []*follower) {
+// requeue queues followers for which there may be more to send.
+func (k *link) requeue(fs []*follower) {
 	for _, f := range fs {
 		f.l.mu.Lock()
 		k.push(f)
@@ -265,39 +266,39 @@ func (k *link) again(fs []*follower) {
 	}
 }
 
-// failed has followers rest whose request was not answered. Their leaders look whether the
-// copy has been silent for too long, and so do those that wait behind them.
+// failed backs off the followers of an RPC that got no response. Their leaders check whether they have timed out, and
+// so do the leaders of the followers in the live queue.
 func (k *link) failed(fs []*follower, err error) {
 	if k.n.ctx.Err() == nil && !errors.Is(err, context.Canceled) {
 		k.n.warn.Warn(k.n.opts.Logger, "link "+k.node, "copies on another node are not reached", "node", k.node, "partitions", len(fs), "err", err)
 	}
 	for _, f := range fs {
 		f.l.mu.Lock()
-		f.placed, f.near, f.sums = false, false, nil // what it has now, only it knows
+		f.placed, f.nearEnd, f.sums = false, false, nil // the follower's state is now unknown
 		f.failures.add(f.l.now(), k.backAt())
 		f.l.mu.Unlock()
-		k.rest(f)
+		k.retryLater(f)
 	}
 	k.mu.Lock()
 	behind := append([]*follower(nil), k.live.waiting...)
 	k.mu.Unlock()
 	for _, f := range behind {
-		f.l.look()
+		f.l.recheck()
 	}
 }
 
-// rest has a follower tried again after a moment, which doubles while the node does not answer.
-func (k *link) rest(f *follower) {
+// retryLater queues a follower again after a backoff, which doubles while requests keep failing.
+func (k *link) retryLater(f *follower) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	k.resting = append(k.resting, f)
-	if len(k.resting) > 1 {
+	k.backingOff = append(k.backingOff, f)
+	if len(k.backingOff) > 1 {
 		return
 	}
-	k.pause = min(max(2*k.pause, retryMin), retryMax)
-	pause := k.pause
+	k.backoff = min(max(2*k.backoff, retryMin), retryMax)
+	pause := k.backoff
 	if !k.n.workers.Go(func() { k.wakeAfter(pause) }) {
-		k.resting = nil
+		k.backingOff = nil
 	}
 }
 
@@ -306,11 +307,11 @@ func (k *link) wakeAfter(pause time.Duration) {
 		return
 	}
 	k.mu.Lock()
-	rested := k.resting
-	k.resting = nil
+	rested := k.backingOff
+	k.backingOff = nil
 	k.mu.Unlock()
 	for _, f := range rested {
-		f.l.look()
+		f.l.recheck()
 	}
-	k.again(rested)
+	k.requeue(rested)
 }

@@ -168,7 +168,7 @@ func (s *service) leads(i uint8) bool { return s.leaders[s.servers[i].epoch] == 
 func (q *queueSearch) lead(s service, i uint8) {
 	n := &s.servers[i]
 	q.silent = n.silent
-	q.leader.certain.Store(!n.undecided)
+	q.leader.leadershipCertain.Store(!n.undecided)
 	if q.leader.Leads() && (!n.frozen || q.without == servesFrozen) {
 		q.serve(s, i)
 	}
@@ -256,7 +256,7 @@ func (q *queueSearch) see(s *service, i, epoch uint8, open bool) (bad string) {
 	if open || !s.leads(i) || n.stored.epoch == 0 {
 		return ""
 	}
-	file := left{Epoch: uint64(n.stored.epoch), Queue: &lease.State{}}
+	file := transferState{Epoch: uint64(n.stored.epoch), Queue: &lease.State{}}
 	if file.at(uint64(epoch)) != nil || q.without == anyQueue {
 		if n.current = n.stored.current; n.stored.passed && epoch == s.newest {
 			bad = "a queue is taken up that was changed since"

@@ -20,24 +20,24 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// Times.
+// Timeouts and intervals.
 const (
-	silentAfter = 2 * time.Second       // a copy that owes a confirmation for so long is taken out (RS-5)
-	retryMin    = 50 * time.Millisecond // pause after a step that failed, doubled each time
-	retryMax    = time.Second
-	filesEvery  = time.Second // what lies beside a log goes to its copies this often (RS-10)
+	followerTimeout = 2 * time.Second       // a follower that owes a confirmation this long leaves InSync (RS-5)
+	retryMin        = 50 * time.Millisecond // first backoff after a failed request; it doubles each time
+	retryMax        = time.Second
+	sidecarInterval = time.Second // how often changed sidecar files are sent to followers (RS-10)
 )
 
-// Metadata is the local replica of it, and the way to change it.
+// Metadata reads this node's view of the cluster metadata, and proposes changes to it.
 type Metadata interface {
 	Topic(name string) (*model.TopicView, bool)
 	Members() []model.Member
-	// ChangeReplicas has the Raft leader change replica sets, this node or another. When it
-	// returns, this node's replica shows what came of it, unless the outcome is unknown.
+	// ChangeReplicas asks the Raft leader, which may be this node, to change replica sets. When it returns, the local
+	// metadata shows the result, unless the outcome is unknown.
 	ChangeReplicas(ctx context.Context, changes []catalog.ReplicaChange) error
 }
 
-// Sender sends steps to copies on other nodes, and reads from them: a *peer.Client.
+// Sender sends append requests to followers on other nodes, and reads from their logs. *peer.Client implements it.
 type Sender interface {
 	Copy(ctx context.Context, addr string, steps []peer.CopyStep) ([]peer.CopyAnswer, error)
 	ReadCopy(ctx context.Context, addr string, r peer.CopyRead) (commitlog.Chunk, error)
@@ -49,7 +49,7 @@ type Options struct {
 	FS       disk.FS
 	Metadata Metadata
 	Sender   Sender
-	InTouch  func() bool // has this node heard from the Raft leader lately, or leads itself; asked for each lease
+	InTouch  func() bool // whether this node is the Raft leader or heard from it recently; called for each lease
 	Clock    clock.Clock
 	Logger   *slog.Logger
 	Registry prometheus.Registerer // nil = unregistered
@@ -58,51 +58,52 @@ type Options struct {
 	// fails, each link finds that out by its own timeouts.
 	Unreachable func(ctx context.Context) ([]string, error)
 
-	CatchUpRate int64 // bytes a second to all copies that are not in sync; 0 = unlimited (RS-12)
+	CatchUpRate int64 // bytes per second to all followers that are not in sync; 0 = unlimited (RS-12)
 }
 
-// Node is what the partitions that this node leads share: a link to each other node, and the
-// changes of their records that are on their way.
+// Node holds what all partition leaders on this node share: a link to each other node, the queue of proposed replica
+// set changes, and the disk monitor.
 type Node struct {
-	opts     Options
-	warn     *telemetry.Limiter
-	changes  changes
-	ailments ailments
-	moved    prometheus.Counter
-	borrowed prometheus.Counter
+	opts         Options
+	warn         *telemetry.Limiter
+	changes      changes
+	monitor      diskMonitor
+	catchUpBytes prometheus.Counter
+	replicaReads prometheus.Counter
 
-	worked atomic.Int64  // when Working was called last, Unix ms
-	seq    atomic.Uint64 // of the last request to copies
+	lastCommitMS atomic.Int64  // time of the last call to Working, in Unix ms
+	seq          atomic.Uint64 // sequence number of the last RPC to followers
 
-	mu    sync.Mutex // guards what follows
-	links map[string]*link
-	paid  time.Time // when what was sent so far is within CatchUpRate
+	mu             sync.Mutex // guards what follows
+	links          map[string]*link
+	throttledUntil time.Time // when the bytes sent so far will be within CatchUpRate
 
-	ctx     context.Context // done from Close on
+	ctx     context.Context // cancelled by Close
 	stop    context.CancelFunc
 	workers workers.Group
 }
 
-// New makes a node. It starts nothing: what runs, runs while there is something to send or to lead.
+// New returns a Node. It starts no goroutine; goroutines run only while there is something to send or to lead.
 func New(o Options) *Node {
 	n := &Node{opts: o, warn: telemetry.NewLimiter(o.Clock, time.Minute), links: map[string]*link{}}
-	n.ailments.leaders, n.ailments.refused = map[*Leader]struct{}{}, map[model.PartitionKey]time.Time{}
-	// Above those of the process before. If the clock went back, steps are refused until the change that follows a start (RS-3a).
+	n.monitor.leaders, n.monitor.declineUntil = map[*Leader]struct{}{}, map[model.PartitionKey]time.Time{}
+	// Start above the previous process's sequence numbers. If the clock went back, followers reject requests until the
+	// epoch change that follows every start (RS-3a).
 	n.seq.Store(uint64(o.Clock.Now().UnixNano()))
-	n.moved = telemetry.Register(o.Registry, prometheus.NewCounter(prometheus.CounterOpts{
+	n.catchUpBytes = telemetry.Register(o.Registry, prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "narad_move_bytes_total", Help: "Bytes that this node sent to copies that were not in sync: moves and repairs.",
 	}))
-	n.borrowed = telemetry.Register(o.Registry, prometheus.NewCounter(prometheus.CounterOpts{
+	n.replicaReads = telemetry.Register(o.Registry, prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "narad_reads_from_copies_total", Help: "Reads that another copy served because this node's log is damaged or unreadable there.",
 	}))
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	return n
 }
 
-// closeMax is how long Close waits: only what reads from a disk that hangs takes longer.
+// closeMax is how long Close waits. Only a read from a hung disk takes longer.
 const closeMax = 5 * time.Second
 
-// Close ends all that is sent and waits for it. Leaders are ended by who began them.
+// Close cancels all requests and waits for them. Callers of Lead must end their leaders themselves.
 func (n *Node) Close() error {
 	n.stop()
 	if !clock.Within(n.opts.Clock, closeMax, n.workers.Close) {
@@ -111,18 +112,18 @@ func (n *Node) Close() error {
 	return nil
 }
 
-// Working says that this node commits something.
-func (n *Node) Working() { n.worked.Store(n.opts.Clock.Now().UnixMilli()) }
+// Working records that this node is committing, which makes catch-up traffic slow down.
+func (n *Node) Working() { n.lastCommitMS.Store(n.opts.Clock.Now().UnixMilli()) }
 
 func (n *Node) working() bool {
-	return n.opts.Clock.Now().UnixMilli()-n.worked.Load() < time.Second.Milliseconds()
+	return n.opts.Clock.Now().UnixMilli()-n.lastCommitMS.Load() < time.Second.Milliseconds()
 }
 
-// InTouch reports whether this node has heard from the Raft leader lately. Whoever has not is taken for
-// silent there, and loses the lead again that it is given.
+// InTouch reports whether this node has heard from the Raft leader recently. If not, the Raft leader considers it
+// unreachable, and it would lose any leadership that it is given.
 func (n *Node) InTouch() bool { return n.opts.InTouch() }
 
-// link is the one to a node.
+// link returns the link to a node, creating it if necessary.
 func (n *Node) link(node string) *link {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -134,7 +135,7 @@ func (n *Node) link(node string) *link {
 	return k
 }
 
-// member is the record of a member, false when there is none.
+// member looks up a cluster member by id.
 func (n *Node) member(id string) (model.Member, bool) {
 	for _, m := range n.opts.Metadata.Members() {
 		if m.ID == id {

@@ -50,7 +50,7 @@ func TestRS9HandOversAtOnceAreBounded(t *testing.T) {
 				done, err := p.leader.AwaitTurn("b")
 				p.must(err)
 				for range c.answers {
-					p.node.link("b").turns.note(time.Now().Add(-c.took), time.Now(), true)
+					p.node.link("b").transfers.note(time.Now().Add(-c.took), time.Now(), true)
 				}
 				done()
 				running, finish := p.inLine(c.want + 2)
@@ -67,11 +67,11 @@ func TestRS9HandOversAtOnceAreBounded(t *testing.T) {
 func TestRS9HandOverThatDoesNotEndGivesUpItsTurn(t *testing.T) {
 	inBubble(t, []string{"a"}, []string{"a"}, func(p *pair) {
 		p.lead()
-		running, finish := p.inLine(2*turnsFirst + 1)
+		running, finish := p.inLine(2*transfersInitial + 1)
 		defer finish()
-		p.wantRunning(running, turnMax-time.Nanosecond, turnsFirst, "just before turnMax")
-		p.wantRunning(running, time.Nanosecond, 2*turnsFirst, "at turnMax")
+		p.wantRunning(running, turnMax-time.Nanosecond, transfersInitial, "just before turnMax")
+		p.wantRunning(running, time.Nanosecond, 2*transfersInitial, "at turnMax")
 		(<-running)()
-		p.wantRunning(running, 0, 2*turnsFirst-1, "after one has ended whose turn was over")
+		p.wantRunning(running, 0, 2*transfersInitial-1, "after one has ended whose turn was over")
 	})
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// A partition that was recovered from a copy out of sync (RS-15) has two histories, and its
-// offsets and positions mean something else in each. An empty file, named after the epoch of the
-// recovery, marks the directories that hold the new one.
+// A partition that was recovered from an out-of-sync replica (RS-15) has two histories, in which the same offsets and
+// consumer positions mean different things. An empty file named after the epoch of the recovery marks the directories
+// that hold the new history.
 
 func recoveredMark(dir string, epoch uint64) string {
 	return path.Join(dir, fmt.Sprint("recovered-", epoch))
@@ -26,18 +26,19 @@ func markRecovered(fsys disk.FS, dir string, epoch uint64) error {
 	return disk.WriteFileAtomic(fsys, recoveredMark(dir, epoch), nil)
 }
 
-// markRecovered marks the leader's directory before anything is copied from it, and so before
-// another can lead whom this node would follow.
+// markRecovered marks the leader's directory before anything is replicated from it, and therefore before this node can
+// become the follower of another leader.
 func (l *Leader) markRecovered(epoch uint64) error {
 	if l.marked.Load() >= epoch {
 		return nil
 	}
 	l.marking.Lock()
 	defer l.marking.Unlock()
-	// A mark that is there is not written again: a disk that takes nothing has to let the partition go (RS-7b).
-	if _, err := l.n.opts.FS.Stat(recoveredMark(l.dir, epoch)); err != nil || l.unsure {
+	// An existing mark is not rewritten, because a node whose disk fails writes must be able to give up the partition
+	// (RS-7b).
+	if _, err := l.n.opts.FS.Stat(recoveredMark(l.dir, epoch)); err != nil || l.markNotDurable {
 		err := markRecovered(l.n.opts.FS, l.dir, epoch)
-		if l.unsure = err != nil; err != nil {
+		if l.markNotDurable = err != nil; err != nil {
 			return err
 		}
 	}
@@ -45,9 +46,9 @@ func (l *Leader) markRecovered(epoch uint64) error {
 	return nil
 }
 
-// leaveOldHistory gives a directory up that is from before a recovery, for reclaim to remove, and
-// reports whether there was one.
-func leaveOldHistory(fsys disk.FS, dir string, epoch uint64, now time.Time) (left bool, err error) {
+// discardOldHistory quarantines a directory that predates a recovery, so that package reclaim removes it. It reports
+// whether there was such a directory.
+func discardOldHistory(fsys disk.FS, dir string, epoch uint64, now time.Time) (left bool, err error) {
 	if epoch == 0 {
 		return false, nil
 	}

@@ -180,7 +180,7 @@ func TestRS5aNodeThatIsDownIsWaitedForOnce(t *testing.T) {
 		first       time.Duration
 	}{
 		"the Raft leader reports it":  {true, inquireAfter + raftRound},
-		"the Raft leader cannot tell": {false, silentAfter + time.Second},
+		"the Raft leader cannot tell": {false, followerTimeout + time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withFleet(t, 10, 2, func(w *fleet) {
@@ -269,7 +269,7 @@ func TestRS5aSlowNodeIsNotDown(t *testing.T) {
 		w.replace("c", func(ctx context.Context, steps []peer.CopyStep) (answers []peer.CopyAnswer, err error) {
 			for i := range steps {
 				if steps[i].Topic == "t0" && len(steps[i].Chunk.Frames) > 0 {
-					clock.Sleep(ctx, clock.Real(), silentAfter)
+					clock.Sleep(ctx, clock.Real(), followerTimeout)
 					return nil, errors.New("too slow")
 				}
 				answers = append(answers, w.copies["c"+steps[i].Topic].Take(&steps[i]))

@@ -33,7 +33,7 @@ func twoSegments(t *testing.T, f func(p *pair)) {
 		for range 2 {
 			p.lead()
 			p.commit(4)
-			pass(2 * filesEvery)
+			pass(2 * sidecarInterval)
 			p.leader.End(model.ErrLogClosed)
 			p.must(p.log.Close())
 			p.open(0)
@@ -77,10 +77,10 @@ func TestRS4bWaitForASilentCopyIsBounded(t *testing.T) {
 			}
 		}
 		read(0, model.ErrNotEnoughReplicas, time.Second)
-		read(borrowRest*time.Second-1, model.ErrNotEnoughReplicas, 0)
+		read(replicaReadBackoffFactor*time.Second-1, model.ErrNotEnoughReplicas, 0)
 		p.must(p.log.Walk(p.t.Context(), 0, 8, func(*commitlog.Stored) bool { return true })) // commits wait for it
-		read(2*borrowWaitMax, model.ErrNotEnoughReplicas, time.Second)                        // it may have been back since
-		read(borrowWaitMax-2*time.Second, model.ErrNotEnoughReplicas, time.Second)
+		read(2*replicaWaitMax, model.ErrNotEnoughReplicas, time.Second)                       // it may have been back since
+		read(replicaWaitMax-2*time.Second, model.ErrNotEnoughReplicas, time.Second)
 		read(0, model.ErrDamaged, 0)
 	})
 }

@@ -11,9 +11,9 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
 
-// A node that is down is waited for once, not once per partition (RS-5a). While its link knows it to be down,
-// every follower on it counts as timed out as soon as it is sent anything. The leader then takes the follower out
-// of sync by the usual change of the record, so what a commit needs stays the same. Idle partitions are not touched.
+// A node that is down is waited for once, not once per partition (RS-5a). While its link knows it to be down, every
+// follower on it counts as timed out as soon as it is sent anything. The leader then removes the follower from InSync
+// by the usual change of the replica set, so the commit rule stays the same. Idle partitions are not touched.
 
 const (
 	// downFor is how long a node counts as down after the last sign of it. Retries renew it sooner than that.
@@ -23,17 +23,17 @@ const (
 	// inquireEvery is the pause between two such questions, and inquireFor the time for all of them. By then the link
 	// has timed the node out by itself.
 	inquireEvery = 250 * time.Millisecond
-	inquireFor   = 2 * silentAfter
+	inquireFor   = 2 * followerTimeout
 )
 
 // liveness is what a link knows about whether its node responds.
 type liveness struct {
-	mu        sync.Mutex // guards what follows; taken after a leader's
-	responded time.Time  // when the last response came
-	failed    time.Time  // when a request last failed
-	failing   time.Time  // since when all requests have failed; zero = the last one did not
-	downUntil time.Time
-	inquiring bool // a goroutine asks the Raft leader
+	mu               sync.Mutex // guards what follows; taken after a leader's
+	responded        time.Time  // when the last response came
+	failed           time.Time  // when a request last failed
+	failing          time.Time  // since when all requests have failed; zero = the last one did not
+	downUntil        time.Time
+	askingRaftLeader bool // a goroutine asks the Raft leader
 }
 
 // down reports whether the node is known to be down.
@@ -62,7 +62,7 @@ func (k *link) noteOutcome(sent time.Time, steps []peer.CopyStep, answers []peer
 			}
 		}
 		v.failed = now
-		return now.Before(v.downUntil) || !carriesData(steps) && now.Sub(v.failing) >= silentAfter
+		return now.Before(v.downUntil) || !carriesData(steps) && now.Sub(v.failing) >= followerTimeout
 	})
 }
 
@@ -81,8 +81,8 @@ func (k *link) updateLiveness(update func(*liveness) (down bool)) {
 	}
 	for _, l := range k.n.leaders() {
 		l.mu.Lock()
-		if slices.ContainsFunc(l.copies, func(f *follower) bool { return f.link == k && f.busy }) {
-			l.decide()
+		if slices.ContainsFunc(l.followers, func(f *follower) bool { return f.link == k && f.busy }) {
+			l.reconcile()
 		}
 		l.mu.Unlock()
 	}
@@ -94,13 +94,13 @@ func (k *link) inquire(sent time.Time) {
 	v := &k.liveness
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if k.n.opts.Unreachable == nil || v.inquiring || sent.Before(v.downUntil) || sent.Sub(v.responded) < silentAfter {
+	if k.n.opts.Unreachable == nil || v.askingRaftLeader || sent.Before(v.downUntil) || sent.Sub(v.responded) < followerTimeout {
 		return
 	}
-	v.inquiring = k.n.workers.Go(func() {
+	v.askingRaftLeader = k.n.workers.Go(func() {
 		ctx, cancel := context.WithTimeout(k.n.ctx, inquireFor)
 		defer cancel()
-		for pause := inquireAfter; clock.Sleep(ctx, k.n.opts.Clock, pause) && k.undecided(sent); pause = inquireEvery {
+		for pause := inquireAfter; clock.Sleep(ctx, k.n.opts.Clock, pause) && k.livenessUnknown(sent); pause = inquireEvery {
 			if ids, err := k.n.opts.Unreachable(ctx); err == nil && slices.Contains(ids, k.node) {
 				k.updateLiveness(func(v *liveness) bool { return v.responded.Before(sent) })
 				break
@@ -108,12 +108,12 @@ func (k *link) inquire(sent time.Time) {
 		}
 		v.mu.Lock()
 		defer v.mu.Unlock()
-		v.inquiring = false
+		v.askingRaftLeader = false
 	})
 }
 
-// undecided reports whether the node has neither responded since a request was sent nor been marked down.
-func (k *link) undecided(sent time.Time) bool {
+// livenessUnknown reports whether the node has neither responded since a request was sent nor been marked down.
+func (k *link) livenessUnknown(sent time.Time) bool {
 	k.liveness.mu.Lock()
 	defer k.liveness.mu.Unlock()
 	return k.liveness.responded.Before(sent) && !sent.Before(k.liveness.downUntil)
@@ -121,9 +121,9 @@ func (k *link) undecided(sent time.Time) bool {
 
 // leaders returns the leaders on this node that have not ended.
 func (n *Node) leaders() []*Leader {
-	n.ailments.mu.Lock()
-	defer n.ailments.mu.Unlock()
-	return slices.Collect(maps.Keys(n.ailments.leaders))
+	n.monitor.mu.Lock()
+	defer n.monitor.mu.Unlock()
+	return slices.Collect(maps.Keys(n.monitor.leaders))
 }
 
 // carriesData reports whether a request has records or files.

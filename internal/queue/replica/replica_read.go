@@ -12,48 +12,50 @@ import (
 )
 
 const (
-	// borrowWaitMax is how long lost and damaged records wait for a copy that does not answer (RS-4a, RS-4b).
-	borrowWaitMax = 10 * time.Minute
-	// borrowRest is for how many times as long as it kept a reader waiting in vain a copy is left alone.
-	borrowRest = 4
+	// replicaWaitMax is how long lost or damaged records wait for an unreachable follower (RS-4a, RS-4b).
+	replicaWaitMax = 10 * time.Minute
+	// replicaReadBackoffFactor is the backoff after a failed read from a follower, as a multiple of the read's
+	// duration.
+	replicaReadBackoffFactor = 4
 )
 
-var errUnheard = errors.New("no answer so far")
+var errNoResponse = errors.New("no answer so far")
 
-// outage is a run of reads that a copy did not answer.
+// outage is a series of reads to which a follower did not respond.
 type outage struct {
 	since time.Time
-	retry time.Time // it is not asked before
+	retry time.Time // no read is sent before this time
 }
 
-// note adds a read that failed. One that is long past says nothing of the time between.
+// note records a failed read. If the previous failure was long ago, a new outage starts.
 func (o *outage) note(began, ended time.Time) {
-	if began.Sub(o.retry) > borrowWaitMax {
+	if began.Sub(o.retry) > replicaWaitMax {
 		o.since = began
 	}
-	o.retry = ended.Add(borrowRest * ended.Sub(began))
+	o.retry = ended.Add(replicaReadBackoffFactor * ended.Sub(began))
 }
 
-// Borrow is the commitlog.Lender of the leader's log. Only who is sure to lead gives a silent copy up:
-// so not one that is cut off, nor one that still asks who has the end of its log (RS-4a).
+// Borrow reads from the followers the records that the local log cannot provide. It is the log's commitlog.Lender. Only
+// a node that is sure to be leader gives up on an unreachable follower. A node that is cut off, or is still looking for
+// the lost end of its log, keeps returning an error (RS-4a).
 func (l *Leader) Borrow(from, until int64) (best commitlog.Chunk, unheard error) {
 	l.mu.Lock()
-	copies := slices.Clone(l.copies)
+	copies := slices.Clone(l.followers)
 	l.mu.Unlock()
 	best.Next = until
 	for _, f := range copies {
-		c, silent, err := f.lend(from, best.First())
+		c, silent, err := f.readCommitted(from, best.First())
 		switch {
 		case err != nil:
-			if silent < borrowWaitMax || !l.Leads() {
-				why := err.Error() // not wrapped: what another node says of its log must not pass for the word of this one
+			if silent < replicaWaitMax || !l.Leads() {
+				why := err.Error() // not wrapped, so that an error of the follower's log is not mistaken for a local one
 				unheard = fmt.Errorf("%w: %s is damaged here, and waits for its copy on %q: %s", model.ErrNotEnoughReplicas, l.key, f.volume.Node, why)
 			}
 		case len(c.Frames) == 0:
 		case c.First() > from:
 			best = c
 		default:
-			l.n.borrowed.Inc()
+			l.n.replicaReads.Inc()
 			l.n.warn.Warn(l.n.opts.Logger, "borrow "+l.key.String(), "records are damaged on this node's disk; they are read from a copy",
 				"topic", l.key.Topic, "partition", l.key.Partition, "from", from, "to", until, "copy", f.volume.Node)
 			return c, nil
@@ -62,12 +64,13 @@ func (l *Leader) Borrow(from, until int64) (best commitlog.Chunk, unheard error)
 	return best, unheard
 }
 
-// overGap is what the copy is sent where this log lacks the records from an offset on, and goes on with next:
-// those of another copy, which may be about to leave. Only what none gives is passed over.
-func (f *follower) overGap(from int64, next commitlog.Chunk) (commitlog.Chunk, error) {
+// fillGap returns what to send to the follower when the local log has a gap at from and continues with next. It reads
+// the missing records from another follower, which may be about to leave the set. Records are skipped only if no
+// follower provides them.
+func (f *follower) fillGap(from int64, next commitlog.Chunk) (commitlog.Chunk, error) {
 	l := f.l
 	l.mu.Lock()
-	open, canWait := next.First() > max(l.lead.Began, l.lead.Committed), !f.counts()
+	open, canWait := next.First() > max(l.lead.Began, l.lead.Committed), !f.inSyncOrPending()
 	l.mu.Unlock()
 	if open {
 		return next, errOpenGap
@@ -80,20 +83,21 @@ func (f *follower) overGap(from int64, next commitlog.Chunk) (commitlog.Chunk, e
 		}
 	}
 	switch {
-	case l.withholds(f, from):
-		return next, errGivesWay
+	case l.withholdsGap(f, from):
+		return next, errLeaderDamaged
 	case canWait:
 		return next, unheard
 	}
 	return next, nil
 }
 
-// errOpenGap: a copy that passed over them would confirm a commit of which it has nothing (RS-2).
+// errOpenGap reports a gap in uncommitted records. A follower that skipped them would confirm a commit that it does not
+// have (RS-2).
 var errOpenGap = errors.New("records that wait for their commit cannot be read back")
 
-// lend asks the copy for committed records, as far as its log is known to be the leader's. With an error
-// it says for how long the copy has been asked in vain.
-func (f *follower) lend(from, until int64) (c commitlog.Chunk, silent time.Duration, err error) {
+// readCommitted reads committed records from the follower, as far as its log is known to match the leader's. With an
+// error, it also returns how long reads from this follower have been failing.
+func (f *follower) readCommitted(from, until int64) (c commitlog.Chunk, silent time.Duration, err error) {
 	l, began := f.l, f.l.now()
 	l.mu.Lock()
 	set, out, known := l.lead.Set, f.outage, f.mayLead() || f.confirmed >= 0
@@ -105,9 +109,9 @@ func (f *follower) lend(from, until int64) (c commitlog.Chunk, silent time.Durat
 	case known && until <= from:
 		return c, 0, nil
 	case began.Before(out.retry):
-		return c, began.Sub(out.since), errUnheard
+		return c, began.Sub(out.since), errNoResponse
 	}
-	err = errUnheard
+	err = errNoResponse
 	if known {
 		c, err = f.read(set, from, until)
 	}
@@ -121,7 +125,7 @@ func (f *follower) lend(from, until int64) (c commitlog.Chunk, silent time.Durat
 	return c, began.Sub(f.outage.since), err
 }
 
-// read asks the copy for the first frames of a range of its log.
+// read fetches the first frames of a range of the follower's log.
 func (f *follower) read(set *model.ReplicaSet, from, until int64) (commitlog.Chunk, error) {
 	l := f.l
 	m, ok := l.n.member(f.volume.Node)
@@ -138,5 +142,5 @@ func (f *follower) read(set *model.ReplicaSet, from, until int64) (commitlog.Chu
 	return c, err
 }
 
-// Lend reads for a leader whose own log lacks records. It holds up no step.
+// Lend reads records for a leader whose own log lacks them. It does not block append requests.
 func (c *Copy) Lend(from, until int64) (commitlog.Chunk, error) { return c.log.Lend(from, until) }

@@ -21,7 +21,7 @@ import (
 // every batch leaves all three within overdueAfter.
 type admission struct {
 	clk  clock.Clock
-	pool *memory.Pool // the node's; it is told what active and overdue batches hold
+	pool *memory.Pool // the node's pool, which is charged for active and overdue batches
 
 	retries *memory.Pool // commits of batches that failed before: half of all, so that others never queue behind many
 	commits *memory.Pool // counts commits, not bytes
@@ -173,7 +173,7 @@ func (g *grant) queue(ctx context.Context) bool {
 	return false
 }
 
-// adjustQueues has g hold to in the queues instead of from.
+// adjustQueues changes the grant's share of the queues; from is the old share and to is the new one.
 func (g *grant) adjustQueues(to, from usage) {
 	g.a.active.Adjust(to.memory - from.memory)
 	g.a.commits.Adjust(to.commits - from.commits)

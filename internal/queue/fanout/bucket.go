@@ -2,18 +2,17 @@ package fanout
 
 import "github.com/narad-mq/narad/internal/base/model"
 
-// buckets is a slab in the order of child partitions. It is reused from slab to slab.
+// buckets holds a batch sorted by child partition. It is reused from batch to batch.
 type buckets struct {
 	place   []int32        // partition of each record
 	starts  []int          // by partition: its first record in sorted that is not committed
 	ends    []int          // by partition: end of its records in sorted
-	sorted  []model.Record // by partition, each in slab order
-	offsets []int64        // of the records in sorted, in the parent
+	sorted  []model.Record // by partition, each in batch order
+	offsets []int64        // parent offsets of the records in sorted
 }
 
-// sort distributes recs over count partitions, place telling each record's: a counting
-// sort, stable, so that each bucket keeps slab order and with it the order of a key.
-// offsets are those of recs in the parent.
+// sort distributes recs over count partitions, as chosen by place. It is a stable counting sort, so each bucket keeps
+// the batch order and therefore the per-key order. offsets are the parent offsets of recs.
 func (b *buckets) sort(recs []model.Record, offsets []int64, count int, place func(r *model.Record, offset int64) int) {
 	b.place, b.ends = b.place[:0], append(b.ends[:0], make([]int, count)...)
 	for i := range recs {
@@ -37,7 +36,7 @@ func (b *buckets) sort(recs []model.Record, offsets []int64, count int, place fu
 	}
 }
 
-// of is the records of one partition that are not committed.
+// of returns the uncommitted records of one partition.
 func (b *buckets) of(p int) []model.Record { return b.sorted[b.starts[p]:b.ends[p]:b.ends[p]] }
 
 // filled returns the partitions that have records.
@@ -50,11 +49,11 @@ func (b *buckets) filled() (partitions []int) {
 	return partitions
 }
 
-// committed takes all but the last left records off a partition's. Each partition may have a
-// goroutine of its own that calls it.
+// committed removes all but the last left records from a partition's bucket. It may be called concurrently for
+// different partitions.
 func (b *buckets) committed(p, left int) { b.starts[p] = b.ends[p] - left }
 
-// drop takes the records off a partition's for which in is true; the others keep their order.
+// drop removes the records for which in returns true from a partition's bucket. The others keep their order.
 func (b *buckets) drop(p int, in func(i int) bool) {
 	to := b.ends[p]
 	for from := to - 1; from >= b.starts[p]; from-- {
@@ -66,17 +65,17 @@ func (b *buckets) drop(p int, in func(i int) bool) {
 	b.starts[p] = to
 }
 
-// clear drops what the buckets refer to.
+// clear drops the references to records, so that they can be garbage collected.
 func (b *buckets) clear() { clear(b.sorted[:cap(b.sorted)]) }
 
-// placement is the rule for one pass over a slab (FO-4).
+// placement is the rule that assigns a batch's records to child partitions (FO-4).
 type placement struct {
 	count      int  // partitions of the child
 	keepsIndex bool // keyless records keep the parent partition's index
 	parent     int  // that index
 }
 
-// of is the child partition of a record, the same whoever asks.
+// of returns the child partition of a record. The result is the same on every node.
 func (p *placement) of(r *model.Record, offset int64) int {
 	switch {
 	case len(r.Key) > 0:
@@ -84,5 +83,5 @@ func (p *placement) of(r *model.Record, offset int64) int {
 	case p.keepsIndex:
 		return p.parent
 	}
-	return int((offset + int64(p.parent)) % int64(p.count)) // in turn
+	return int((offset + int64(p.parent)) % int64(p.count)) // round robin
 }

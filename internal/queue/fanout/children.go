@@ -15,32 +15,29 @@ import (
 
 // Bounds of a listing (FO-10).
 const (
-	askBudget = 2 * time.Second // for the other owners of a parent, all of them
-	askAtOnce = 16
+	reportTimeout = 2 * time.Second // total time to wait for the parent's other leaders
+	reportsAtOnce = 16
 )
 
-// Peers reaches the cursors of other nodes; node is a member id. A node that is dead or
-// unknown is an error at once.
+// Peers queries the cursors of other nodes; node is a member id. A call to a dead or unknown node fails at once.
 type Peers interface {
 	Cursors(ctx context.Context, node, parent, child string) ([]peer.CursorLag, error)
 }
 
-// Child is one child of a parent as a listing shows it; field order is the order of
-// emission (FO-10).
+// Child is one child of a parent, as shown in a listing. The JSON output keeps this field order (FO-10).
 type Child struct {
 	Name    string `json:"name"`
 	DelayMS int64  `json:"delay_ms"`
-	// LagMessages is the sum of parent high watermark minus cursor over the partitions
-	// that report; LagComplete is false while some do not, and the sum a lower bound.
+	// LagMessages is the parent's high watermark minus the cursor position, summed over the partitions that report. If
+	// some do not report, LagComplete is false and the sum is a lower bound.
 	LagMessages int64 `json:"lag_messages"`
 	LagComplete bool  `json:"lag_complete"`
 
 	*RemoteStatus // nil for a local child
 }
 
-// Children lists a parent's children in attach order. It opens no log and counts as a
-// use of none, here or on another node. Owners that do not answer within 2 s do not
-// report.
+// Children lists a parent's children in attach order. It neither opens a log nor keeps one from going idle, on any
+// node. Leaders that do not respond within 2 s are left out.
 func (e *Engine) Children(ctx context.Context, parent *model.TopicView) []Child {
 	out := make([]Child, 0, len(parent.Children))
 	reports := e.Reports(ctx, parent)
@@ -59,8 +56,8 @@ func (e *Engine) Children(ctx context.Context, parent *model.TopicView) []Child 
 	return out
 }
 
-// Reports are the cursors of a parent on all nodes, by child and partition; nil where the owner did not
-// report.
+// Reports returns the cursors of a parent on all nodes, by child and partition. An entry is nil if the partition's
+// leader did not report.
 func (e *Engine) Reports(ctx context.Context, parent *model.TopicView) map[string][]*peer.CursorLag {
 	out, others := map[string][]*peer.CursorLag{}, e.askOwners(ctx, parent)
 	for _, child := range e.childrenOf(parent) {
@@ -77,7 +74,7 @@ func (e *Engine) Reports(ctx context.Context, parent *model.TopicView) map[strin
 	return out
 }
 
-// childrenOf are the children that agree with their parent's view, in attach order.
+// childrenOf returns the children whose views agree with the parent's view, in attach order.
 func (e *Engine) childrenOf(parent *model.TopicView) (views []*model.TopicView) {
 	for _, name := range parent.Children {
 		if v, ok := e.opts.Replica.Topic(name); ok && v.Parent == parent.Name {
@@ -108,8 +105,8 @@ func (e *Engine) Cursors(_ context.Context, parent, child string) ([]peer.Cursor
 	return out, nil
 }
 
-// lag looks at one cursor of this node; nil = its lag is not known. That of a remote child is known
-// before it runs, so that the child can be detached right after its attach.
+// lag reports one cursor of this node, or nil if its lag is unknown. The lag of a remote child is known before its
+// cursor runs, so that the child can be detached right after it was attached.
 func (e *Engine) lag(parent, child *model.TopicView, p int) *peer.CursorLag {
 	k := cursorKey{parent.Name, p, child.Name}
 	l := &peer.CursorLag{Child: child.Name, Epoch: child.AttachEpoch, Partition: p, Next: notStarted}
@@ -119,10 +116,10 @@ func (e *Engine) lag(parent, child *model.TopicView, p int) *peer.CursorLag {
 	if u, ok := e.set.notStarted()[k]; ok && u.epoch == child.AttachEpoch && parent.OwnerOf(p) == e.opts.Node {
 		l.Remote = new(u.report(e.opts.Clock.Now()))
 	} else if c != nil && c.link.same(parent, child) {
-		if c.ended() { // its position may be one in a log that was lost
+		if c.ended() { // its position may refer to a log that was lost
 			return nil
 		}
-		l.Next, l.OldestPendingMS = c.next.Load(), c.head.Load() // before the high watermark: it only grows
+		l.Next, l.OldestPendingMS = c.next.Load(), c.head.Load() // read before the high watermark, which only grows
 		high = c.high.Load()
 		if c.stream != nil {
 			hangs = c.stream.SourceHangs()
@@ -135,11 +132,11 @@ func (e *Engine) lag(parent, child *model.TopicView, p int) *peer.CursorLag {
 	if l.Remote == nil || l.Remote.State != string(sender.SourceFailing) {
 		return nil
 	}
-	l.Next, l.HighWatermark, l.Inexact = max(l.Next, 0), high, true // a person has to hear of it (RC-28)
+	l.Next, l.HighWatermark, l.Inexact = max(l.Next, 0), high, true // an operator must see the failure (RC-28)
 	return l
 }
 
-// measure adds to a lag what only the disk may know; false = it does not tell.
+// measure completes l with the values that may need the disk. It returns false if they are unavailable.
 func (e *Engine) measure(l *peer.CursorLag, parent, child *model.TopicView) bool {
 	p := l.Partition
 	if l.Next == notStarted && child.Remote != nil && parent.OwnerOf(p) == e.opts.Node {
@@ -154,7 +151,7 @@ func (e *Engine) measure(l *peer.CursorLag, parent, child *model.TopicView) bool
 		return false
 	}
 	l.HighWatermark = high
-	if high == 0 { // nothing to copy; a log lost with its directory rewinds no cursor before its next commit
+	if high == 0 { // nothing to copy; if the directory was lost, the cursor is rewound only at the next commit
 		l.Next = 0
 	}
 	if l.Remote != nil {
@@ -165,8 +162,8 @@ func (e *Engine) measure(l *peer.CursorLag, parent, child *model.TopicView) bool
 	return true
 }
 
-// askOwners collects what the other owners of a parent's partitions report, each asked
-// once about all children.
+// askOwners collects the reports of the other leaders of a parent's partitions, with one request per node for all
+// children.
 func (e *Engine) askOwners(ctx context.Context, parent *model.TopicView) map[cursorKey]peer.CursorLag {
 	var owners []string
 	for p := range parent.Partitions {
@@ -177,12 +174,12 @@ func (e *Engine) askOwners(ctx context.Context, parent *model.TopicView) map[cur
 	if len(owners) == 0 || e.opts.Peers == nil || len(parent.Children) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, askBudget)
+	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
 	var mu sync.Mutex // guards found
 	found := map[cursorKey]peer.CursorLag{}
 	var group sync.WaitGroup
-	slots := make(chan struct{}, askAtOnce)
+	slots := make(chan struct{}, reportsAtOnce)
 	for _, owner := range owners {
 		slots <- struct{}{}
 		group.Go(func() {

@@ -132,17 +132,17 @@ func TestDecide(t *testing.T) {
 		have *record
 		l    *link
 		p    int
-		want beginning
+		want startPoint
 	}{
-		{"own file", mine, at(19, 10), 1, beginning{resumed, 7}},
-		{"own file, legacy link", mine, at(), 0, beginning{resumed, 7}},
-		{"no file", nil, at(19, 10), 1, beginning{anchored, 10}},
-		{"foreign file", foreign, at(19, 10), 0, beginning{anchored, 19}},
-		{"added after the attach", nil, at(19, 10), 2, beginning{anchored, 0}},
-		{"added, foreign file", foreign, at(19, 10), 2, beginning{anchored, 0}},
-		{"legacy link", nil, at(), 0, beginning{from: observed}},
-		{"legacy link, foreign file", foreign, at(), 0, beginning{from: observed}},
-		{"nonsense in the record", nil, at(-5), 0, beginning{anchored, 0}},
+		{"own file", mine, at(19, 10), 1, startPoint{resumed, 7}},
+		{"own file, legacy link", mine, at(), 0, startPoint{resumed, 7}},
+		{"no file", nil, at(19, 10), 1, startPoint{anchored, 10}},
+		{"foreign file", foreign, at(19, 10), 0, startPoint{anchored, 19}},
+		{"added after the attach", nil, at(19, 10), 2, startPoint{anchored, 0}},
+		{"added, foreign file", foreign, at(19, 10), 2, startPoint{anchored, 0}},
+		{"legacy link", nil, at(), 0, startPoint{from: observed}},
+		{"legacy link, foreign file", foreign, at(), 0, startPoint{from: observed}},
+		{"nonsense in the record", nil, at(-5), 0, startPoint{anchored, 0}},
 	} {
 		if got := decide(c.have, c.l, c.p); got != c.want {
 			t.Errorf("%s: %+v, want %+v", c.name, got, c.want)

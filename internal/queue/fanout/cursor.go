@@ -13,36 +13,36 @@ import (
 )
 
 var (
-	// errGone: the link of this epoch, or this node's ownership, ended. The reconciler
-	// decides what follows.
+	// errGone means that the link of this epoch, or this node's leadership, has ended. The reconciler decides what
+	// follows.
 	errGone = errors.New("fan-out link or ownership ended")
-	// errUnconfirmed: the leader did not confirm the epoch. Nothing was written; the
-	// cursor starts again.
+	// errUnconfirmed means that the Raft leader did not confirm the epoch. Nothing was written, and the cursor
+	// restarts.
 	errUnconfirmed = errors.New("fan-out epoch is not confirmed by the leader")
 )
 
-// notStarted is the position of a cursor that does not know its own yet.
+// notStarted is the position of a cursor that has not yet determined where to start.
 const notStarted = -1
 
-// cursor copies one parent partition to one child. The fields above the line are its
-// goroutine's; the atomics are read by listings and scrapes.
+// cursor copies one parent partition to one child. Its own goroutine owns the mutable fields, except that listings and
+// metric scrapes read the atomics.
 type cursor struct {
-	e    *Engine
-	link *link
-	at   cursorKey
-	file cursorFile
-	mine bool // the file on disk is of this epoch, or this cursor has made it so
+	e        *Engine
+	link     *link
+	at       cursorKey
+	file     cursorFile
+	ownsFile bool // the file on disk belongs to this epoch
 
-	copied  copied // what is in the child behind next
-	unsaved bool   // next and copied are not in the file yet
-	asked   bool   // what is at next was found unreadable, and is read once more
-	unsure  unsure
-	retry   retry
+	copied     copied // records from next on that are already in the child
+	unsaved    bool   // next and copied are not in the file yet
+	rereading  bool   // the records at next were unreadable, and get one more attempt
+	duplicates duplicateWindow
+	retry      retry
 
 	stream *sender.Stream // to the target of a remote child; nil = a local one
 
-	next atomic.Int64 // first offset not known to be in the child; notStarted
-	high atomic.Int64 // the parent's high watermark at the last look
+	next atomic.Int64 // first offset not known to be in the child, or notStarted
+	high atomic.Int64 // the parent's high watermark when last checked
 	head atomic.Int64 // commit time of the record at next while it waits; 0 = none
 
 	stop context.CancelFunc
@@ -61,12 +61,12 @@ func (e *Engine) newCursor(k cursorKey, l *link) (*cursor, context.Context, erro
 	return c, ctx, nil
 }
 
-// attrs name the cursor in log lines.
+// attrs returns the attributes that identify the cursor in log lines.
 func (c *cursor) attrs(more ...any) []any {
 	return append([]any{"parent", c.at.parent, "partition", c.at.partition, "child", c.at.child, "epoch", c.link.epoch}, more...)
 }
 
-// warn writes one line a minute about each kind of failure of this cursor.
+// warn logs at most one line a minute for each kind of failure of this cursor.
 func (c *cursor) warn(text string, err error, more ...any) {
 	c.e.limiter.Warn(c.e.log, text+c.file.name, text, c.attrs(append(more, "err", err)...)...)
 }
@@ -81,13 +81,13 @@ func (c *cursor) ended() bool {
 	}
 }
 
-// main is the goroutine.
+// main is the cursor's goroutine.
 func (c *cursor) main(ctx context.Context) {
 	var err error
 	for again := true; again; {
 		err = c.run(ctx)
 		c.unsaved = c.unsaved || c.retry.partial
-		again = c.retries(ctx, err)
+		again = c.awaitRestart(ctx, err)
 	}
 	if c.unsaved {
 		c.saveLast()
@@ -96,31 +96,31 @@ func (c *cursor) main(ctx context.Context) {
 	if c.stream != nil {
 		c.stream.Close()
 	}
-	if err != nil && !over(err) && ctx.Err() == nil {
+	if err != nil && !isStopError(err) && ctx.Err() == nil {
 		c.warn("fanout: cursor stopped; it starts again", err)
 	}
 	c.e.exited.Store(true)
 	close(c.done)
 }
 
-// retries reports, after a wait, whether the cursor begins again after err. It does not leave that to the
-// reconciler: the state and the series that tell of the failure would end with it (RC-28). Behind a foreign
-// file may be another log, which needs another cursor.
-func (c *cursor) retries(ctx context.Context, err error) bool {
-	if err == nil || ctx.Err() != nil || over(err) || errors.Is(err, errForeign) {
+// awaitRestart backs off and reports whether the cursor should restart after err. The cursor restarts itself because
+// the state and metrics that show the failure would be lost if the reconciler replaced it (RC-28). errForeign does need
+// a new cursor, because the log may have been replaced.
+func (c *cursor) awaitRestart(ctx context.Context, err error) bool {
+	if err == nil || ctx.Err() != nil || isStopError(err) || errors.Is(err, errForeign) {
 		return false
 	}
 	if c.stream != nil {
 		c.stream.SetSourceFailing(true)
 	} else if c.unsaved {
-		return false // it has to end to leave what it copied of a slab
+		return false // the cursor must end in order to save its partly copied batch
 	}
 	c.warn("fanout: cursor stopped; it starts again", err)
 	return c.wait(ctx, pauseKind{sleep: retryBackoff}, nil)
 }
 
-// over reports whether an error only says what the reconciler is about to act on.
-func over(err error) bool {
+// isStopError reports whether an error only reflects a change that the reconciler is about to handle.
+func isStopError(err error) bool {
 	for _, is := range []error{errGone, model.ErrTopicNotFound, model.ErrTopicChanged, model.ErrNotOwner, model.ErrShuttingDown} {
 		if errors.Is(err, is) {
 			return true
@@ -139,7 +139,7 @@ func (c *cursor) run(ctx context.Context) error {
 		return err
 	}
 	for ctx.Err() == nil {
-		// Before looking for records, or a commit in between would go unnoticed.
+		// Subscribe before checking for records, or a commit in between would be missed.
 		changed, err := c.e.opts.Parents.Changed(c.at.parent, c.link.parentID, c.at.partition)
 		if err != nil {
 			return err
@@ -149,7 +149,7 @@ func (c *cursor) run(ctx context.Context) error {
 			return err
 		}
 		if c.stream != nil {
-			c.stream.SetSourceFailing(c.unsaved || c.asked)
+			c.stream.SetSourceFailing(c.unsaved || c.rereading)
 		}
 		if !c.wait(ctx, p, changed) {
 			return nil
@@ -164,9 +164,9 @@ type pauseKind struct {
 	sleep     time.Duration
 }
 
-// wait ends with what the step asked for; false = stop. A cursor that waits holds no
-// descriptor and no buffer. A commit does not end the sleep of a delay cursor: what is
-// behind the record it waits for cannot be due earlier.
+// wait blocks for the pause that step returned, and returns false if the cursor must stop. A waiting cursor holds no
+// file descriptor and no buffer. A commit does not wake a sleeping delay cursor, because later records cannot be due
+// earlier.
 func (c *cursor) wait(ctx context.Context, p pauseKind, changed <-chan struct{}) bool {
 	c.setBusy(false)
 	defer c.setBusy(true)
@@ -186,8 +186,8 @@ func (c *cursor) wait(ctx context.Context, p pauseKind, changed <-chan struct{})
 	return ctx.Err() == nil
 }
 
-// look notes where the parent's log ends now. high is a lower bound unless exact.
-func (c *cursor) look() (high int64, exact bool, err error) {
+// refreshTail reads and records the end of the parent's log. high is a lower bound unless exact is set.
+func (c *cursor) refreshTail() (high int64, exact bool, err error) {
 	high, exact, err = c.e.opts.Parents.Tail(c.at.parent, c.link.parentID, c.at.partition)
 	if err == nil {
 		c.high.Store(max(high, c.next.Load()))
@@ -195,13 +195,13 @@ func (c *cursor) look() (high int64, exact bool, err error) {
 	return high, exact, err
 }
 
-// step copies one slab, or says what to wait for.
+// step copies one batch, or returns what to wait for.
 func (c *cursor) step(ctx context.Context) (pauseKind, error) {
 	next := c.next.Load()
 	if c.unsaved {
 		return c.advance(next)
 	}
-	high, exact, err := c.look()
+	high, exact, err := c.refreshTail()
 	if err != nil {
 		return pauseKind{}, err
 	}
@@ -209,7 +209,7 @@ func (c *cursor) step(ctx context.Context) (pauseKind, error) {
 		return pauseKind{}, errForeign
 	}
 	caughtUp := exact && next >= high
-	if !c.mine && next > 0 {
+	if !c.ownsFile && next > 0 {
 		if moved, err := c.rewound(exact && next == high); moved || err != nil {
 			return pauseKind{}, err
 		}
@@ -223,14 +223,13 @@ func (c *cursor) step(ctx context.Context) (pauseKind, error) {
 			return pauseKind{sleep: left}, nil
 		}
 	}
-	return c.copySlab(ctx, next)
+	return c.copyBatch(ctx, next)
 }
 
-// copySlab reads from next, commits what it read to the child, and only then moves the
-// durable position past it.
-func (c *cursor) copySlab(ctx context.Context, next int64) (pauseKind, error) {
-	if !c.mine {
-		if ok, err := c.file.placed(); err != nil {
+// copyBatch reads a batch at next, commits it to the child, and only then moves the durable position past it.
+func (c *cursor) copyBatch(ctx context.Context, next int64) (pauseKind, error) {
+	if !c.ownsFile {
+		if ok, err := c.file.dirExists(); err != nil {
 			return pauseKind{}, err
 		} else if !ok {
 			return pauseKind{forCommit: true}, nil // no files, so no records
@@ -239,13 +238,13 @@ func (c *cursor) copySlab(ctx context.Context, next int64) (pauseKind, error) {
 			return pauseKind{}, err
 		}
 	}
-	if c.asked { // only a disk that takes this write has bad sectors; another is away for a while
+	if c.rereading { // a write that succeeds tells bad sectors from a disk that is briefly unavailable
 		if p, err := c.advance(next); err != nil || c.unsaved {
 			return p, err
 		}
 	}
 	if c.stream != nil {
-		return c.sendSlab(ctx, next)
+		return c.sendBatch(ctx, next)
 	}
 	if !c.e.local.await(ctx, c.link.epoch) {
 		return pauseKind{}, nil
@@ -257,20 +256,20 @@ func (c *cursor) copySlab(ctx context.Context, next int64) (pauseKind, error) {
 	if b == nil {
 		return pauseKind{}, nil
 	}
-	c.asked = false
-	committed, err := c.ship(b)
-	slab := b.release() // before the disk or the next try is waited for
+	c.rereading = false
+	committed, err := c.commitBatch(b)
+	slab := b.release() // before waiting for the disk or a retry
 	if err != nil {
 		return pauseKind{}, err
 	}
 	if !committed {
 		return pauseKind{sleep: c.retry.backoff()}, nil
 	}
-	return c.pass(slab, next)
+	return c.finishBatch(slab, next)
 }
 
-// pass moves the position from next behind a slab that the child has, or says what to wait for.
-func (c *cursor) pass(slab commitlog.Slab, next int64) (pauseKind, error) {
+// finishBatch moves the position from next past a batch that the child has, or returns what to wait for.
+func (c *cursor) finishBatch(slab commitlog.Slab, next int64) (pauseKind, error) {
 	if slab.Skipped > 0 {
 		c.dropped(slab.Skipped, "damaged records of the parent were passed over")
 	}
@@ -290,7 +289,7 @@ func (c *cursor) readFailed(err error, next int64) (pauseKind, error) {
 	if errors.As(err, &failed) && failed.Unreadable() {
 		return c.unreadable(failed, next)
 	}
-	c.asked = false
+	c.rereading = false
 	var aged *model.AgedOutError
 	if errors.As(err, &aged) && aged.Oldest > next {
 		if c.stream != nil {
@@ -299,18 +298,17 @@ func (c *cursor) readFailed(err error, next int64) (pauseKind, error) {
 		c.dropped(aged.Oldest-next-c.copied.countBelow(aged.Oldest-next), "records aged out of the parent before they were copied")
 		return c.advance(aged.Oldest)
 	}
-	if !over(err) {
+	if !isStopError(err) {
 		c.warn("fanout: read parent slab", err)
 	}
 	return pauseKind{}, err
 }
 
-// unreadable deals with records at next that the disk does not give: they are left alone for
-// as long as the parent's consumers leave them alone, and passed over if they are still
-// unreadable then.
+// unreadable handles records at next that the disk cannot read. The cursor waits as long as the parent's consumers do,
+// and skips the records if they are still unreadable then.
 func (c *cursor) unreadable(err *commitlog.ReadError, next int64) (pauseKind, error) {
-	c.asked = !c.asked
-	if c.asked {
+	c.rereading = !c.rereading
+	if c.rereading {
 		c.warn("fanout: records of the parent cannot be read; they are tried once more", err, "from", next, "to", err.Next, "again_in", err.RetryAfter())
 		return pauseKind{sleep: err.RetryAfter()}, nil
 	}
@@ -319,9 +317,8 @@ func (c *cursor) unreadable(err *commitlog.ReadError, next int64) (pauseKind, er
 	return c.advance(err.Next)
 }
 
-// advance makes next the position, after everything before it was committed. While the file
-// cannot be written only the write is tried again, and nothing more is copied: so a crash
-// repeats one slab, not all since the last position that was written.
+// advance sets the position to next, after all earlier records were committed. While the file cannot be written, the
+// cursor retries only the write and copies nothing more. A crash therefore repeats at most one batch.
 func (c *cursor) advance(next int64) (pauseKind, error) {
 	c.copied, c.retry.failures = c.copied.from(next-c.next.Load()), 0
 	err := c.save(next)
@@ -341,7 +338,7 @@ func (c *cursor) advance(next int64) (pauseKind, error) {
 	return pauseKind{}, err
 }
 
-// save writes the position. A file that is not this cursor's any more stays as it is.
+// save writes the position. It does not touch a file that no longer belongs to this cursor.
 func (c *cursor) save(next int64) error {
 	err := c.file.advance(record{c.link.epoch, next, c.copied})
 	c.unsaved, c.retry.partial = err != nil && !errors.Is(err, errForeign), false
@@ -351,14 +348,15 @@ func (c *cursor) save(next int64) error {
 	return err
 }
 
-// saveLast writes what the next cursor would copy again, unless there is none to come.
+// saveLast saves the progress that the next cursor would otherwise repeat, unless the link or this node's leadership
+// has ended.
 func (c *cursor) saveLast() {
 	if _, gone := c.target(); gone == nil {
 		_ = c.save(c.next.Load())
 	}
 }
 
-// dropped counts what the child will never get.
+// dropped counts and logs records that the child will never get.
 func (c *cursor) dropped(n int64, what string) {
 	c.link.counts.dropped.Add(float64(n))
 	c.e.limiter.Warn(c.e.log, what+c.file.name, "fanout: "+what, c.attrs("dropped", n)...)

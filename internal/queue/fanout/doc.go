@@ -1,12 +1,11 @@
-// Package fanout is the fan-out engine: it copies what is committed to a parent topic
-// into its children, from the attach on, at least once, with a delay where the child has
-// one. Format, invariants and reasons are in DESIGN.md.
+// Package fanout copies the records committed to a parent topic into its child topics. Copying starts at the attach
+// point, is at least once, and honors the child's delay if it has one. DESIGN.md has the file format and the
+// invariants.
 //
-// One cursor, a goroutine, runs for each (parent partition, child) on the node that owns
-// the parent partition, so that it reads a local log. It commits a slab to the child
-// before it moves its own durable position past it. A reconciler starts and stops
-// cursors as links and ownership change.
+// One cursor, a goroutine, runs for each pair of parent partition and child. It runs on the leader of the parent
+// partition, so it reads a local log. A cursor commits a batch to the child before it moves its durable position past
+// that batch. A reconciler starts and stops cursors as links and leadership change.
 //
-// Pure cores, told the time and doing no I/O: decodeRecord, decide, gateAt and dueIn,
-// buckets, schedule (when a pass is due) and compare (what it starts and stops).
+// The decisions are in code that does no I/O and takes the time as an argument: decodeRecord, decide, gateAt, dueIn,
+// buckets, schedule (when the reconciler makes a pass) and compare (what a pass starts and stops).
 package fanout

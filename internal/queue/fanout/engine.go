@@ -21,22 +21,23 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// Replica is the local replica of the metadata.
+// Replica is this node's view of the cluster metadata.
 type Replica interface {
 	Topic(name string) (*model.TopicView, bool)
 	Range(f func(*model.TopicView) bool)
-	// Version moves after every change of a domain is visible.
+	// Version increases after each change in a domain has become visible.
 	Version(d catalog.Domain) uint64
-	// AppliedCaughtUp is nil while the replica is provably current.
+	// AppliedCaughtUp returns nil while the local metadata is provably current.
 	AppliedCaughtUp() error
 }
 
-// Leader confirms what a cursor may destroy: the file of another epoch.
+// Leader asks the Raft leader whether a link still exists. A cursor file is overwritten or removed only after this
+// check.
 type Leader interface {
 	ConfirmLink(ctx context.Context, parent, child, epoch string) (metastore.Confirmation, error)
 }
 
-// Parents are the partition logs of this node: package broker.
+// Parents gives access to this node's partition logs. Package broker implements it.
 type Parents interface {
 	Slab(name string, id model.Incarnation, p int, dst []commitlog.Stored, from int64, lim commitlog.SlabLimit) (commitlog.Slab, error)
 	Tail(name string, id model.Incarnation, p int) (high int64, exact bool, err error)
@@ -44,8 +45,7 @@ type Parents interface {
 	Changed(name string, id model.Incarnation, p int) (<-chan struct{}, error)
 }
 
-// Options configure an Engine. All but the peers, the registry and the last three are
-// required.
+// Options configure an Engine. Peers, Remote, Registry, Memory and the last three fields are optional.
 type Options struct {
 	FS        disk.FS
 	DataDir   string
@@ -53,17 +53,17 @@ type Options struct {
 	Replica   Replica
 	Leader    Leader
 	Parents   Parents
-	Placement ingress.Placement // of the children
-	Peers     Peers             // nil = this node has none
+	Placement ingress.Placement // finds the leaders of child partitions
+	Peers     Peers             // nil = there are no other nodes
 	Remote    Remote            // may be zero while there is no remote child
 	Clock     clock.Clock
 	Logger    *slog.Logger
 	Registry  prometheus.Registerer // nil = unregistered
 	Memory    *memory.Pool          // for batches that were read and not yet committed; nil = unlimited
 
-	MaxBatchRecords int           // of a slab, at most slabRecordsMax; 0 = DefaultMaxBatchRecords
-	MaxBatchBytes   int           // keys and payloads of a slab; 0 = DefaultMaxBatchBytes
-	Linger          time.Duration // to fill a slab read at the end of the log; 0 = none
+	MaxBatchRecords int           // records per batch, at most batchRecordsMax; 0 = DefaultMaxBatchRecords
+	MaxBatchBytes   int           // bytes of keys and payloads per batch; 0 = DefaultMaxBatchBytes
+	Linger          time.Duration // how long to wait for a batch to fill at the end of the log; 0 = no wait
 }
 
 // Engine runs this node's cursors. Its methods are safe for concurrent use.
@@ -75,10 +75,10 @@ type Engine struct {
 
 	local, remote *admission // for the batches of local and of remote children
 
-	slabs  sync.Pool     // of *slabBuffer
-	starts chan struct{} // one slot for each cursor that reads its file
+	buffers sync.Pool     // of *batchBuffer
+	starts  chan struct{} // one slot for each cursor that reads its file
 
-	soft, hard context.Context // the first ends waits, the second commits
+	soft, hard context.Context // soft cancels waits, hard cancels commits
 	stopSoft   context.CancelFunc
 	stopHard   context.CancelFunc
 	cursors    sync.WaitGroup
@@ -89,12 +89,12 @@ type Engine struct {
 	closing sync.Once
 }
 
-// runningSet is the cursors that were started and not yet seen to have ended.
+// runningSet holds the cursors that were started and that the reconciler has not yet seen end.
 type runningSet struct {
 	mu        sync.RWMutex // guards the rest; the reconciler alone writes by and unstarted
 	by        map[cursorKey]*cursor
-	halted    map[partitionKey]int    // how often, see Halt
-	unstarted map[cursorKey]unstarted // replaced, never changed
+	halted    map[partitionKey]int    // number of Halt calls not yet resumed
+	unstarted map[cursorKey]unstarted // replaced as a whole, never modified
 }
 
 func (r *runningSet) get(k cursorKey) *cursor {
@@ -130,7 +130,7 @@ func build(o Options) (*Engine, error) {
 	if o.MaxBatchRecords == 0 {
 		o.MaxBatchRecords = DefaultMaxBatchRecords
 	}
-	o.MaxBatchRecords = min(o.MaxBatchRecords, slabRecordsMax)
+	o.MaxBatchRecords = min(o.MaxBatchRecords, batchRecordsMax)
 	if o.MaxBatchBytes == 0 {
 		o.MaxBatchBytes = DefaultMaxBatchBytes
 	}
@@ -140,21 +140,21 @@ func build(o Options) (*Engine, error) {
 		set:    runningSet{by: map[cursorKey]*cursor{}, halted: map[partitionKey]int{}},
 	}
 	e.local, e.remote = newAdmissions(o.Memory, o.Clock)
-	e.slabs.New = func() any { return new(slabBuffer) }
+	e.buffers.New = func() any { return new(batchBuffer) }
 	e.metrics = newMetrics(o.Registry, e)
 	e.soft, e.stopSoft = context.WithCancel(context.Background())
 	e.hard, e.stopHard = context.WithCancel(context.Background())
 	return e, nil
 }
 
-// Close stops every cursor and waits for it. Commits in flight get stopGrace to end; what is
-// not committed of a slab by then is copied after the next start, the rest not again. A commit
-// whose disk hangs is left behind after stopAbandonAfter: nothing new follows it. Idempotent.
+// Close stops every cursor and waits for it. Commits in flight get stopGrace to finish. Only the part of a batch that
+// is uncommitted by then is copied after the next start. A commit on a hung disk is abandoned after stopAbandonAfter,
+// and no new commit follows it. Close is idempotent.
 func (e *Engine) Close() error {
 	e.closing.Do(func() {
 		e.stopSoft()
 		ended := func() {
-			e.loop.Wait() // starts no cursor any more
+			e.loop.Wait() // after this, no cursor starts
 			e.cursors.Wait()
 		}
 		inTime := clock.Within(e.opts.Clock, stopGrace, ended)

@@ -13,7 +13,7 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// Cursor files lie beside the log they index: fanout-<child>.offset.
+// Cursor files are in the directory of the parent's log, and are named fanout-<child>.offset.
 const (
 	filePrefix = "fanout-"
 	fileSuffix = ".offset"
@@ -31,25 +31,25 @@ func childOf(name string) (child string, ok bool) {
 	return child, ok && child != ""
 }
 
-// errForeign: the file on disk is not the one this cursor keeps. It was replaced or
-// removed behind its back, and only the leader's answer allows to begin again.
+// errForeign means that the file on disk was replaced or removed while the cursor ran. Writing a new file needs the
+// Raft leader's confirmation.
 var errForeign = errors.New("cursor file is not this cursor's")
 
-// cursorFile is the file of one cursor. Its methods are the cursor's alone. The open
-// file is held only while the cursor is busy, see release.
+// cursorFile is the file of one cursor, and only that cursor may call its methods. The file is open only while the
+// cursor is busy; see release.
 type cursorFile struct {
 	fs   disk.FS
 	name string
 	held disk.File // nil = not open
-	// replace makes the next write an atomic one: the record is not of the fixed form,
-	// or a sync failed, after which this file is never synced again.
-	replace bool
-	stands  int64 // the position last read or written; a file behind it lies beside another log
-	buf     []byte
+	// replace makes the next write replace the file by rename. It is set if the record does not have the fixed size, or
+	// after a failed sync, because such a file is never synced again.
+	replace  bool
+	lastNext int64 // the position last read or written; a file with a lower one belongs to another log
+	buf      []byte
 }
 
-// read reads and decodes the file once. fs.ErrNotExist when there is none,
-// model.ErrCorrupt when it does not check out.
+// read reads and decodes the file once. It returns fs.ErrNotExist if there is no file, and model.ErrCorrupt if the file
+// fails validation.
 func (f *cursorFile) read() (record, error) {
 	b, err := readUpTo(f.fs, f.name)
 	if err != nil {
@@ -59,12 +59,12 @@ func (f *cursorFile) read() (record, error) {
 	if err != nil {
 		return record{}, fmt.Errorf("%s: %w", f.name, err)
 	}
-	f.replace, f.stands = !fixed, r.next
+	f.replace, f.lastNext = !fixed, r.next
 	return r, nil
 }
 
-// readUpTo reads a cursor file, and one byte more than it may have. One that the disk does not
-// give is as good as damaged: a position is no topic data.
+// readUpTo reads a cursor file, up to one byte more than the maximum size. A medium error counts as damage, because a
+// position is not topic data and can be rebuilt.
 func readUpTo(fsys disk.FS, name string) ([]byte, error) {
 	h, err := fsys.Open(name, os.O_RDONLY)
 	if err != nil {
@@ -80,8 +80,8 @@ func readUpTo(fsys disk.FS, name string) ([]byte, error) {
 	return b[:n], errors.Join(err, h.Close())
 }
 
-// Reached is the furthest position of the cursors whose files lie in a partition's directory:
-// what is below it was visible. A file that cannot be read does not count.
+// Reached returns the highest position in the cursor files of a partition's directory. All offsets below it were once
+// visible. Unreadable files are ignored.
 func Reached(fsys disk.FS, dir string) (next int64) {
 	files, err := fsys.List(dir)
 	if err != nil {
@@ -99,8 +99,8 @@ func Reached(fsys disk.FS, dir string) (next int64) {
 	return next
 }
 
-// Needed is the first offset of a parent's partition, whose directory is dir, that a child may
-// still have to copy: where its cursor would begin after a crash.
+// Needed returns the first offset of the parent partition in dir that a child may still have to copy. This is where the
+// child's cursor would start after a crash.
 func Needed(fsys disk.FS, dir string, partition int, child *model.Topic) int64 {
 	positions, name := Positions{}, fileName(child.Name)
 	if b, err := readUpTo(fsys, path.Join(dir, name)); err == nil {
@@ -112,7 +112,7 @@ func Needed(fsys disk.FS, dir string, partition int, child *model.Topic) int64 {
 // Positions is what the cursor files of one partition hold, by child.
 type Positions map[string]*record
 
-// Add takes a file from beside the log, unless it is damaged or no cursor's.
+// Add decodes a sidecar file of the log and adds it. It returns false if the file is damaged or is not a cursor file.
 func (p Positions) Add(name string, content []byte) (taken bool) {
 	child, ok := childOf(name)
 	if !ok {
@@ -125,13 +125,13 @@ func (p Positions) Add(name string, content []byte) (taken bool) {
 	return err == nil
 }
 
-// Needed is where the cursor of a child would begin with these files.
+// Needed returns where a child's cursor would start, given these files.
 func (p Positions) Needed(partition int, child *model.Topic) int64 {
 	return decide(p[child.Name], &link{epoch: child.AttachEpoch, offsets: child.AttachOffsets}, partition).next
 }
 
-// anchor makes r the durable position whatever the file held before: a new file by
-// rename. It creates no directory.
+// anchor makes r the durable position, whatever the file held before, by renaming a new file into place. It creates no
+// directory.
 func (f *cursorFile) anchor(r record) error {
 	f.release()
 	f.buf = appendRecord(f.buf[:0], r)
@@ -139,13 +139,12 @@ func (f *cursorFile) anchor(r record) error {
 		f.replace = true
 		return fmt.Errorf("write cursor file: %w", err)
 	}
-	f.replace, f.stands = len(f.buf) != recordSize, r.next
+	f.replace, f.lastNext = len(f.buf) != recordSize, r.next
 	return nil
 }
 
-// advance moves the durable position: one write and one sync, in place. Whatever fails
-// leaves the old position or the new one, or a file that reads as damaged, which is
-// less position, never more.
+// advance moves the durable position with one write in place and one sync. A failure leaves the old position, the new
+// position, or a file that reads as damaged. A damaged file can only move the cursor back, never forward.
 func (f *cursorFile) advance(r record) error {
 	if f.replace {
 		if err := f.stillOwn(r.epoch); err != nil {
@@ -169,16 +168,16 @@ func (f *cursorFile) advance(r record) error {
 		f.release()
 		return fmt.Errorf("advance cursor %s: %w", f.name, err)
 	}
-	f.stands = r.next
+	f.lastNext = r.next
 	return nil
 }
 
-// stillOwn is errForeign if the file has gone, gone back, or is of another epoch: the position to be
-// written may be one in a log that was lost (RC-27). A damaged file is what a failed write leaves.
+// stillOwn returns errForeign if the file has disappeared, moved backwards or changed epoch, because the new position
+// may then refer to a log that was lost (RC-27). It accepts a damaged file, which is what a failed write leaves.
 func (f *cursorFile) stillOwn(epoch string) error {
 	have, err := (&cursorFile{fs: f.fs, name: f.name}).read() // f.read would forget a failed sync
 	switch {
-	case errors.Is(err, fs.ErrNotExist), err == nil && (have.epoch != epoch || have.next < f.stands):
+	case errors.Is(err, fs.ErrNotExist), err == nil && (have.epoch != epoch || have.next < f.lastNext):
 		return fmt.Errorf("%w: %s", errForeign, f.name)
 	case isCorrupt(err):
 		return nil
@@ -186,7 +185,7 @@ func (f *cursorFile) stillOwn(epoch string) error {
 	return err
 }
 
-// open opens the file for writing, once it is seen to be of this epoch and not to have gone back.
+// open opens the file for writing, and checks that it has this epoch and has not moved backwards.
 func (f *cursorFile) open(epoch string) error {
 	if f.held != nil {
 		return nil
@@ -203,15 +202,15 @@ func (f *cursorFile) open(epoch string) error {
 	if err != nil && !errors.Is(err, io.EOF) && !disk.IsMediumError(err) {
 		return errors.Join(err, h.Close())
 	}
-	if r, fixed, err := decodeRecord(b[:n]); err != nil || !fixed || r.epoch != epoch || r.next < f.stands {
+	if r, fixed, err := decodeRecord(b[:n]); err != nil || !fixed || r.epoch != epoch || r.next < f.lastNext {
 		return errors.Join(fmt.Errorf("%w: %s", errForeign, f.name), h.Close())
 	}
 	f.held = h
 	return nil
 }
 
-// release closes the file until the next advance. What had to be durable was synced, so
-// its error says nothing.
+// release closes the file until the next advance. It ignores the error from Close, because every write was already
+// synced.
 func (f *cursorFile) release() {
 	if f.held != nil {
 		_ = f.held.Close()
@@ -219,8 +218,8 @@ func (f *cursorFile) release() {
 	}
 }
 
-// exists reports whether the partition's directory is there to hold the file.
-func (f *cursorFile) placed() (bool, error) {
+// dirExists reports whether the partition's directory exists.
+func (f *cursorFile) dirExists() (bool, error) {
 	_, err := f.fs.Stat(path.Dir(f.name))
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil

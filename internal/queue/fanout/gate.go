@@ -2,13 +2,12 @@ package fanout
 
 import "time"
 
-// The delay gate (FO-7): a cursor with a delay reads only records committed at or
-// before now minus the delay, by this node's wall clock. Commit times never decrease
-// along a partition, so the first record that is not due says when to look again, and
-// all behind it cost nothing. The gate stores nothing: what came due while the node was
-// down is copied as soon as it runs again.
+// The delay gate (FO-7): a cursor with a delay reads only records committed at or before now minus the delay, by this
+// node's wall clock. Commit times never decrease within a partition, so the first record that is not due tells when to
+// read again, and later records cost nothing. The gate stores no state. Records that came due while the node was down
+// are copied as soon as it runs again.
 
-// gateAt is the newest commit time, in Unix milliseconds, that is due; 0 = no gate.
+// gateAt returns the newest commit time that is due, in Unix milliseconds. 0 means no gate.
 func gateAt(nowMS, delayMS int64) int64 {
 	if delayMS <= 0 {
 		return 0
@@ -16,8 +15,8 @@ func gateAt(nowMS, delayMS int64) int64 {
 	return max(nowMS-delayMS, 1) // 0 would lift the gate
 }
 
-// dueIn is how long to sleep until a record committed at committedMS is due: at most
-// dueWakeMax, because a wall clock may be set meanwhile; 0 when it is due.
+// dueIn returns how long to sleep until a record committed at committedMS is due, or 0 if it is due. The result is at
+// most dueWakeMax, because the wall clock may be changed meanwhile.
 func dueIn(nowMS, committedMS, delayMS int64) time.Duration {
 	left := committedMS - gateAt(nowMS, delayMS)
 	if delayMS <= 0 || left <= 0 {

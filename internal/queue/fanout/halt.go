@@ -8,9 +8,9 @@ type partitionKey struct {
 	partition int
 }
 
-// Halt ends the cursors of a parent partition that another node is about to lead, and waits for
-// what they have under way: their files say then what is in the children, and the cursors over
-// there repeat nothing. None begins until resume is called.
+// Halt stops the cursors of a parent partition before a leadership transfer, and waits up to haltMax for their commits
+// in flight. The cursor files then match what is in the children, so the new leader's cursors create no duplicates. No
+// cursor of the partition starts until resume is called.
 func (e *Engine) Halt(parent string, p int) (resume func()) {
 	at := partitionKey{parent, p}
 	var ending []*cursor
@@ -37,6 +37,6 @@ func (e *Engine) Halt(parent string, p int) (resume func()) {
 		if e.set.halted[at]--; e.set.halted[at] == 0 {
 			delete(e.set.halted, at)
 		}
-		e.exited.Store(true) // the next tick looks what is to run
+		e.exited.Store(true) // makes the next tick start the cursors again
 	}
 }

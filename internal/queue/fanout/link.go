@@ -9,28 +9,27 @@ import (
 	"github.com/narad-mq/narad/internal/storage/datadir"
 )
 
-// cursorKey is where a cursor runs: one parent partition, one child.
+// cursorKey identifies a cursor: one parent partition and one child.
 type cursorKey struct {
 	parent    string
 	partition int
 	child     string
 }
 
-// link is one attachment of a child to a parent, shared by its cursors. It never
-// changes: another epoch is another link.
+// link is one attachment of a child to a parent, shared by its cursors. It is immutable: a new epoch is a new link.
 type link struct {
 	parent, child     string
 	parentID, childID model.Incarnation
 	epoch             string
-	origin            uint64 // of its copies, with the parent's partition
+	origin            uint64 // hash of the epoch, used in the dedup ids of the copies
 	delayMS           int64
 	offsets           []int64      // attach point by parent partition; nil = not recorded
 	stub              *model.Topic // of a remote child; nil = a local one
 	counts            *linkCounts
 }
 
-// linkOf reads a link from both ends; false when they do not agree, as views of one
-// change may for a moment.
+// linkOf builds a link from the views of both topics. It returns false if they disagree, which can happen briefly
+// during a change.
 func linkOf(parent, child *model.TopicView) (*link, bool) {
 	if child.Parent != parent.Name || child.AttachEpoch == "" || !slices.Contains(parent.Children, child.Name) {
 		return nil, false
@@ -47,18 +46,18 @@ func linkOf(parent, child *model.TopicView) (*link, bool) {
 	}, true
 }
 
-// source is that of the copy of a record of the parent, whoever makes it. The time of its commit is
-// part of it, for a partition that lost its volumes gives offsets out again.
+// source returns the dedup id for the copy of a parent record, which is the same on every node. It includes the commit
+// time, because a partition that lost all its replicas reuses offsets.
 func (l *link) source(partition int, offset, committedAt int64) model.Source {
 	return model.NumberSource(l.origin+uint64(committedAt)<<16+uint64(partition), uint64(offset))
 }
 
-// same reports whether a link is still the one in the views.
+// same reports whether the views still describe this link.
 func (l *link) same(parent, child *model.TopicView) bool {
 	return parent.ID == l.parentID && child.ID == l.childID && child.Parent == l.parent && child.AttachEpoch == l.epoch
 }
 
-// cursorPath is the file of a cursor.
+// cursorPath returns the path of a cursor's file.
 func cursorPath(dataDir string, k cursorKey) (string, error) {
 	if err := model.PathElement(k.child); err != nil {
 		return "", err

@@ -9,8 +9,8 @@ import (
 	"github.com/narad-mq/narad/internal/base/telemetry"
 )
 
-// metrics are the series of fan-out. Lags are read off the running cursors at each
-// scrape, so they go with the cursor and cost nothing in between.
+// metrics holds the fan-out metrics. Lag is read from the running cursors at each scrape, so its series disappear with
+// the cursor and cost nothing between scrapes.
 type metrics struct {
 	e                        *Engine
 	reg                      prometheus.Registerer // nil = unregistered
@@ -66,7 +66,7 @@ func (m *metrics) unregister() {
 	}
 }
 
-// countsOf is the counters of a link, shared by all attachments of the same two names.
+// countsOf returns the counters of a link, which all attachments of the same two topic names share.
 func (m *metrics) countsOf(l *link) *linkCounts {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -82,7 +82,7 @@ func (m *metrics) countsOf(l *link) *linkCounts {
 	return c
 }
 
-// prune forgets the counters of links that are over.
+// prune removes the counters of links that no longer exist.
 func (m *metrics) prune(links map[string]*link) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -105,7 +105,7 @@ func (m *metrics) Describe(ch chan<- *prometheus.Desc) {
 	ch <- m.remote.success
 }
 
-// Collect implements prometheus.Collector; it touches memory only.
+// Collect implements prometheus.Collector. It does no I/O.
 func (m *metrics) Collect(ch chan<- prometheus.Metric) {
 	var running []*cursor
 	m.e.set.each(func(c *cursor) { running = append(running, c) })

@@ -8,39 +8,39 @@ import (
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
-// slabBuffer is what one busy cursor works with; idle cursors hold none.
-type slabBuffer struct {
+// batchBuffer is the working memory of a busy cursor. Idle cursors hold none.
+type batchBuffer struct {
 	stored  []commitlog.Stored
-	recs    []model.Record // those that the child does not have yet
-	offsets []int64        // of recs, in the parent
+	recs    []model.Record // the records that the child does not have yet
+	offsets []int64        // parent offsets of recs
 	buckets buckets
 }
 
-// batch is a slab that a cursor has read, with the memory that it was granted for it.
+// batch holds the records that a cursor has read, and the memory grant for them.
 type batch struct {
 	e      *Engine
 	grant  *grant
-	buf    *slabBuffer
-	pooled bool // buf is from Engine.slabs
+	buf    *batchBuffer
+	pooled bool // buf is from Engine.buffers
 	slab   commitlog.Slab
 }
 
-// release gives the memory back, and returns the slab without its records.
+// release gives the memory back, and returns the read result without its records.
 func (b *batch) release() commitlog.Slab {
 	if buf := b.buf; b.pooled {
 		clear(buf.stored[:cap(buf.stored)])
 		clear(buf.recs[:cap(buf.recs)])
 		buf.buckets.clear()
-		b.e.slabs.Put(buf)
+		b.e.buffers.Put(buf)
 	}
 	b.buf, b.slab.Records = nil, nil
 	b.grant.release()
 	return b.slab
 }
 
-// read returns one batch from next on, which the caller must release, or nil if the cursor was not admitted. A
-// backlog fills a batch at once. At the end of the log the cursor lingers once, without holding memory, so that a
-// trickle still ships soon and a stream in large commits.
+// read returns one batch starting at next, which the caller must release, or nil if the cursor was not admitted. With a
+// backlog, the batch is full at once. At the end of the log the cursor lingers once, without holding memory, so that
+// light traffic is still copied promptly and heavy traffic in large commits.
 func (c *cursor) read(ctx context.Context, a *admission, next int64, d demand) (*batch, error) {
 	o := &c.e.opts
 	began := o.Clock.Now()
@@ -65,9 +65,9 @@ func (c *cursor) readNow(ctx context.Context, a *admission, next int64, d demand
 	}
 	b := &batch{e: c.e, grant: g, pooled: !g.reduced && c.high.Load()-next >= pooledRecordsMin}
 	if b.pooled {
-		b.buf = c.e.slabs.Get().(*slabBuffer)
+		b.buf = c.e.buffers.Get().(*batchBuffer)
 	} else {
-		b.buf = new(slabBuffer)
+		b.buf = new(batchBuffer)
 	}
 	lim := commitlog.SlabLimit{MaxRecords: g.records, MaxBytes: g.bytes, MaxCommittedAt: gateAt(c.e.nowMS(), c.link.delayMS)}
 	var err error

@@ -10,15 +10,14 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/metastore"
 )
 
-// reconciler compares the cursors this node should run with those it runs. All of it
-// belongs to one goroutine.
+// reconciler starts and stops cursors so that the running ones match the wanted ones. One goroutine owns all its state.
 type reconciler struct {
 	e        *Engine
 	schedule schedule
 	links    map[string]*link       // by child; as of the last pass
-	orphans  map[cursorKey]struct{} // files that no wanted cursor keeps, until the leader says so too
+	orphans  map[cursorKey]struct{} // files without a wanted cursor, kept until the Raft leader confirms
 	sweeper  sweeper
-	size     int // of the last pass, so that the next allocates once
+	size     int // cursors in the last pass, so that the next pass allocates once
 }
 
 func newReconciler(e *Engine) *reconciler {
@@ -45,26 +44,26 @@ func (r *reconciler) run() {
 }
 
 func (r *reconciler) tick() {
-	v := versionsOf(r.e.opts.Replica) // before the views: what changes later makes another pass
+	v := versionsOf(r.e.opts.Replica) // read before the views, so that a later change causes another pass
 	current := r.e.opts.Replica.AppliedCaughtUp() == nil
 	pass, sweep := r.schedule.tick(r.e.opts.Clock.Now(), v, current, r.e.exited.Swap(false))
 	if !pass {
-		if r.schedule.again || r.schedule.seen != v { // a pass is due, but the replica is not current
-			r.note(r.wanted())
+		if r.schedule.again || r.schedule.seen != v { // a pass is due, but the metadata is not current
+			r.noteUnstarted(r.wanted())
 		}
 		return
 	}
 	wanted := r.wanted()
 	if sweep {
-		r.look(wanted)
+		r.findOrphans(wanted)
 	}
 	if !r.pass(wanted) {
 		r.schedule.unfinished()
 	}
-	r.note(wanted)
+	r.noteUnstarted(wanted)
 }
 
-// wanted is every cursor this node should run: links times owned parent partitions.
+// wanted returns every cursor that this node should run: one per link and parent partition that the node leads.
 func (r *reconciler) wanted() map[cursorKey]*link {
 	wanted := make(map[cursorKey]*link, r.size)
 	links := make(map[string]*link, len(r.links))
@@ -94,9 +93,8 @@ func (r *reconciler) wanted() map[cursorKey]*link {
 	return wanted
 }
 
-// compare tells what differs between the wanted and the running: what to stop, because
-// it is not wanted or of another link, and what to start, because nothing runs there.
-// A place whose cursor has yet to end is in neither.
+// compare returns the cursors to stop, because they are not wanted or belong to another link, and the keys to start,
+// because nothing runs for them. A key is not started until its old cursor has ended.
 func compare(wanted map[cursorKey]*link, running map[cursorKey]*cursor) (stop []*cursor, start []cursorKey) {
 	for k, c := range running {
 		if wanted[k] != c.link {
@@ -111,7 +109,7 @@ func compare(wanted map[cursorKey]*link, running map[cursorKey]*cursor) (stop []
 	return stop, start
 }
 
-// pass makes the running cursors the wanted ones; false = it left work behind.
+// pass starts and stops cursors to match wanted. It returns false if work remains.
 func (r *reconciler) pass(wanted map[cursorKey]*link) (settled bool) {
 	running := r.reap()
 	stop, start := compare(wanted, running)
@@ -136,8 +134,8 @@ func (r *reconciler) pass(wanted map[cursorKey]*link) (settled bool) {
 	return settled
 }
 
-// reap takes ended cursors out of the set and returns it. Nobody else writes it, so the
-// reconciler reads it without the lock.
+// reap removes ended cursors from the set and returns the set. Only the reconciler writes the set, so it may read it
+// without the lock.
 func (r *reconciler) reap() map[cursorKey]*cursor {
 	set := &r.e.set
 	set.mu.Lock()
@@ -173,18 +171,17 @@ func (r *reconciler) start(k cursorKey, l *link) bool {
 	return true
 }
 
-// clean removes the files of cursors that are over, each only once the leader confirms
-// that its epoch is gone; false = some have to wait. A place that is wanted again keeps
-// its file: the new cursor decides by the epoch in it.
+// clean removes the files of ended cursors, each only after the Raft leader confirms that its epoch is gone. It returns
+// false if some files must wait. A key that is wanted again keeps its file, and the new cursor checks the epoch in it.
 func (r *reconciler) clean(wanted map[cursorKey]*link, running map[cursorKey]*cursor) (done bool) {
 	done = true
-	answers := map[question]metastore.Confirmation{}
+	answers := map[linkQuery]metastore.Confirmation{}
 	for k := range r.orphans {
 		switch {
 		case wanted[k] != nil:
 			delete(r.orphans, k)
 		case running[k] != nil:
-			done = false // it has yet to end
+			done = false // the cursor has not ended yet
 		case r.e.soft.Err() != nil:
 			return false
 		case r.remove(k, answers):
@@ -196,11 +193,12 @@ func (r *reconciler) clean(wanted map[cursorKey]*link, running map[cursorKey]*cu
 	return done
 }
 
-// question is what the leader is asked once per pass, however many files depend on it.
-type question struct{ parent, child, epoch string }
+// linkQuery identifies a link to confirm. The Raft leader is asked once per pass, however many files depend on the
+// link.
+type linkQuery struct{ parent, child, epoch string }
 
-// ask asks the leader, unless this pass has its answer already.
-func (r *reconciler) ask(q question, answers map[question]metastore.Confirmation) metastore.Confirmation {
+// confirmLink asks the Raft leader about a link, unless this pass already has the response.
+func (r *reconciler) confirmLink(q linkQuery, answers map[linkQuery]metastore.Confirmation) metastore.Confirmation {
 	answer, asked := answers[q]
 	if asked {
 		return answer
@@ -215,9 +213,9 @@ func (r *reconciler) ask(q question, answers map[question]metastore.Confirmation
 	return answer
 }
 
-// remove deletes one cursor file; false = not now. A position is no topic data: what it
-// stands for can be copied again.
-func (r *reconciler) remove(k cursorKey, answers map[question]metastore.Confirmation) bool {
+// remove deletes one cursor file, and returns false if that must be retried later. A position is not topic data: if it
+// is lost, the records can be copied again.
+func (r *reconciler) remove(k cursorKey, answers map[linkQuery]metastore.Confirmation) bool {
 	name, err := cursorPath(r.e.opts.DataDir, k)
 	if err != nil {
 		return true
@@ -230,8 +228,8 @@ func (r *reconciler) remove(k cursorKey, answers map[question]metastore.Confirma
 	case err != nil && !isCorrupt(err):
 		return false
 	}
-	// Of a damaged file the epoch is not known: only the end of every link counts.
-	switch r.ask(question{k.parent, k.child, rec.epoch}, answers) {
+	// A damaged file has no known epoch, so it is removed only if the two topics have no link at all.
+	switch r.confirmLink(linkQuery{k.parent, k.child, rec.epoch}, answers) {
 	case metastore.Gone:
 	case metastore.Live:
 		return r.moved(k)
@@ -246,8 +244,8 @@ func (r *reconciler) remove(k cursorKey, answers map[question]metastore.Confirma
 	return true
 }
 
-// moved reports whether a live link's cursor belongs to another node now: its file is
-// the business of whoever takes the partition's directory.
+// moved reports whether another node now runs the cursor of a live link. The file is then handled with the rest of the
+// partition's directory.
 func (r *reconciler) moved(k cursorKey) bool {
 	v, ok := r.e.opts.Replica.Topic(k.parent)
 	return ok && v.OwnerOf(k.partition) != r.e.opts.Node

@@ -14,19 +14,19 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// recordSize is the fixed size of a cursor file: within one sector, so that an
-// overwrite in place leaves the old record or the new one.
+// recordSize is the fixed size of a cursor file. It fits in one sector, so an overwrite in place leaves either the old
+// record or the new one.
 const recordSize = 256
 
-// The fixed beginning of a record: the checksum covers everything behind it.
+// A record starts with a fixed prefix. The checksum covers everything after it.
 const (
 	crcPrefix  = `{"crc":"`
 	crcDigits  = 8
 	crcCovered = len(crcPrefix) + crcDigits + 1 // past the closing quote
 )
 
-// record is a cursor's durable position: which attachment it belongs to, the first offset
-// of the parent partition that is not known to be in the child, and what behind it is.
+// record is a cursor's durable position: the epoch of its attachment, the first parent offset that is not known to be
+// in the child, and the later offsets that are.
 type record struct {
 	epoch  string
 	next   int64
@@ -77,7 +77,7 @@ func decodeKnownRecord(b []byte) (r record, fixed bool, err error) {
 		Copied []byte  `json:"copied"` // base64
 	}
 	dec := json.NewDecoder(bytes.NewReader(b))
-	dec.DisallowUnknownFields() // a damaged name of the checksum is not the older form
+	dec.DisallowUnknownFields() // so that a damaged "crc" key is not mistaken for the older form
 	if err := dec.Decode(&f); err != nil {
 		return record{}, false, fmt.Errorf("%w: %w", model.ErrCorrupt, err)
 	}

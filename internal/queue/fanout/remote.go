@@ -10,41 +10,41 @@ import (
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
-// Remote is what remote children need.
+// Remote holds the dependencies of remote children.
 type Remote struct {
 	Sender *sender.Sender
-	// FirstUnsettled is how far the consumers of a partition of this node have come.
+	// FirstUnsettled returns the first offset of a local partition that consumers have not acked.
 	FirstUnsettled func(v *model.TopicView, p int) (int64, error)
 }
 
-// setBusy tells the stream of a remote child that its cursor begins some work, or to wait.
+// setBusy tells a remote child's stream whether its cursor is working or waiting.
 func (c *cursor) setBusy(busy bool) {
 	if c.stream != nil {
 		c.stream.SetSourceBusy(busy)
 	}
 }
 
-// logReplaced reports whether the file of a remote child has gone, or gone back, while its cursor waited: the
-// log may have begun anew. The next advance would tell too late, for the target takes the records that one
-// batch has overtaken for repeats (RC-27).
+// logReplaced reports whether a remote child's cursor file disappeared or moved backwards while the cursor waited,
+// which means that the log may have restarted. The next advance would detect this too late: the target would drop the
+// records that one batch has overtaken as duplicates (RC-27).
 func (c *cursor) logReplaced() bool {
-	if c.stream == nil || !c.mine || c.unsaved || c.file.held != nil {
+	if c.stream == nil || !c.ownsFile || c.unsaved || c.file.held != nil {
 		return false
 	}
 	have, err := c.file.read()
 	return errors.Is(err, fs.ErrNotExist) || err == nil && have.next < c.next.Load()
 }
 
-// sendSlab is copySlab for a remote child. While it is not the stream's turn the cursor has nothing in
-// memory: what the target did not take is read again (RC-23).
-func (c *cursor) sendSlab(ctx context.Context, next int64) (pauseKind, error) {
+// sendBatch is copyBatch for a remote child. The cursor holds no records while it waits for the stream's turn, and
+// reads again whatever the target did not accept (RC-23).
+func (c *cursor) sendBatch(ctx context.Context, next int64) (pauseKind, error) {
 	first, err := c.peek(next)
 	if err != nil {
 		return c.readFailed(err, next)
 	}
-	c.asked = false
+	c.rereading = false
 	if len(first.Records) == 0 {
-		return c.pass(first, next)
+		return c.finishBatch(first, next)
 	}
 	c.head.Store(first.Records[0].CommittedAt) // the recovery point
 	c.setBusy(false)
@@ -74,19 +74,19 @@ func (c *cursor) sendSlab(ctx context.Context, next int64) (pauseKind, error) {
 		b.slab = commitlog.Slab{Next: end, Skipped: end - next - int64(done)}
 		stuck = end == next
 	}
-	slab := b.release() // before the disk is waited for
+	slab := b.release() // before waiting for the disk
 	if stuck {
 		return pauseKind{}, nil
 	}
-	pause, err := c.pass(slab, next)
+	pause, err := c.finishBatch(slab, next)
 	if slab.Next >= c.high.Load() {
-		_, _ = c.peek(slab.Next) // a read has the partition's copies told of the position, and the last may be long ago
+		_, _ = c.peek(slab.Next) // a read triggers replication of the position, and the last read may be long ago
 	}
 	return pause, err
 }
 
-// untilGap cuts a slab that was read from an offset on so that damage is passed over at the position alone, where it
-// is counted. A lane that went past it would take the record for sent, should a copy give it later.
+// untilGap shortens a batch that was read at from, so that damaged records are skipped only at the cursor's position,
+// where they are counted. A lane that went past a damaged record would treat it as sent if a replica provided it later.
 func untilGap(s commitlog.Slab, from int64) commitlog.Slab {
 	for i := range s.Records {
 		switch at := s.Records[i].Offset; {
@@ -106,7 +106,7 @@ func (c *cursor) peek(offset int64) (commitlog.Slab, error) {
 	return c.e.opts.Parents.Slab(c.at.parent, c.link.parentID, c.at.partition, nil, offset, one)
 }
 
-// report tells how the cursor of a remote child stands; it touches memory only.
+// report returns the status of a remote child's cursor. It does no I/O.
 func (c *cursor) report() model.StreamReport {
 	r := c.stream.Report()
 	if head := c.head.Load(); head != 0 {
@@ -115,8 +115,7 @@ func (c *cursor) report() model.StreamReport {
 	return r
 }
 
-// startOf is where a cursor of this node that does not run yet is going to begin; notStarted if its file
-// cannot be read.
+// startOf returns where a local cursor that is not yet running will start, or notStarted if its file cannot be read.
 func (e *Engine) startOf(k cursorKey, child *model.TopicView) int64 {
 	name, err := cursorPath(e.opts.DataDir, k)
 	if err != nil {
@@ -129,8 +128,8 @@ func (e *Engine) startOf(k cursorKey, child *model.TopicView) int64 {
 	return decide(&have, &link{epoch: child.AttachEpoch, offsets: child.AttachOffsets}, k.partition).next
 }
 
-// headroom is the seconds until the parent's retention may take a record that is lagSeconds old; nil if
-// it keeps them for ever.
+// headroom returns the seconds until the parent's retention may remove a record that is lagSeconds old, or nil if
+// retention is unlimited.
 func headroom(parent *model.TopicView, lagSeconds float64) *float64 {
 	if parent.RetentionMS == 0 {
 		return nil

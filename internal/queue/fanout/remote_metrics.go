@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// remoteGauges are those of remote children.
+// remoteGauges are the gauges of remote children.
 type remoteGauges struct{ state, lag, headroom, success *prometheus.Desc }
 
 func newRemoteGauges() remoteGauges {

@@ -9,12 +9,12 @@ import (
 	"github.com/narad-mq/narad/internal/remote/sender"
 )
 
-// RemoteStatus is what a listing adds for a remote child (RC-8): of its partitions the worst.
+// RemoteStatus is what a listing adds for a remote child (RC-8). It shows the worst state among the partitions.
 type RemoteStatus struct {
 	Remote           *model.RemoteChild   `json:"remote"`
 	Paused           bool                 `json:"paused"`
 	State            sender.State         `json:"state"`
-	NeedsAttention   bool                 `json:"needs_attention"` // the state lasts until a person acts
+	NeedsAttention   bool                 `json:"needs_attention"` // the state lasts until an operator acts
 	Advice           string               `json:"advice,omitempty"`
 	LagSeconds       float64              `json:"lag_seconds"`
 	HeadroomSeconds  *float64             `json:"retention_headroom_seconds,omitempty"`
@@ -25,7 +25,8 @@ type RemoteStatus struct {
 	Partitions       []PartitionStatus    `json:"partitions,omitempty"`
 }
 
-// PartitionStatus is one parent partition of a remote child; nil where its owner did not say.
+// PartitionStatus is the status of one parent partition of a remote child. Pointer fields are nil if the partition's
+// leader did not report them.
 type PartitionStatus struct {
 	Partition     int                  `json:"partition"`
 	Node          string               `json:"node"`
@@ -38,8 +39,8 @@ type PartitionStatus struct {
 	BlockedAt     *model.BlockedRecord `json:"blocked_at"`
 }
 
-// Trim takes out the rows of partitions and the names of users, unless they are wanted. A local child's
-// status, which is nil, has neither.
+// Trim removes the partition rows unless partitions is set, and the user names unless users is set. It accepts the nil
+// status of a local child.
 func (s *RemoteStatus) Trim(partitions, users bool) {
 	if s != nil && !partitions {
 		s.Partitions = nil
@@ -49,7 +50,7 @@ func (s *RemoteStatus) Trim(partitions, users bool) {
 	}
 }
 
-// remoteStatus sums up what the owners report, by partition.
+// remoteStatus summarizes the leaders' reports, which are indexed by partition.
 func remoteStatus(parent, stub *model.TopicView, reports []*peer.CursorLag) *RemoteStatus {
 	s := &RemoteStatus{Remote: stub.Remote, Paused: stub.Remote.Paused, State: sender.Running, SourceDrained: true}
 	verified, accepted := make([]time.Time, len(reports)), make([]time.Time, len(reports))
@@ -76,8 +77,8 @@ func remoteStatus(parent, stub *model.TopicView, reports []*peer.CursorLag) *Rem
 	return s
 }
 
-// fill takes an owner's report. Of pauses and skips this node's replica has the last word, so that a
-// listing agrees with the change that was answered before it.
+// fill applies a leader's report. For pauses and skips, this node's metadata overrides the report, so that a listing
+// reflects a change that has already been acknowledged.
 func (s *PartitionStatus) fill(l *peer.CursorLag, settings *model.RemoteChild) {
 	r := l.Remote
 	if !l.Inexact {

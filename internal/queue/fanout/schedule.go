@@ -6,7 +6,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 )
 
-// versions are the counters of the replica that a pass depends on.
+// versions are the metadata versions that a pass depends on.
 type versions struct {
 	topics, assignments uint64
 }
@@ -18,19 +18,19 @@ func versionsOf(r Replica) versions {
 	}
 }
 
-// schedule decides which ticks make a pass.
+// schedule decides on which ticks the reconciler makes a pass.
 type schedule struct {
 	seen   versions  // as of the last pass
 	last   time.Time // of the last pass
 	again  bool      // the last pass failed or left work behind
-	behind bool      // the replica was not current at the last tick
-	ticks  int       // caught-up ones, skipped ones included
+	behind bool      // the metadata was not current at the last tick
+	ticks  int       // ticks with current metadata, including those without a pass
 }
 
 func newSchedule() schedule { return schedule{again: true} }
 
-// tick says what this tick does. current is whether the replica is provably so; exited,
-// whether some cursor has ended since the last pass.
+// tick returns what to do on this tick. current says whether the local metadata is provably current, and exited whether
+// a cursor has ended since the last pass.
 func (s *schedule) tick(now time.Time, v versions, current, exited bool) (pass, sweep bool) {
 	if !current {
 		s.behind = true
@@ -47,5 +47,5 @@ func (s *schedule) tick(now time.Time, v versions, current, exited bool) (pass, 
 	return pass, sweep
 }
 
-// unfinished has the next tick make another pass.
+// unfinished requests another pass on the next tick.
 func (s *schedule) unfinished() { s.again = true }

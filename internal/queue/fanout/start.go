@@ -14,40 +14,39 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// Where a cursor begins is decided from what its file holds and what the child's record
-// says; see decide.
+// A cursor's start position depends on its file and on the child's metadata; see decide.
 
-// origin says how a cursor comes to its first position.
+// origin says where a cursor's first position comes from.
 type origin uint8
 
 const (
-	resumed  origin = iota // by its own file
-	anchored               // by the attach point in the child's record
-	observed               // by the parent's end at the first look: a link made before attach points were recorded
+	resumed  origin = iota // from its own file
+	anchored               // from the attach point in the child's metadata
+	observed               // from the parent's current end, for a link made before attach points were recorded
 )
 
-// beginning is where a cursor begins. Unless it is resumed, nothing may be copied and
-// no file written before the leader has confirmed the epoch.
-type beginning struct {
+// startPoint is where a cursor starts. Unless the cursor resumes from its file, it may copy nothing and write no file
+// until the Raft leader has confirmed the epoch.
+type startPoint struct {
 	from origin
 	next int64 // unset for observed
 }
 
-// decide is FO-11 to FO-14. have is nil when the file is missing or damaged.
-func decide(have *record, l *link, partition int) beginning {
+// decide chooses a cursor's start point (FO-11 to FO-14). have is nil if the file is missing or damaged.
+func decide(have *record, l *link, partition int) startPoint {
 	switch {
 	case have != nil && have.epoch == l.epoch:
-		return beginning{resumed, have.next}
+		return startPoint{resumed, have.next}
 	case l.offsets == nil:
-		return beginning{from: observed}
+		return startPoint{from: observed}
 	case partition < len(l.offsets):
-		return beginning{anchored, max(l.offsets[partition], 0)}
+		return startPoint{anchored, max(l.offsets[partition], 0)}
 	}
-	return beginning{anchored, 0} // added after the attach: it has no history to skip
+	return startPoint{anchored, 0} // the partition was added after the attach, so it has no history to skip
 }
 
-// begin finds the first position. Only a link without recorded attach point needs its
-// file now; for the others the record says as much as a file would.
+// begin finds the first position. It writes a file only for a link without a recorded attach point. For other links,
+// the child's metadata gives the same position.
 func (c *cursor) begin(ctx context.Context) error {
 	select {
 	case c.e.starts <- struct{}{}:
@@ -60,20 +59,20 @@ func (c *cursor) begin(ctx context.Context) error {
 		return err
 	}
 	b := decide(have, c.link, c.at.partition)
-	c.forget()
-	if c.mine = b.from == resumed; c.mine {
+	c.resetOffsets()
+	if c.ownsFile = b.from == resumed; c.ownsFile {
 		c.copied = have.copied
 	}
 	if b.from != observed {
 		c.next.Store(b.next)
-		c.unsure.begin(b.next, c.e.opts.Clock.Now())
+		c.duplicates.begin(b.next, c.e.opts.Clock.Now())
 		return nil
 	}
 	high, err := c.e.opts.Parents.HighWatermark(c.at.parent, c.link.parentID, c.at.partition)
 	if err != nil {
 		return err
 	}
-	if ok, err := c.file.placed(); err != nil || !ok {
+	if ok, err := c.file.dirExists(); err != nil || !ok {
 		c.next.Store(high)
 		return err
 	}
@@ -84,21 +83,21 @@ func (c *cursor) begin(ctx context.Context) error {
 	return nil
 }
 
-// forget ends what the cursor and its stream know of offsets from an earlier run: the log may be another
-// by now, and a file that could not be read does not tell (RC-27). head and high stay: they are the lag of a
-// cursor that keeps failing, and are read anew before anything goes by them.
-func (c *cursor) forget() {
-	c.copied, c.unsaved, c.asked, c.retry = "", false, false, retry{}
+// resetOffsets discards the offsets that the cursor and its stream remember from an earlier run. The log may have been
+// replaced, which an unreadable file would not reveal (RC-27). head and high are kept, because they give the lag of a
+// cursor that keeps failing, and are refreshed before any decision uses them.
+func (c *cursor) resetOffsets() {
+	c.copied, c.unsaved, c.rereading, c.retry = "", false, false, retry{}
 	if c.stream != nil {
 		c.stream.Forget()
 	}
 }
 
-// Rewind gives a child the position end if the log in dir ends there, before the attach point. That log was
-// lost, or is an old copy: it gives out offsets again that the child would pass over (FO-16).
+// Rewind sets a child's position to end if the log in dir ends there, before the attach point. Such a log was lost or
+// restored from an older snapshot. It will reuse offsets that the child would otherwise skip (FO-16).
 //
-// A replicated log that is whole gets the attach point if it has no position. That goes to the copies, and
-// replaces what one of them rewound to before it learnt that the records are still here (FO-17).
+// An intact replicated log that has no cursor file gets one at the attach point. That file is replicated, and replaces
+// any position that another replica rewound to before it learned that the records still exist here (FO-17).
 func Rewind(fsys disk.FS, dir string, partition int, child *model.Topic, end int64, replicated bool) error {
 	start := Positions{}.Needed(partition, child)
 	whole := start <= end
@@ -113,7 +112,7 @@ func Rewind(fsys disk.FS, dir string, partition int, child *model.Topic, end int
 		return err
 	}
 	if whole {
-		_ = f.anchor(record{epoch: child.AttachEpoch, next: start}) // no record depends on it: a full disk still opens its logs
+		_ = f.anchor(record{epoch: child.AttachEpoch, next: start}) // best effort, so that logs still open on a full disk
 		return nil
 	}
 	if err := disk.MkdirDurable(fsys, dir); err != nil {
@@ -122,9 +121,10 @@ func Rewind(fsys disk.FS, dir string, partition int, child *model.Topic, end int
 	return f.anchor(record{epoch: child.AttachEpoch, next: end})
 }
 
-// rewound has a cursor without a file take the one that Rewind has written since it began, if any.
+// rewound makes a cursor without a file adopt the file that Rewind has written since the cursor started, if there is
+// one.
 func (c *cursor) rewound(atEnd bool) (bool, error) {
-	if !atEnd { // Rewind runs when the log is opened: an idle one never would be, and an anchor must not come first
+	if !atEnd { // force the log open, which runs Rewind, before this cursor writes its first file
 		_, err := c.peek(c.next.Load())
 		_, aged := errors.AsType[*model.AgedOutError](err)
 		if _, unread := errors.AsType[*commitlog.ReadError](err); err != nil && !aged && !unread {
@@ -135,14 +135,14 @@ func (c *cursor) rewound(atEnd bool) (bool, error) {
 	if isCorrupt(err) || errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
-	if c.mine = err == nil && have.epoch == c.link.epoch; c.mine {
+	if c.ownsFile = err == nil && have.epoch == c.link.epoch; c.ownsFile {
 		c.next.Store(have.next)
 	}
-	return c.mine, err
+	return c.ownsFile, err
 }
 
-// load reads the cursor file, again when it does not check out: a reader may catch a
-// writer in the middle. nil = none, or damaged for good.
+// load reads the cursor file. It retries if the file fails validation, because a read may overlap a write. It returns
+// nil if the file is missing or stays damaged.
 func (c *cursor) load(ctx context.Context) (*record, error) {
 	for try := 1; ; try++ {
 		r, err := c.file.read()
@@ -163,9 +163,8 @@ func (c *cursor) load(ctx context.Context) (*record, error) {
 	}
 }
 
-// anchor makes the file this cursor's, at next, once the leader has confirmed the epoch:
-// a stale replica can show an epoch that is over, and its cursor would overwrite the
-// position of the live one (FO-9).
+// anchor writes the cursor's first file, at position next, after the Raft leader has confirmed the epoch. Stale
+// metadata can show an epoch that has ended, whose cursor would overwrite the position of the current epoch (FO-9).
 func (c *cursor) anchor(ctx context.Context, next int64) error {
 	ctx, cancel := context.WithTimeout(ctx, confirmTimeout)
 	defer cancel()
@@ -182,7 +181,7 @@ func (c *cursor) anchor(ctx context.Context, next int64) error {
 		c.warn("fanout: persist cursor", err)
 		return err
 	}
-	c.mine = true
+	c.ownsFile = true
 	c.e.log.Info("fanout: cursor anchored", c.attrs("next_offset", next)...)
 	return nil
 }

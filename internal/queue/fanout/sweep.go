@@ -9,17 +9,17 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// sweeper looks for cursor files that nobody keeps: left by a crash between a detach
-// and the removal, or by a copy of an old volume. Each look goes through a bounded
-// number of topics, the next one continues.
+// sweeper finds cursor files that have no cursor. They are left by a crash between a detach and the file's removal, or
+// come from a restored data directory. Each sweep covers a limited number of topics, and the next sweep continues from
+// there.
 type sweeper struct {
 	fs      disk.FS
 	dataDir string
-	after   string // the last topic looked at
+	after   string // the last topic swept
 }
 
-// look adds the files no wanted cursor keeps to the orphans.
-func (r *reconciler) look(wanted map[cursorKey]*link) {
+// findOrphans runs one sweep, and adds the files without a wanted cursor to the orphans.
+func (r *reconciler) findOrphans(wanted map[cursorKey]*link) {
 	found, err := r.sweeper.next()
 	if err != nil {
 		r.e.limiter.Warn(r.e.log, "sweep", "fanout: looking for orphaned cursor files failed", "err", err)

@@ -7,15 +7,15 @@ import (
 	"github.com/narad-mq/narad/internal/remote/sender"
 )
 
-// unstarted is the cursor of a remote child that should run on this node and does not, as while the replica
-// is not current (FO-9). It is reported like one that fails to begin (RC-28).
+// unstarted is a remote child's cursor that should run on this node but does not, for example while the metadata is not
+// current (FO-9). It is reported like a cursor that fails to start (RC-28).
 type unstarted struct {
 	epoch string
 	since time.Time
 }
 
-// note keeps in mind which of the wanted cursors those are.
-func (r *reconciler) note(wanted map[cursorKey]*link) {
+// noteUnstarted records which wanted cursors of remote children are not running.
+func (r *reconciler) noteUnstarted(wanted map[cursorKey]*link) {
 	set, now, found := &r.e.set, r.e.opts.Clock.Now(), map[cursorKey]unstarted{}
 	for k, l := range wanted {
 		if l.stub == nil {
@@ -33,7 +33,7 @@ func (r *reconciler) note(wanted map[cursorKey]*link) {
 	set.unstarted = found
 }
 
-// remoteReports tells how the cursors of remote children stand, started or not; it touches memory only.
+// remoteReports returns the status of the cursors of remote children, started or not. It does no I/O.
 func (e *Engine) remoteReports(running []*cursor) map[cursorKey]model.StreamReport {
 	reports := map[cursorKey]model.StreamReport{}
 	for _, c := range running {
@@ -49,7 +49,7 @@ func (e *Engine) remoteReports(running []*cursor) map[cursorKey]model.StreamRepo
 
 func (u unstarted) report(now time.Time) model.StreamReport { return sender.Unopened(now.Sub(u.since)) }
 
-// notStarted is not to be written.
+// notStarted returns the unstarted cursors. The caller must not modify the map.
 func (r *runningSet) notStarted() map[cursorKey]unstarted {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

@@ -58,7 +58,7 @@ func hasUnknownField(b []byte) bool {
 	return len(fields) > 0
 }
 
-// CheckFile returns a *model.FormatError if a file from beside a log is a cursor of another version.
+// CheckFile returns a *model.FormatError if a log's sidecar file is a cursor file of another version.
 func CheckFile(name string, content []byte) error {
 	if _, ok := childOf(name); !ok {
 		return nil

@@ -56,8 +56,8 @@ func TestCopiedIsASetOfOffsets(t *testing.T) {
 
 // The longest slab there is fits into a cursor file; of more offsets the first are told.
 func TestCopiedAtItsBound(t *testing.T) {
-	s := copied("").except(nil, slabRecordsMax+100)
-	if s.end() != slabRecordsMax {
+	s := copied("").except(nil, batchRecordsMax+100)
+	if s.end() != batchRecordsMax {
 		t.Fatalf("ends at %d", s.end())
 	}
 	want := record{someEpoch, 1 << 60, s}
@@ -68,8 +68,8 @@ func TestCopiedAtItsBound(t *testing.T) {
 	if _, _, err := decodeRecord(appendRecord(nil, record{someEpoch, 1, s + "\x01"})); !isCorrupt(err) {
 		t.Errorf("one byte more: %v", err)
 	}
-	r := newRig(t, func(r *rig) { r.opt.MaxBatchRecords = slabRecordsMax + 1 })
-	if n := r.e.opts.MaxBatchRecords; n != slabRecordsMax {
+	r := newRig(t, func(r *rig) { r.opt.MaxBatchRecords = batchRecordsMax + 1 })
+	if n := r.e.opts.MaxBatchRecords; n != batchRecordsMax {
 		t.Errorf("slabs of %d records", n)
 	}
 }

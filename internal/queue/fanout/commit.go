@@ -12,11 +12,11 @@ import (
 	"github.com/narad-mq/narad/internal/queue/ingress"
 )
 
-// retry is what a cursor remembers of a batch that the child did not take in full. It keeps none of the records:
-// the next try reads them again, so a stalled child holds no memory.
+// retry is what a cursor remembers of a batch that the child accepted only in part or not at all. It keeps no records.
+// The next attempt reads them again, so a stalled child holds no memory.
 type retry struct {
-	end      int64 // offset behind the batch; the child may have any record before it
-	failures int   // tries in a row at this position
+	end      int64 // end offset of the batch; the child may have any record before it
+	failures int   // consecutive failed attempts at this position
 	partial  bool  // cursor.copied has offsets that the file lacks; they are saved when the cursor ends
 }
 
@@ -40,15 +40,15 @@ func (c *cursor) localDemand(next int64) demand {
 	return d
 }
 
-// ship makes one try to commit the records of a batch that the child lacks, and reports whether it has all of
-// them now. No record goes to a sibling of the partition it belongs to. An error ends the cursor.
-func (c *cursor) ship(b *batch) (committed bool, err error) {
+// commitBatch makes one attempt to commit the records of a batch that the child lacks, and reports whether the child
+// now has all of them. Records are never rerouted to another partition. An error ends the cursor.
+func (c *cursor) commitBatch(b *batch) (committed bool, err error) {
 	buf, stored, next := b.buf, b.slab.Records, c.next.Load()
 	if len(stored) == 0 {
 		return true, nil
 	}
 	if c.link.delayMS > 0 {
-		c.head.Store(stored[0].CommittedAt) // overdue until it is shipped
+		c.head.Store(stored[0].CommittedAt) // overdue until it is committed
 	}
 	rule, err := c.target()
 	if err != nil {
@@ -62,7 +62,8 @@ func (c *cursor) ship(b *batch) (committed bool, err error) {
 			continue
 		}
 		size += len(s.Payload)
-		// No AcceptedAt: nobody was promised a copy, so its owner may refuse it for want of room.
+		// AcceptedAt is unset because no producer was promised this copy, so the child's leader may reject it when its
+		// disk is nearly full.
 		buf.recs = append(buf.recs, model.Record{Key: s.Key, Payload: s.Payload, Incarnation: c.link.childID, Source: c.link.source(c.at.partition, s.Offset, s.CommittedAt)})
 		buf.offsets = append(buf.offsets, s.Offset)
 	}
@@ -73,7 +74,7 @@ func (c *cursor) ship(b *batch) (committed bool, err error) {
 			c.e.metrics.batchBytes.Observe(float64(size))
 		}
 		buf.buckets.sort(buf.recs, buf.offsets, rule.count, rule.of)
-		t := try{stored[0].CommittedAt + c.link.delayMS, again || c.unsure.of(next, stored, c.e.opts.Clock.Now())}
+		t := commitAttempt{stored[0].CommittedAt + c.link.delayMS, again || c.duplicates.covers(next, stored, c.e.opts.Clock.Now())}
 		filled := buf.buckets.filled()
 		b.grant.limitCommits(len(filled))
 		if failed, err := c.commitAll(&buf.buckets, filled, t); len(failed) > 0 {
@@ -81,12 +82,12 @@ func (c *cursor) ship(b *batch) (committed bool, err error) {
 			return false, nil
 		}
 	}
-	c.unsure.copied(b.slab.Next)
+	c.duplicates.copied(b.slab.Next)
 	return true, nil
 }
 
-// target checks that the link of this cursor's epoch and the ownership still stand, and
-// how the child's partitions are dealt now.
+// target checks that the link of this cursor's epoch still exists and that this node still leads the partition. It
+// returns the current rule for choosing child partitions.
 func (c *cursor) target() (*placement, error) {
 	parent, ok := c.e.opts.Replica.Topic(c.at.parent)
 	if !ok || parent.OwnerOf(c.at.partition) != c.e.opts.Node {
@@ -102,15 +103,15 @@ func (c *cursor) target() (*placement, error) {
 	}, nil
 }
 
-// try is one of several to commit a slab.
-type try struct {
-	since int64 // nothing of the slab was committed before (Unix ms)
-	again bool  // an earlier try may have committed some of it
+// commitAttempt describes one attempt to commit a batch.
+type commitAttempt struct {
+	since int64 // no record of the batch reached the child before this time (Unix ms)
+	again bool  // an earlier attempt may have committed part of the batch
 }
 
-// commitAll commits the filled buckets, commitsInFlight at once, and returns the partitions
-// that failed, ascending, and one of the reasons.
-func (c *cursor) commitAll(b *buckets, filled []int, t try) (failed []int, why error) {
+// commitAll commits the non-empty buckets, commitsInFlight at a time. It returns the partitions that failed, in
+// ascending order, and one of their errors.
+func (c *cursor) commitAll(b *buckets, filled []int, t commitAttempt) (failed []int, why error) {
 	var mu sync.Mutex // guards failed and why
 	one := func(p int) {
 		if err := c.commit(b, p, t); err != nil {
@@ -125,15 +126,15 @@ func (c *cursor) commitAll(b *buckets, filled []int, t try) (failed []int, why e
 		slots <- struct{}{}
 		group.Go(func() { one(p); <-slots })
 	}
-	one(filled[len(filled)-1]) // a slab for one partition needs no goroutine
+	one(filled[len(filled)-1]) // a batch for one partition needs no goroutine
 	group.Wait()
 	slices.Sort(failed)
 	return failed, why
 }
 
-// commit stores one bucket, and leaves in it what is not committed. A stop does not end a commit that was
-// begun: its outcome decides whether the records are copied again.
-func (c *cursor) commit(b *buckets, p int, t try) error {
+// commit commits one bucket, and leaves the uncommitted records in it. Stopping the cursor does not cancel a commit in
+// flight, because its outcome decides whether the records are copied again.
+func (c *cursor) commit(b *buckets, p int, t commitAttempt) error {
 	owner, err := c.owner(p)
 	if err == nil && t.again {
 		err = c.dropStored(owner, b, p, t.since)
@@ -151,7 +152,7 @@ func (c *cursor) commit(b *buckets, p int, t try) error {
 	return nil
 }
 
-// owner is who takes copies for a partition of the child.
+// owner returns the leader of a child partition.
 func (c *cursor) owner(p int) (ingress.Owner, error) {
 	owner, node, alive, err := c.e.opts.Placement.Owner(c.at.child, p)
 	if err == nil && !alive {
@@ -160,8 +161,8 @@ func (c *cursor) owner(p int) (ingress.Owner, error) {
 	return owner, err
 }
 
-// commitRuns commits as much at a time as one request to another node carries, and
-// returns what is left after a failure.
+// commitRuns commits records in runs that each fit in one request to another node. After a failure, it returns the
+// uncommitted records.
 func (c *cursor) commitRuns(owner ingress.Owner, p int, recs []model.Record) (left []model.Record, err error) {
 	for len(recs) > 0 {
 		n := runLength(recs)
@@ -192,8 +193,8 @@ func (c *cursor) commitOnce(owner ingress.Owner, p int, recs []model.Record) err
 	return err
 }
 
-// noteFailure remembers what the child has of a batch that ends at end: all but what is left in the buckets of
-// the failed partitions.
+// noteFailure records which part of a batch ending at end is in the child: everything except the records left in the
+// buckets of the failed partitions.
 func (c *cursor) noteFailure(b *buckets, failed []int, end int64, why error) {
 	next, had := c.next.Load(), c.copied
 	var left []int64

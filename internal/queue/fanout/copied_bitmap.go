@@ -6,16 +6,16 @@ import (
 	"strings"
 )
 
-// copied tells which records behind a position are in the child already: bit i%8 of byte
-// i/8 stands for the offset i behind it. A cursor that ends while some partitions of the
-// child have their share of a slab and others do not leaves one, or the next cursor would
-// copy all of the slab again. Its last byte is never 0.
+// copied is a bitmap of the records from a position on that are already in the child. Bit i%8 of byte i/8 stands for
+// the offset position+i, and the last byte is never 0. A cursor saves the bitmap if it ends when only some child
+// partitions have their part of a batch. Otherwise the next cursor would copy the whole batch again.
 type copied string
 
-// copiedOf has the offsets below n for which in is true; slabRecordsMax of them count.
+// copiedOf returns the bitmap of the offsets below n for which in returns true. It covers at most batchRecordsMax
+// offsets.
 func copiedOf(n int64, in func(i int64) bool) copied {
-	b := make([]byte, (min(max(n, 0), slabRecordsMax)+7)/8)
-	for i := range min(n, slabRecordsMax) {
+	b := make([]byte, (min(max(n, 0), batchRecordsMax)+7)/8)
+	for i := range min(n, batchRecordsMax) {
 		if in(i) {
 			b[i/8] |= 1 << (i % 8)
 		}
@@ -25,7 +25,7 @@ func copiedOf(n int64, in func(i int64) bool) copied {
 
 func (s copied) has(i int64) bool { return i/8 < int64(len(s)) && s[i/8]>>(i%8)&1 != 0 }
 
-// end is the first offset behind all that it has.
+// end returns one more than the highest offset in the bitmap.
 func (s copied) end() int64 {
 	if s == "" {
 		return 0
@@ -33,7 +33,7 @@ func (s copied) end() int64 {
 	return int64(len(s)-1)*8 + int64(bits.Len8(s[len(s)-1]))
 }
 
-// countBelow is how many of the first n offsets it has.
+// countBelow returns how many of the first n offsets are set.
 func (s copied) countBelow(n int64) (count int64) {
 	for i := range min(n, s.end()) {
 		if s.has(i) {
@@ -43,12 +43,12 @@ func (s copied) countBelow(n int64) (count int64) {
 	return count
 }
 
-// from is what it says of the offsets from n on, for the position n further on.
+// from returns the bitmap for a position that is n offsets further on.
 func (s copied) from(n int64) copied {
 	return copiedOf(s.end()-n, func(i int64) bool { return s.has(n + i) })
 }
 
-// except adds the offsets below n that are not among left, which it sorts.
+// except returns s plus the offsets below n that are not in left. It sorts left.
 func (s copied) except(left []int64, n int64) copied {
 	slices.Sort(left)
 	return copiedOf(max(n, s.end()), func(i int64) bool {
@@ -58,5 +58,5 @@ func (s copied) except(left []int64, n int64) copied {
 }
 
 func (s copied) valid() bool {
-	return len(s) <= slabRecordsMax/8 && (s == "" || s[len(s)-1] != 0)
+	return len(s) <= batchRecordsMax/8 && (s == "" || s[len(s)-1] != 0)
 }

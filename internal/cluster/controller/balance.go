@@ -6,19 +6,19 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// spreadZones moves copies that share a zone to zones that have none.
+// spreadZones moves replicas that share a zone to zones with fewer replicas of the partition.
 func (p *planner) spreadZones() {
 	for i := range p.parts {
 		c := &p.parts[i]
-		if len(c.on) < 2 || !slices.ContainsFunc(c.on, func(h int) bool { return p.clashes(c.on, h) > 0 }) || !p.free(c) {
+		if len(c.target) < 2 || !slices.ContainsFunc(c.target, func(h int) bool { return p.clashes(c.target, h) > 0 }) || !p.movable(c) {
 			continue
 		}
-		for at, from := range c.on {
-			to := p.best(c, c.on, nil)
-			if to < 0 || p.hosts[to].refuses || p.clashes(c.on, to) >= p.clashes(c.on, from) || at == 0 && c.nearRelatives(to) > 0 {
+		for at, from := range c.target {
+			to := p.best(c, c.target, nil)
+			if to < 0 || p.hosts[to].recentlyStuck || p.clashes(c.target, to) >= p.clashes(c.target, from) || at == 0 && c.nearRelatives(to) > 0 {
 				continue
 			}
-			if !p.setOut(c, at, to) {
+			if !p.startMove(c, at, to) {
 				return
 			}
 			break
@@ -26,9 +26,9 @@ func (p *planner) spreadZones() {
 	}
 }
 
-// setOut has a copy move for the sake of balance; false when no more may.
-func (p *planner) setOut(c *part, at, to int) bool {
-	on := slices.Clone(c.on)
+// startMove plans a rebalancing move of one replica. It returns false if no more moves may start.
+func (p *planner) startMove(c *part, at, to int) bool {
+	on := slices.Clone(c.target)
 	on[at] = to
 	return p.change(c, on)
 }
@@ -38,22 +38,22 @@ func (p *planner) change(c *part, on []int) bool {
 		return false
 	}
 	p.left--
-	p.wish(c, on, model.MoveRebalance)
+	p.setTarget(c, on, model.MoveRebalance)
 	return true
 }
 
-// balanceCopies moves one copy at a time from who has most to who has fewest, until they differ
-// by one: so nothing moves that need not, and what is on its way counts where it goes.
+// balanceCopies moves one replica at a time from the fullest member to the emptiest, until they differ by at most
+// one. This avoids needless moves. A replica that is already moving counts at its destination.
 func (p *planner) balanceCopies() {
 	for {
 		c, at, to := p.unbalanced()
-		if c == nil || !p.setOut(c, at, to) {
+		if c == nil || !p.startMove(c, at, to) {
 			return
 		}
 	}
 }
 
-// uneven reports whether some member has at least two more than one that receives.
+// uneven reports whether some member's share exceeds that of a member that accepts replicas by two or more.
 func (p *planner) uneven(shares []int) bool {
 	low := len(p.parts)
 	for h, n := range shares {
@@ -64,9 +64,9 @@ func (p *planner) uneven(shares []int) bool {
 	return slices.Max(shares) >= low+2
 }
 
-// unbalanced is the copy to move next, and where to; nil when all is even. Of those between the
-// same two members it is one that leaves a relative, whose topic has fewest there, and that
-// evens out who leads.
+// unbalanced returns the replica to move next and its destination, or nil if the cluster is balanced. Between the
+// same two members it prefers a replica that moves away from a relative, then one whose topic has the fewest replicas
+// at the destination, then one that evens out leadership.
 func (p *planner) unbalanced() (c *part, at, to int) {
 	if len(p.hosts) == 0 || !p.uneven(p.held) {
 		return nil, 0, 0
@@ -75,12 +75,12 @@ func (p *planner) unbalanced() (c *part, at, to int) {
 	for i := range p.parts {
 		part := &p.parts[i]
 		free := false
-		for a, from := range part.on {
+		for a, from := range part.target {
 			for h := range p.hosts {
 				if p.held[from]-p.held[h] < max(2, -least[0]) || !p.mayReplace(part, from, h) {
 					continue
 				}
-				if free = free || p.free(part); !free {
+				if free = free || p.movable(part); !free {
 					continue
 				}
 				cost := p.cost(part, a, from, h)
@@ -93,26 +93,26 @@ func (p *planner) unbalanced() (c *part, at, to int) {
 	return c, at, to
 }
 
-// mayReplace reports whether a copy may go from one host to another.
+// mayReplace reports whether a replica may move from one host to another.
 func (p *planner) mayReplace(c *part, from, to int) bool {
-	if !p.receives(to) || p.hosts[to].refuses || slices.Contains(c.on, to) || from == c.on[0] && c.nearRelatives(to) > 0 {
+	if !p.receives(to) || p.hosts[to].recentlyStuck || slices.Contains(c.target, to) || from == c.target[0] && c.nearRelatives(to) > 0 {
 		return false
 	}
 	same := p.hosts[to].zone != "" && p.hosts[to].zone == p.hosts[from].zone
-	return p.clashes(c.on, to)-one(same) <= p.clashes(c.on, from)
+	return p.clashes(c.target, to)-one(same) <= p.clashes(c.target, from)
 }
 
-// cost orders the copies that could move: the less, the better.
+// cost ranks a possible move. Lower is better.
 func (p *planner) cost(c *part, at, from, to int) [4]int {
 	leads, leaves := 0, 0
 	if at == 0 {
 		leads, leaves = p.led[to]-p.led[from]+1, one(c.nearRelatives(from) > 0)
 	}
-	return [4]int{p.held[to] - p.held[from], -leaves, *p.of(c, to) - *p.of(c, from), leads}
+	return [4]int{p.held[to] - p.held[from], -leaves, *p.topicShare(c, to) - *p.topicShare(c, from), leads}
 }
 
-// balanceLeaders changes who is preferred as the leader, which moves no messages: from who
-// leads most to who leads fewest, by way of others where these two share no partition.
+// balanceLeaders changes preferred leaders, which moves no messages. It shifts leadership from the member that leads
+// the most partitions to the one that leads the fewest, through other members if the two share no partition.
 func (p *planner) balanceLeaders() {
 	for {
 		path := p.leadPath()
@@ -120,7 +120,7 @@ func (p *planner) balanceLeaders() {
 			return
 		}
 		for _, step := range path {
-			on := slices.Clone(step.part.on)
+			on := slices.Clone(step.part.target)
 			preferred(on, step.to)
 			if !p.change(step.part, on) {
 				return
@@ -129,24 +129,24 @@ func (p *planner) balanceLeaders() {
 	}
 }
 
-// handOver is a partition that another of its members could lead.
-type handOver struct {
+// leaderTransfer is a partition together with another of its replicas that could lead it.
+type leaderTransfer struct {
 	part *part
 	to   int
 }
 
-// leadPath are the hand-overs that take one partition to lead from a member to another that has
-// at least two fewer; nil when there are none. It is the shortest such way from who leads most.
-func (p *planner) leadPath() []handOver {
+// leadPath returns a chain of transfers that shifts one leadership from a member to another that leads at least two
+// fewer partitions, or nil if there is none. It picks the shortest chain from the member that leads the most.
+func (p *planner) leadPath() []leaderTransfer {
 	n := len(p.hosts)
 	if n == 0 || !p.uneven(p.led) {
 		return nil
 	}
-	steps := make([]*part, n*n) // one that a leads and b has, at a*n+b
+	steps := make([]*part, n*n) // at a*n+b: a partition that a leads and b has a replica of
 	for i := range p.parts {
 		c := &p.parts[i]
-		for _, h := range c.on[1:] {
-			if s := &steps[c.on[0]*n+h]; *s == nil && p.receives(h) && !p.hosts[h].refuses && c.nearRelatives(h) == 0 && p.free(c) {
+		for _, h := range c.target[1:] {
+			if s := &steps[c.target[0]*n+h]; *s == nil && p.receives(h) && !p.hosts[h].recentlyStuck && c.nearRelatives(h) == 0 && p.movable(c) {
 				*s = c
 			}
 		}
@@ -157,16 +157,16 @@ func (p *planner) leadPath() []handOver {
 	}
 	slices.SortStableFunc(order, func(a, b int) int { return p.led[b] - p.led[a] })
 	for _, from := range order {
-		if path := p.wayFrom(from, steps); path != nil {
+		if path := p.pathFrom(from, steps); path != nil {
 			return path
 		}
 	}
 	return nil
 }
 
-// wayFrom searches the ways from one member, the shortest first. No partition is on a way twice:
-// each step is one that another member leads.
-func (p *planner) wayFrom(from int, steps []*part) (path []handOver) {
+// pathFrom searches breadth-first for a chain of transfers from one member. No partition appears twice in a chain,
+// because each step is a partition of a different leader.
+func (p *planner) pathFrom(from int, steps []*part) (path []leaderTransfer) {
 	n := len(p.hosts)
 	before := slices.Repeat([]int{-1}, n)
 	before[from] = from
@@ -174,7 +174,7 @@ func (p *planner) wayFrom(from int, steps []*part) (path []handOver) {
 		at := queue[0]
 		if p.led[from]-p.led[at] >= 2 {
 			for ; at != from; at = before[at] {
-				path = append(path, handOver{steps[before[at]*n+at], at})
+				path = append(path, leaderTransfer{steps[before[at]*n+at], at})
 			}
 			return path
 		}

@@ -11,37 +11,37 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/metastore"
 )
 
-// markSilent marks members dead that were silent for 30 s. Who looks silent is judged
-// again behind a barrier: a heartbeat that is committed counts, applied or not.
-func (c *Controller) markSilent(ctx context.Context) {
+// markDead marks members dead that have sent no heartbeat for 30 s. It checks the candidates again after a barrier,
+// so that a committed heartbeat counts even if it was not applied yet.
+func (c *Controller) markDead(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, passTimeout)
 	defer cancel()
-	if len(c.silent(c.store.Members())) > 0 {
+	if len(c.timedOut(c.store.Members())) > 0 {
 		if err := c.store.Barrier(ctx); err != nil {
 			c.log.Debug("controller: barrier before dead marking", "err", err)
 			return
 		}
 	}
 	members := c.store.Members()
-	v := judge(c.silent(members), c.store.Servers(), members, c.self)
-	c.breaker(v)
+	v := decideDead(c.timedOut(members), c.store.Servers(), members, c.self)
+	c.reportBreaker(v)
 	for _, m := range v.dead {
 		err := c.store.Propose(ctx, catalog.MarkSilent{ID: m.ID, HeartbeatAt: m.HeartbeatAt})
 		switch {
 		case err == nil:
 			c.log.Info("controller: member marked dead", "member", m.ID,
-				"silent_for", c.term.ran-c.term.heartbeats[m.ID].since, "heartbeat_at", m.HeartbeatAt)
+				"silent_for", c.term.elapsed-c.term.heartbeats[m.ID].since, "heartbeat_at", m.HeartbeatAt)
 		case errors.Is(err, model.ErrUnavailable):
 			c.log.Debug("controller: could not mark a member dead", "member", m.ID, "err", err)
 			return
-		default: // heard meanwhile, or removed
+		default: // a newer heartbeat arrived, or the member was removed
 			c.log.Debug("controller: a dead mark was refused", "member", m.ID, "err", err)
 		}
 	}
 }
 
-// breaker says once per streak that voters are spared, and when that is over.
-func (c *Controller) breaker(v verdict) {
+// reportBreaker logs and updates the metric when the breaker starts or stops protecting voters.
+func (c *Controller) reportBreaker(v verdict) {
 	refuses := len(v.refused) > 0
 	switch {
 	case refuses && !c.term.refusing:
@@ -55,21 +55,20 @@ func (c *Controller) breaker(v verdict) {
 	c.term.refusing = refuses
 }
 
-// silent are the members on record as alive whose heartbeat has not changed for 30 s of
-// this loop's time. One that changed since the last look is none of them.
-func (c *Controller) silent(members []model.Member) []model.Member {
+// timedOut returns the members recorded as alive whose heartbeat has not changed for 30 s of loop time. It excludes a
+// member whose heartbeat changed since the last poll.
+func (c *Controller) timedOut(members []model.Member) []model.Member {
 	var out []model.Member
 	for _, m := range members {
 		h, ok := c.term.heartbeats[m.ID]
-		if ok && m.ID != c.self && m.Status == model.MemberAlive && h.at == m.HeartbeatAt && c.term.ran-h.since >= deadAfter {
+		if ok && m.ID != c.self && m.Status == model.MemberAlive && h.at == m.HeartbeatAt && c.term.elapsed-h.since >= deadAfter {
 			out = append(out, m)
 		}
 	}
 	return out
 }
 
-// registered tells how many of the voters have a member record, and how many are alive
-// by it.
+// registered counts the voters, those of them that have a member record, and those whose record says alive.
 func registered(servers []metastore.Server, members []model.Member) (voters, recorded, alive int) {
 	for _, s := range servers {
 		if !s.Voter {
@@ -88,19 +87,18 @@ func registered(servers []metastore.Server, members []model.Member) (voters, rec
 	return voters, recorded, alive
 }
 
-// verdict is what a pass decides about silent members.
+// verdict is what one pass decides about timed-out members.
 type verdict struct {
-	dead       []model.Member // to be marked
-	refused    []string       // voters the breaker spares
-	aliveAfter int            // voters that would stay alive, the leader among them
+	dead       []model.Member // members to mark dead
+	refused    []string       // voters that the breaker protects
+	aliveAfter int            // voters that would stay alive, including the leader
 	quorum     int
 	voters     int
 }
 
-// judge decides about the silent members, self, the leader, never among them. Where
-// marking all of them would leave fewer than a quorum of the voters alive, no voter is
-// marked; other members are.
-func judge(silent []model.Member, servers []metastore.Server, members []model.Member, self string) verdict {
+// decideDead decides which timed-out members to mark dead. The leader, self, is never among them. If marking them all
+// would leave fewer than a quorum of voters alive, only the non-voters are marked.
+func decideDead(silent []model.Member, servers []metastore.Server, members []model.Member, self string) verdict {
 	var v verdict
 	isVoter := map[string]bool{}
 	for _, s := range servers {

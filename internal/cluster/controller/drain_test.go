@@ -19,12 +19,12 @@ func TestRS7aDrainingCopyStandsInUntilItsReplacementIsThere(t *testing.T) {
 	w := &world{hosts: hostsOf("a", "b", "c")}
 	v := w.topic(2, "a")
 	w.put(v, 0, model.ReplicaSet{Leader: "a", Replicas: []string{"a", "c"}, InSync: firstVolumes("a"), Eligible: firstVolumes("b")})
-	w.host("b").draining, w.host("c").condition = true, silent
+	w.host("b").draining, w.host("c").condition = true, unreachable
 	w.run()
 	if s := w.set(v, 0); len(s.InSync) != 2 {
 		t.Errorf("commits wait for c: %+v", s)
 	}
-	w.host("c").condition = well
+	w.host("c").condition = healthy
 	w.run()
 	if s := w.set(v, 0); s.Names("b") || !s.Settled() {
 		t.Errorf("b does not leave: %+v", s)
@@ -55,7 +55,7 @@ func TestRS3bOnlyVolumeThatIsGoneInAMoveWaitsForTheOperator(t *testing.T) {
 	w.put(v, 0, model.ReplicaSet{Leader: "a", Replicas: []string{"b"}, InSync: firstVolumes("a"), Reason: model.MoveRebalance})
 	w.host("a").volume, w.host("b").draining = model.ID{2}, true
 	w.run()
-	s, now := w.set(v, 0), present{"a": {2}, "b": {1}, "c": {1}}
+	s, now := w.set(v, 0), reachable{"a": {2}, "b": {1}, "c": {1}}
 	if now.noneLeft(&s) || !s.Names("b") {
 		t.Fatalf("what b has is given up: %+v", s)
 	}

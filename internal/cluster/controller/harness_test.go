@@ -391,9 +391,9 @@ func (r *rig) idle() {
 func (r *rig) asking() (n int) {
 	for _, node := range r.nodes {
 		if node.duties != nil {
-			node.duties.askers.mu.Lock()
-			n += len(node.duties.askers.waiting)
-			node.duties.askers.mu.Unlock()
+			node.duties.stuckQueries.mu.Lock()
+			n += len(node.duties.stuckQueries.waiting)
+			node.duties.stuckQueries.mu.Unlock()
 		}
 	}
 	return n

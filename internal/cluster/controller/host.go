@@ -2,14 +2,14 @@ package controller
 
 import "github.com/narad-mq/narad/internal/base/model"
 
-// condition is how a member is, from well to lost.
+// condition is a member's health, ordered from best to worst.
 type condition uint8
 
 const (
-	well   condition = iota
-	silent           // perhaps it restarts: it keeps what it has, and gets nothing new
-	dead             // on record; replaced where a partition waits for it
-	lost             // dead for replaceAfter: replaced wherever there is another copy
+	healthy     condition = iota
+	unreachable           // may be restarting: keeps its replicas but gets no new ones
+	dead                  // marked dead: replaced where a partition is waiting for it
+	lost                  // dead for replaceAfter: replaced wherever another replica exists
 )
 
 // host is a member as the planner sees it.
@@ -19,8 +19,8 @@ type host struct {
 	condition condition
 	draining  bool
 
-	stuck   map[model.PartitionKey]bool // copies of it that are known not to come about (RS-13a)
-	refuses bool                        // it has had such lately: it gets none for balance, and others only where nobody else can
+	stuck         map[model.PartitionKey]bool // partitions whose replica on this member makes no progress (RS-13a)
+	recentlyStuck bool                        // had a stuck replica recently: gets none for balance, and others only as a last resort
 }
 
-func (h *host) receives() bool { return h.condition == well && !h.draining }
+func (h *host) receives() bool { return h.condition == healthy && !h.draining }

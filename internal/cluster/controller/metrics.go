@@ -7,16 +7,16 @@ import (
 	"github.com/narad-mq/narad/internal/base/telemetry"
 )
 
-// metrics are the leader's series; 0 on every other node.
+// metrics are the Raft leader's series. The gauges are 0 on every other node.
 type metrics struct {
 	refused   prometheus.Gauge // 1 while the breaker refuses to mark voters dead
 	colocated prometheus.Gauge
-	failovers prometheus.Counter // counts on, whoever leads
+	failovers prometheus.Counter // not reset when leadership is lost
 
 	leaderless, underReplicated, moving prometheus.Gauge
 }
 
-// tally counts partitions by what they lack.
+// tally counts the partitions that are leaderless, under-replicated or moving.
 type tally struct{ leaderless, underReplicated, moving int }
 
 func (t *tally) add(v *model.TopicView, s *model.ReplicaSet, leaderless bool) {
@@ -64,7 +64,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	}
 }
 
-// reset is what a node that does not lead shows.
+// reset zeroes the gauges when this node stops being the leader.
 func (m *metrics) reset() {
 	m.refused.Set(0)
 	m.colocated.Set(0)

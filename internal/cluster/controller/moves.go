@@ -6,18 +6,18 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Move is a copy of a partition, or its lead, on its way.
+// Move is a replica move or a leadership transfer that is in progress for a partition.
 type Move struct {
 	Topic     string
 	Partition int
-	From      string // "" = the copy is one more
-	To        string // "" = the copy is one too many
+	From      string // "" if a replica is only being added
+	To        string // "" if a replica is only being removed
 	Reason    model.MoveReason
-	Since     int64 // Unix milliseconds; 0 = nobody wished it: a copy fell out
+	Since     int64 // Unix milliseconds; 0 if the move was not planned: a replica fell out of sync
 }
 
-// MovesOf is what is on its way in a partition: each copy that is missing with one that is to
-// go, as far as there are both; or else the lead.
+// MovesOf returns the moves in progress for a partition. It pairs each missing replica with one that is to be
+// removed, as long as there are both. If no replica is moving, it returns the pending leadership transfer.
 func MovesOf(topic string, partition int, s *model.ReplicaSet) (moves []Move) {
 	if s == nil || s.Settled() {
 		return nil
@@ -56,11 +56,11 @@ func at(ids []string, i int) string {
 	return ""
 }
 
-// movesOf is what will be on its way by new wishes.
-func (c *Controller) movesOf(wishes []wish) []Move {
+// movesOf returns the moves that the given target changes would start.
+func (c *Controller) movesOf(wishes []targetChange) []Move {
 	moves := []Move{}
 	for i := range wishes {
-		set := c.wished(&wishes[i])
+		set := c.withTarget(&wishes[i])
 		moves = append(moves, MovesOf(wishes[i].view.Name, wishes[i].index, &set)...)
 	}
 	return moves

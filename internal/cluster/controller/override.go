@@ -10,14 +10,14 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 )
 
-// What an operator decides about one partition, in the place of the takeover and the planner.
+// This file holds the operator's decisions about one partition, which override failover and the planner.
 
-// Recover makes the copy on a member the leader of a partition whose copies in sync are all
-// gone, and gives up what only they had (RS-15).
+// Recover makes the replica on member from the leader of a partition whose in-sync replicas are all gone. Messages
+// that only those replicas had are lost (RS-15).
 func (c *Controller) Recover(ctx context.Context, key model.PartitionKey, from string) error {
 	err := c.override(ctx, key, func(s model.ReplicaSet) (model.ReplicaSet, error) {
 		now := c.volumesOf(ctx, func(id string) bool { return id == from || s.Names(id) })
-		for id, volume := range c.listen() { // who answered Raft a moment ago is not gone either
+		for id, volume := range c.reachableMembers() { // a member that just responded to Raft is not gone either
 			if _, said := now[id]; !said && id != from {
 				now[id] = volume
 			}
@@ -30,8 +30,8 @@ func (c *Controller) Recover(ctx context.Context, key model.PartitionKey, from s
 	return err
 }
 
-// recovered is a set that begins anew with whatever a member has.
-func recovered(s model.ReplicaSet, from string, now present) (model.ReplicaSet, error) {
+// recovered returns a replica set that restarts from whatever data member from has.
+func recovered(s model.ReplicaSet, from string, now reachable) (model.ReplicaSet, error) {
 	for _, v := range slices.Concat(s.InSync, s.Eligible) {
 		if now.answers(v) {
 			return s, fmt.Errorf("%q has every committed message and answers, so nothing has to be given up", v.Node)
@@ -41,7 +41,7 @@ func recovered(s model.ReplicaSet, from string, now present) (model.ReplicaSet, 
 		return s, fmt.Errorf("%q is no member that answers; copies were meant to be on %q", from, s.Replicas)
 	}
 	if !slices.Contains(s.Replicas, from) {
-		if now.count(s.Replicas) > 0 && s.Reason == "" { // else it may have been replaced by one that has less
+		if now.count(s.Replicas) > 0 && s.Reason == "" { // otherwise from may have been replaced by a member with less data
 			return s, fmt.Errorf("%q has no copy: choose one of %q that answers", from, s.Replicas)
 		}
 		s.Replicas = slices.Concat([]string{from}, s.Replicas[1:])
@@ -50,19 +50,19 @@ func recovered(s model.ReplicaSet, from string, now present) (model.ReplicaSet, 
 	return now.empty(s), nil
 }
 
-// AbortMove has a partition stay where it is, and has balance be sought with others (MV-4).
+// AbortMove cancels a partition's move and pins the partition, so that rebalancing moves others instead (MV-4).
 func (c *Controller) AbortMove(ctx context.Context, key model.PartitionKey) error {
 	return c.override(ctx, key, aborted)
 }
 
-// abortedBy says what ends a move that the planner would begin again at once.
+// abortedBy tells the operator how to end the kinds of move that the planner would restart immediately.
 var abortedBy = map[model.MoveReason]string{
 	model.MoveDrain:    "it moves off a member that leaves: abort the decommission instead",
 	model.MoveReplicas: "it gets the number of copies that its topic has: alter the topic's replicas instead",
 	model.MoveRepair:   "it gets back a copy that is missing: lower the topic's replicas to do without",
 }
 
-// aborted is a set whose wish is what it has.
+// aborted returns the replica set with its target reset to the replicas it currently has.
 func aborted(s model.ReplicaSet) (model.ReplicaSet, error) {
 	moves := MovesOf("", 0, &s)
 	if len(moves) == 0 || moves[0].To == "" {
@@ -84,9 +84,10 @@ func aborted(s model.ReplicaSet) (model.ReplicaSet, error) {
 	return s, nil
 }
 
-// override changes the record of a partition as decide says; its error is a conflict.
+// override replaces a partition's replica set with the result of decide. An error from decide is returned as
+// model.ErrConflict.
 func (c *Controller) override(ctx context.Context, key model.PartitionKey, decide func(model.ReplicaSet) (model.ReplicaSet, error)) error {
-	release, err := c.takeTurn(ctx)
+	release, err := c.lockTerm(ctx)
 	if err != nil {
 		return err
 	}

@@ -15,16 +15,16 @@ func TestRS15WhoMayBeRecoveredFrom(t *testing.T) {
 	set := model.ReplicaSet{Epoch: 7, Leader: "a", Replicas: []string{"a", "b", "c"}, InSync: volumes("a"), Eligible: volumes("b")}
 	for _, c := range []struct {
 		from     string
-		now      present
+		now      reachable
 		refusal  string
 		replicas []string
 	}{
-		{from: "c", now: present{"a": {}, "c": {}}, refusal: `"a" has every committed message`},
-		{from: "c", now: present{"b": {}, "c": {}}, refusal: `"b" has every committed message`},
-		{from: "c", now: present{"d": {}}, refusal: `"c" is no member that answers`},
-		{from: "d", now: present{"c": {}, "d": {}}, refusal: `"d" has no copy`},
-		{from: "c", now: present{"a": {1}, "c": {}}, replicas: []string{"a", "b", "c"}},
-		{from: "d", now: present{"d": {}}, replicas: []string{"d", "b", "c"}},
+		{from: "c", now: reachable{"a": {}, "c": {}}, refusal: `"a" has every committed message`},
+		{from: "c", now: reachable{"b": {}, "c": {}}, refusal: `"b" has every committed message`},
+		{from: "c", now: reachable{"d": {}}, refusal: `"c" is no member that answers`},
+		{from: "d", now: reachable{"c": {}, "d": {}}, refusal: `"d" has no copy`},
+		{from: "c", now: reachable{"a": {1}, "c": {}}, replicas: []string{"a", "b", "c"}},
+		{from: "d", now: reachable{"d": {}}, replicas: []string{"d", "b", "c"}},
 	} {
 		got, err := recovered(set, c.from, c.now)
 		want := model.ReplicaSet{Epoch: 7, Recovered: 8, Leader: c.from, Replicas: c.replicas, InSync: volumes(c.from)}
@@ -87,7 +87,7 @@ func onFirstDisks(ids ...string) (out []model.Volume) {
 func TestMV4AbortKeepsWhatACommitNeeds(t *testing.T) {
 	w := &world{hosts: hostsOf("a", "b", "c")}
 	v := w.topic(2, "a")
-	w.host("b").condition = silent // it restarts while its copy moves to c
+	w.host("b").condition = unreachable // it restarts while its copy moves to c
 	w.put(v, 0, model.ReplicaSet{Leader: "a", Replicas: []string{"a", "c"}, InSync: onFirstDisks("a"), Eligible: onFirstDisks("b"), Reason: model.MoveRebalance})
 	w.apply(plan(w.hosts, w.topics, nil, movesMax))
 	s, err := aborted(w.set(v, 0))
@@ -104,24 +104,24 @@ func TestRS15ReplacedCopyCanBeRecoveredFrom(t *testing.T) {
 	v := w.topic(3, "a")
 	w.put(v, 0, model.ReplicaSet{Leader: "a", Replicas: []string{"a", "b", "c"}, InSync: onFirstDisks("a", "b", "c")})
 	for _, id := range []string{"b", "c"} {
-		w.host(id).condition = silent
+		w.host(id).condition = unreachable
 		w.settle()
 	}
 	w.apply(plan(w.hosts, w.topics, nil, movesMax))
-	w.host("b").condition = well
+	w.host("b").condition = healthy
 	w.apply(plan(w.hosts, w.topics, nil, movesMax))
 	s := w.set(v, 0)
 	if !s.Names("b") {
 		t.Errorf("b is back and its copy is reclaimed while one is in sync: %+v", s)
 	}
-	if _, err := recovered(s, "b", present{"b": {1}, "d": {1}, "e": {1}}); err != nil {
+	if _, err := recovered(s, "b", reachable{"b": {1}, "d": {1}, "e": {1}}); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestRS3bSeveralLostVolumesWaitForTheOperator(t *testing.T) {
 	s := model.ReplicaSet{Epoch: 4, Leader: "a", Replicas: []string{"a", "b"}, InSync: onFirstDisks("a", "b")}
-	now := present{"a": {2}, "b": {2}}
+	now := reachable{"a": {2}, "b": {2}}
 	if now.noneLeft(&s) {
 		t.Error("begins anew, though b may have the better backup")
 	}

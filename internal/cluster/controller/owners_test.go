@@ -205,7 +205,7 @@ func TestJudge(t *testing.T) {
 		{"others alone", "axyz", "a", "xy", "xyz", "xyz", "", 1, 1},
 		{"the leader counts itself, whatever its record says", "Abc", "abc", "", "c", "c", "", 2, 2},
 	} {
-		v := judge(membersOf(c.silent), serversOf(c.voters, c.nonvoters), membersOf(c.members), "a")
+		v := decideDead(membersOf(c.silent), serversOf(c.voters, c.nonvoters), membersOf(c.members), "a")
 		dead := ""
 		for _, m := range v.dead {
 			dead += m.ID

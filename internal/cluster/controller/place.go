@@ -12,17 +12,17 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Place chooses the members for n new partitions of a create or a partition increase, on the
-// leader: for each partition as many as it has copies, its owner first. parentOwners are the
-// owners of the parent's partitions of the same indexes, nil when there is no parent. done is
-// called once, when they are applied or given up.
+// Place chooses the members for n new partitions of a topic creation or a partition increase. It runs on the Raft
+// leader and returns one member per replica for each partition, the partition's leader first. parentOwners are the
+// leaders of the parent's partitions with the same indexes, or nil if there is no parent. The caller calls done once,
+// when the placement has been applied or abandoned.
 //
-// While the cluster is forming (some voters have a member record, others none) it waits
-// for the rest, up to 2 s from when that was first seen. Until done a create holds a
-// share of the assignment lock: creates run side by side, and what one has chosen counts
-// as owned for the next, but a sweep runs alone. Errors: model.ErrNoMember, which leaves
-// the partitions unassigned (TC-17); model.ErrAllDraining (TC-16); model.ErrConflict when
-// there are fewer members than copies (TC-22); model.ErrUnavailable when ctx ends first.
+// While the cluster is forming (some voters have a member record and others do not), Place waits for the rest, up to
+// 2 s from when that was first seen. Until done is called, the caller holds a share of the assignment lock. Creates
+// run concurrently, and each counts the choices of the others, but a sweep runs alone.
+//
+// The errors are model.ErrNoMember, which leaves the partitions unassigned (TC-17); model.ErrAllDraining (TC-16);
+// model.ErrConflict if there are fewer members than replicas (TC-22); and model.ErrUnavailable if ctx ends first.
 func (c *Controller) Place(ctx context.Context, n, copies int, parentOwners []string) (placed [][]string, done func(), err error) {
 	if err := c.awaitFormed(ctx); err != nil {
 		return nil, nil, err
@@ -43,10 +43,10 @@ func (c *Controller) Place(ctx context.Context, n, copies int, parentOwners []st
 	}), nil
 }
 
-// choose deals, and counts what it dealt as applied.
+// choose picks the members and adds its choices to pending, so that they count as if they were applied.
 func (c *Controller) choose(n, copies int, avoid []string) ([][]string, error) {
 	members := c.store.Members()
-	// One whose metadata stands still would not hear of its partitions.
+	// A member whose metadata replica is stalled would not learn of its new partitions.
 	able := slices.DeleteFunc(slices.Clone(members), func(m model.Member) bool { return c.store.Stands(m.ID) })
 	if ids, _ := receivers(able); len(ids) >= max(copies, 1) {
 		members = able
@@ -67,10 +67,10 @@ func (c *Controller) choose(n, copies int, avoid []string) ([][]string, error) {
 	return placed, nil
 }
 
-// share is a member's part of some partitions: those it leads, and those it holds a copy of.
+// share counts the partitions that a member leads and those that it holds a replica of.
 type share struct{ led, held int }
 
-// count counts what was chosen in or out; caller holds mu.
+// count adds a placement to pending (by = 1) or removes it (by = -1). The caller holds mu.
 func (c *Controller) count(placed [][]string, by int) {
 	for _, members := range placed {
 		for i, id := range members {
@@ -86,7 +86,7 @@ func (c *Controller) count(placed [][]string, by int) {
 	}
 }
 
-// awaitFormed waits out a forming cluster; only the end of ctx is an error.
+// awaitFormed waits while the cluster is forming. It fails only if ctx ends.
 func (c *Controller) awaitFormed(ctx context.Context) error {
 	for {
 		left := c.formingLeft()
@@ -124,11 +124,10 @@ func (c *Controller) formingLeft() time.Duration {
 	return formingWait - now.Sub(c.forming)
 }
 
-// chooseOwners names owners for n partitions (OWN-1). They are dealt round-robin over the
-// receivers. avoid, up to n long, names for each partition the member it is kept off: the
-// owner of the parent's partition of the same index. With two receivers or more it is
-// kept off, first by exchanging what was dealt, then, where no exchange helps, by the
-// receiver that owns fewest.
+// chooseOwners assigns leaders to n partitions round-robin over the receivers (OWN-1). avoid, which has up to n
+// elements, names the member to avoid for each partition: the leader of the parent's partition of the same index.
+// With two or more receivers that member is always avoided, by swapping assignments or, if no swap helps, by choosing
+// the receiver that leads the fewest partitions.
 func chooseOwners(n int, receivers []string, owned func(id string) int, avoid []string) []string {
 	owners := roundRobin(n, receivers, owned)
 	if len(receivers) > 1 {
@@ -138,8 +137,8 @@ func chooseOwners(n int, receivers []string, owned func(id string) int, avoid []
 	return owners
 }
 
-// roundRobin deals n partitions round-robin over the receivers, starting at the one that
-// owns fewest, ties by id, so that a create causes no moves.
+// roundRobin assigns n partitions round-robin over the receivers. It starts with the receiver that leads the fewest
+// partitions, with ties broken by id, so that a create causes no moves.
 func roundRobin(n int, receivers []string, owned func(id string) int) []string {
 	order := slices.Clone(receivers)
 	counts := make(map[string]int, len(order))
@@ -156,8 +155,8 @@ func roundRobin(n int, receivers []string, owned func(id string) int) []string {
 	return owners
 }
 
-// exchange swaps owners so that, as far as it goes, none is the one to keep off.
-// How many each member gets stays as it was dealt.
+// exchange swaps leaders so that as few partitions as possible are on the member they should avoid. The number of
+// partitions per member does not change.
 func exchange(owners, avoid []string) {
 	wrong := func(q int, id string) bool { return q < len(avoid) && avoid[q] == id }
 	for p := range min(len(owners), len(avoid)) {
@@ -173,7 +172,7 @@ func exchange(owners, avoid []string) {
 	}
 }
 
-// reassign gives what still lies wrong to the other receiver that owns fewest.
+// reassign moves each partition that is still on the member to avoid to the least loaded other receiver.
 func reassign(owners, receivers []string, owned func(id string) int, avoid []string) {
 	dealt := make(map[string]int, len(receivers))
 	for _, id := range owners {
@@ -193,8 +192,8 @@ func reassign(owners, receivers []string, owned func(id string) int, avoid []str
 	}
 }
 
-// receivers are the members new partitions may go to. None alive is
-// model.ErrNoMember, all of the living draining is model.ErrAllDraining.
+// receivers returns the members that may get new partitions. It returns model.ErrNoMember if no member is alive, and
+// model.ErrAllDraining if every live member is draining.
 func receivers(members []model.Member) ([]string, error) {
 	var ids []string
 	alive := false

@@ -7,73 +7,72 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// wish is a partition's new Replicas, and why.
-type wish struct {
+// targetChange is a partition's new target replica set (ReplicaSet.Replicas) and the reason for it.
+type targetChange struct {
 	view     *model.TopicView
 	index    int
 	replicas []string
 	reason   model.MoveReason
 }
 
-// part is a partition that has a leader, with its wish as far as it is planned.
+// part is the planner's view of an assigned partition, with its target replica set as planned so far.
 type part struct {
 	view    *model.TopicView
-	topic   int // its place among the topics
+	topic   int // index of the topic, in order of names
 	index   int
-	set     *model.ReplicaSet // nil: one copy
-	led     bool              // its leader answers, with the volume that the record has
+	set     *model.ReplicaSet // nil for a single replica without a replica set record
+	led     bool              // the leader is reachable and has the recorded volume
 	leader  int
-	on      []int // the wish, who is to lead first
-	planned bool  // that is not the one on record
+	target  []int // target replica set, preferred leader first
+	planned bool  // target differs from the recorded one
 
-	relatives []*part // the same partition of its parent and of its children
+	relatives []*part // the partitions with the same index in the parent and child topics
 }
 
-// planner finds out which wishes to change. It is pure: the same hosts and topics make the same
-// plan, and a plan that is under way is not changed by the next. Members are numbers here, by
-// their place among the hosts.
+// planner decides which target replica sets to change. It is pure: the same hosts and topics give the same plan, and
+// the next plan does not change one that is in progress. Members are identified by their index in hosts.
 type planner struct {
-	hosts []host // and after them who has copies and is no member
+	hosts []host // the members, followed by non-members that still have replicas
 	parts []part // by topic and partition
 
-	sick  map[model.PartitionKey]bool
-	held  []int // copies that each host is meant to have
-	led   []int // and those of them that are meant to lead
-	share []int // held by topic: see of
+	stalled map[model.PartitionKey]bool
+	held    []int // per host: replicas that it is meant to hold
+	led     []int // per host: partitions of which it is the preferred leader
+	share   []int // held, by topic; see topicShare
 
-	left    int  // partitions that may still set out
-	crowded bool // more are on their way than may be, as when a member comes back that led many
-	out     []wish
+	left    int  // moves that may still start
+	crowded bool // more moves are in progress than allowed, as when a member that led many returns
+	out     []targetChange
 }
 
-// plan is which wishes to change so that every partition has its copies on members that
-// receive, and these have about as many copies each, and about as many to lead. At most
-// underWay partitions are on their way at a time, those that cannot commit first. Of a partition that is
-// sick members answer that should have a copy, and do not get one: true has them replaced.
-func plan(hosts []host, topics []*model.TopicView, sick map[model.PartitionKey]bool, underWay int) []wish {
-	p := planMending(hosts, topics, sick, underWay)
+// plan returns the target changes that put every partition's replicas on members that accept replicas, and that
+// balance replicas and leaders across those members. At most underWay partitions move at a time, and those that
+// cannot commit go first. sick lists the stalled partitions, in which reachable members should have a replica but do
+// not get in sync; the value true means that those members are to be replaced.
+func plan(hosts []host, topics []*model.TopicView, sick map[model.PartitionKey]bool, underWay int) []targetChange {
+	p := planRepairs(hosts, topics, sick, underWay)
 	p.balance()
 	return p.out
 }
 
-// planMending is the first half of plan: what partitions need.
-func planMending(hosts []host, topics []*model.TopicView, sick map[model.PartitionKey]bool, underWay int) *planner {
+// planRepairs is the first half of plan: it repairs each partition's replica set.
+func planRepairs(hosts []host, topics []*model.TopicView, sick map[model.PartitionKey]bool, underWay int) *planner {
 	p := newPlanner(hosts, topics)
-	p.sick = sick
+	p.stalled = sick
 	for i := range p.parts {
-		if p.moves(&p.parts[i]) {
+		if p.moving(&p.parts[i]) {
 			underWay--
 		}
 	}
 	p.left, p.crowded = max(underWay, 0), underWay < 0
-	p.mend(true)
-	p.mend(false)
+	p.repair(true)
+	p.repair(false)
 	return p
 }
 
-// balance is the second half: what members need.
+// balance is the second half of plan: it evens out the load of the members.
 func (p *planner) balance() {
-	if p.left > 0 && !slices.ContainsFunc(p.hosts, func(h host) bool { return h.condition == silent }) {
+	if p.left > 0 && !slices.ContainsFunc(p.hosts, func(h host) bool { return h.condition == unreachable }) {
 		p.spreadZones()
 		p.balanceCopies()
 		p.balanceLeaders()
@@ -100,7 +99,7 @@ func newPlanner(hosts []host, topics []*model.TopicView) *planner {
 		partitions, copies = partitions+len(v.Owners), copies+len(v.Owners)*v.Copies()
 	}
 	p.parts = make([]part, 0, partitions)
-	on := make([]int, 0, copies) // of all parts, while there is room
+	on := make([]int, 0, copies) // backing array for the targets of all parts, while it has room
 	for t, v := range topics {
 		for i, owner := range v.Owners {
 			if owner == "" {
@@ -116,7 +115,7 @@ func newPlanner(hosts []host, topics []*model.TopicView) *planner {
 					on = append(on, place(id))
 				}
 			}
-			c.on = on[first:len(on):len(on)]
+			c.target = on[first:len(on):len(on)]
 			p.parts = append(p.parts, c)
 		}
 	}
@@ -128,19 +127,19 @@ func newPlanner(hosts []host, topics []*model.TopicView) *planner {
 	return p
 }
 
-// count counts a partition's wish in or out.
+// count adds a partition's target to the per-host counts (by = 1) or removes it (by = -1).
 func (p *planner) count(c *part, by int) {
-	for _, h := range c.on {
+	for _, h := range c.target {
 		p.held[h] += by
-		*p.of(c, h) += by
+		*p.topicShare(c, h) += by
 	}
-	p.led[c.on[0]] += by
+	p.led[c.target[0]] += by
 }
 
-// of is how many copies of a partition's topic a host is meant to have.
-func (p *planner) of(c *part, h int) *int { return &p.share[c.topic*len(p.hosts)+h] }
+// topicShare points to the number of replicas of a partition's topic that a host is meant to hold.
+func (p *planner) topicShare(c *part, h int) *int { return &p.share[c.topic*len(p.hosts)+h] }
 
-func (p *planner) answers(h int) bool  { return p.hosts[h].condition == well }
+func (p *planner) answers(h int) bool  { return p.hosts[h].condition == healthy }
 func (p *planner) receives(h int) bool { return p.hosts[h].receives() }
 
 func (p *planner) answering(hosts []int) (n int) {
@@ -150,32 +149,35 @@ func (p *planner) answering(hosts []int) (n int) {
 	return n
 }
 
-// moves reports whether a partition is on its way: not when all that is missing is dead, leaves, or refuses copies or the lead.
-func (p *planner) moves(c *part) bool {
+// moving reports whether a partition has a move in progress. A move does not count if every member that it waits for
+// is unreachable, is draining, or recently failed to take a replica or the leadership.
+func (p *planner) moving(c *part) bool {
 	if c.set == nil || c.set.Settled() || !c.led {
 		return false
 	}
 	missing := 0
-	for _, h := range c.on {
+	for _, h := range c.target {
 		if _, ok := model.VolumeOf(c.set.InSync, p.hosts[h].id); !ok {
-			if p.receives(h) && !p.hosts[h].refuses {
+			if p.receives(h) && !p.hosts[h].recentlyStuck {
 				return true
 			}
 			missing++
 		}
 	}
-	return missing == 0 && (c.on[0] == c.leader || !p.hosts[c.on[0]].refuses)
+	return missing == 0 && (c.target[0] == c.leader || !p.hosts[c.target[0]].recentlyStuck)
 }
 
-// free reports whether a partition may move for the sake of balance.
-func (p *planner) free(c *part) bool {
-	return !c.planned && c.led && p.answering(c.on) == len(c.on) && (c.set == nil || c.set.Settled() && !c.set.Pinned)
+// movable reports whether a partition may be moved for rebalancing.
+func (p *planner) movable(c *part) bool {
+	return !c.planned && c.led && p.answering(c.target) == len(c.target) && (c.set == nil || c.set.Settled() && !c.set.Pinned)
 }
 
-// short reports whether the partition can commit nothing.
-func (c *part) short() bool { return c.set != nil && len(c.set.InSync) < c.view.MinCopiesOf(c.set) }
+// belowMinInSync reports whether the partition has too few in-sync replicas to commit.
+func (c *part) belowMinInSync() bool {
+	return c.set != nil && len(c.set.InSync) < c.view.MinCopiesOf(c.set)
+}
 
-// lacks reports whether a member has no copy in sync.
+// lacks reports whether a member has no in-sync replica of the partition.
 func (c *part) lacks(id string) bool {
 	if c.set == nil {
 		return false
@@ -184,58 +186,56 @@ func (c *part) lacks(id string) bool {
 	return !ok
 }
 
-// wish is a partition's new wish.
-func (p *planner) wish(c *part, on []int, reason model.MoveReason) {
+// setTarget records a partition's new target replica set.
+func (p *planner) setTarget(c *part, on []int, reason model.MoveReason) {
 	p.count(c, -1)
-	c.on, c.planned = on, true
+	c.target, c.planned = on, true
 	p.count(c, 1)
 	replicas := make([]string, len(on))
 	for i, h := range on {
 		replicas[i] = p.hosts[h].id
 	}
-	p.out = append(p.out, wish{c.view, c.index, replicas, reason})
+	p.out = append(p.out, targetChange{c.view, c.index, replicas, reason})
 }
 
-// mend has partitions get the copies they are meant to have: those that can commit nothing, or
-// the others. What nobody leads now is left alone: its messages are on the silent member's disk,
-// or another copy takes over first.
-func (p *planner) mend(short bool) {
+// repair fixes the targets of the partitions that cannot commit (short is true) or of the others. It skips a
+// partition without a reachable leader: either its messages are on that member's disk, or a failover comes first.
+func (p *planner) repair(short bool) {
 	for i := range p.parts {
 		c := &p.parts[i]
-		if c.short() != short || !short && p.asWanted(c) || !c.led {
+		if c.belowMinInSync() != short || !short && p.asWanted(c) || !c.led {
 			continue
 		}
-		on, reason := p.mended(c)
+		on, reason := p.repairedTarget(c)
 		switch {
-		case slices.Equal(on, c.on):
+		case slices.Equal(on, c.target):
 			continue
-		case p.moves(c) && !p.crowded: // it is counted already
-		case short: // others that never arrive must not hold up what commits nothing
+		case p.moving(c) && !p.crowded: // already counted as moving
+		case short: // moves that never finish must not block a partition that cannot commit
 			p.left = max(p.left-1, 0)
 		case p.left == 0:
 			continue
 		default:
 			p.left--
 		}
-		p.wish(c, on, reason)
+		p.setTarget(c, on, reason)
 	}
 }
 
-// asWanted reports whether nothing can be wrong with a partition's wish, which is so of nearly
-// all at nearly all times.
+// asWanted reports whether a partition's target needs no repair, which is the common case.
 func (p *planner) asWanted(c *part) bool {
-	for _, h := range c.on {
+	for _, h := range c.target {
 		if !p.receives(h) || p.isStuck(c, h) {
 			return false
 		}
 	}
-	return len(c.on) == c.view.Copies()
+	return len(c.target) == c.view.Copies()
 }
 
-// mended is the nearest wish that has as many copies as the topic wants, each on a member that
-// may keep it. Whoever cannot be replaced stays: fewer copies than before are no improvement.
-func (p *planner) mended(c *part) (on []int, reason model.MoveReason) {
-	on = slices.Clone(c.on)
+// repairedTarget returns the closest target that has as many replicas as the topic wants, each on a member that may
+// keep it. A member that cannot be replaced stays, because fewer replicas would be no improvement.
+func (p *planner) repairedTarget(c *part) (on []int, reason model.MoveReason) {
+	on = slices.Clone(c.target)
 	holders := p.holders(c)
 	want := c.view.Copies()
 	for len(on) > want {
@@ -244,10 +244,10 @@ func (p *planner) mended(c *part) (on []int, reason model.MoveReason) {
 	}
 	leaderGoes := c.led && (!slices.Contains(on, c.leader) || p.hosts[c.leader].draining)
 	copyGoes := slices.ContainsFunc(p.hosts, func(h host) bool { return h.draining && c.set != nil && !c.lacks(h.id) })
-	urgent := c.short() || leaderGoes || copyGoes || slices.ContainsFunc(holders, func(h int) bool { return !slices.Contains(on, h) })
-	replace, sick := p.sick[model.PartitionKey{Topic: c.view.Name, Partition: c.index}]
+	urgent := c.belowMinInSync() || leaderGoes || copyGoes || slices.ContainsFunc(holders, func(h int) bool { return !slices.Contains(on, h) })
+	replace, sick := p.stalled[model.PartitionKey{Topic: c.view.Name, Partition: c.index}]
 	for i, h := range on {
-		if p.stays(h, urgent) && !p.holdsUp(c, on, h) && !(replace && c.lacks(p.hosts[h].id)) {
+		if p.stays(h, urgent) && !p.blocksCommits(c, on, h) && !(replace && c.lacks(p.hosts[h].id)) {
 			continue
 		}
 		if to := p.best(c, on, holders); to >= 0 {
@@ -267,7 +267,7 @@ func (p *planner) mended(c *part) (on []int, reason model.MoveReason) {
 		}
 		on, reason = append(on, to), cmp.Or(reason, model.MoveReplicas)
 	}
-	if c.short() && !sick { // who has the messages already is there soonest
+	if c.belowMinInSync() && !sick { // a member that already has the messages gets in sync soonest
 		for _, h := range holders {
 			i := slices.IndexFunc(on, func(other int) bool { return !slices.Contains(holders, other) })
 			if i >= 0 && !slices.Contains(on, h) {
@@ -275,26 +275,26 @@ func (p *planner) mended(c *part) (on []int, reason model.MoveReason) {
 			}
 		}
 	}
-	if on[0] != c.on[0] {
+	if on[0] != c.target[0] {
 		preferred(on, p.bestLeader(c, on))
 	}
 	return on, reason
 }
 
-// holdsUp reports whether commits wait for a silent member, which is replaced at once then (RS-13).
-// Only an eligible one is: it stays on record, and keeps its copy, until the set is back.
-func (p *planner) holdsUp(c *part, on []int, h int) bool {
-	if !c.short() || p.answers(h) {
+// blocksCommits reports whether commits wait for an unreachable member, which is then replaced at once (RS-13). This
+// applies only to an eligible member, which stays on record and keeps its replica until the set has recovered.
+func (p *planner) blocksCommits(c *part, on []int, h int) bool {
+	if !c.belowMinInSync() || p.answers(h) {
 		return false
 	}
 	_, eligible := model.VolumeOf(c.set.Eligible, p.hosts[h].id)
 	return eligible && p.answering(on) < c.view.MinCopiesOf(c.set)
 }
 
-// holders are the members that receive and have every committed message of a partition.
+// holders returns the members that accept replicas and have every committed message of a partition.
 func (p *planner) holders(c *part) (hosts []int) {
 	if c.set == nil {
-		return c.on
+		return c.target
 	}
 	for _, v := range slices.Concat(c.set.InSync, c.set.Eligible) {
 		h := slices.IndexFunc(p.hosts, func(h host) bool { return h.id == v.Node && h.volume == v.Instance })
@@ -305,17 +305,17 @@ func (p *planner) holders(c *part) (hosts []int) {
 	return hosts
 }
 
-// stays reports whether a member may keep its copy. One that is dead may come back with it, and
-// is waited for, unless that is urgent: nothing can be committed, or it was to get one whose
-// holder is still there, or a member that leaves has to keep its copy until all others are in sync.
+// stays reports whether a member may keep its replica. A dead member may return with its data, so the planner waits
+// for it unless the repair is urgent: the partition cannot commit, the member was the destination of a move whose
+// source is still there, or a draining member must keep its replica until all others are in sync.
 func (p *planner) stays(h int, urgent bool) bool {
 	is := p.hosts[h].condition
 	return !p.hosts[h].draining && (is < dead || is == dead && !urgent)
 }
 
-// best is the member that should get a copy next, -1 when there is none: one that has it already,
-// that refuses none, away from its relatives if it is the only copy, in a zone of its own, with the fewest
-// copies, the fewest of the topic, and away from its relatives.
+// best returns the member that should get the next replica, or -1 if there is none. In order, it prefers a member
+// that already has the data, had no stuck replica recently, leads no relative (for a single replica), is in a zone of
+// its own, has the fewest replicas, has the fewest replicas of this topic, and leads no relative.
 func (p *planner) best(c *part, on, holders []int) (best int) {
 	var least [7]int
 	best = -1
@@ -324,7 +324,7 @@ func (p *planner) best(c *part, on, holders []int) (best int) {
 			continue
 		}
 		near := c.nearRelatives(h)
-		cost := [...]int{one(!slices.Contains(holders, h)), one(p.hosts[h].refuses), near * one(c.view.Copies() == 1), p.clashes(on, h), p.held[h], *p.of(c, h), near}
+		cost := [...]int{one(!slices.Contains(holders, h)), one(p.hosts[h].recentlyStuck), near * one(c.view.Copies() == 1), p.clashes(on, h), p.held[h], *p.topicShare(c, h), near}
 		if best < 0 || slices.Compare(cost[:], least[:]) < 0 {
 			best, least = h, cost
 		}
@@ -332,7 +332,7 @@ func (p *planner) best(c *part, on, holders []int) (best int) {
 	return best
 }
 
-// clashes is how many of some members share a zone with another.
+// clashes counts the other members of on that are in the same zone as member with.
 func (p *planner) clashes(on []int, with int) (n int) {
 	zone := p.hosts[with].zone
 	for _, h := range on {
@@ -341,8 +341,8 @@ func (p *planner) clashes(on []int, with int) (n int) {
 	return n
 }
 
-// without is a wish without the one that is missed least: who may not keep it, who has no
-// messages yet, who leads a relative, who holds most; the last of those.
+// without removes the least useful member from a target. In order, it prefers a member that may not keep its replica,
+// has no messages yet, leads a relative, and holds the most replicas. Ties go to the last member.
 func (p *planner) without(c *part, on, holders []int) []int {
 	out, most := 0, [4]int{}
 	for i, h := range on {
@@ -354,16 +354,16 @@ func (p *planner) without(c *part, on, holders []int) []int {
 	return slices.Delete(on, out, out+1)
 }
 
-// bestLeader is which of some members should lead a partition: one that receives, that refuses nothing, that leads
-// none of its relatives, and that is to lead the fewest partitions.
+// bestLeader picks a partition's preferred leader from on. In order, it prefers a member that accepts replicas, had
+// no stuck replica recently, leads no relative, and is to lead the fewest partitions.
 func (p *planner) bestLeader(c *part, on []int) int {
 	return slices.MinFunc(on, func(a, b int) int {
-		return cmp.Or(one(!p.receives(a))-one(!p.receives(b)), one(p.hosts[a].refuses)-one(p.hosts[b].refuses),
+		return cmp.Or(one(!p.receives(a))-one(!p.receives(b)), one(p.hosts[a].recentlyStuck)-one(p.hosts[b].recentlyStuck),
 			c.nearRelatives(a)-c.nearRelatives(b), p.led[a]-p.led[b])
 	})
 }
 
-// preferred puts a member first, and leaves the others in their order.
+// preferred moves a member to the front of a target and keeps the order of the others.
 func preferred(on []int, first int) {
 	i := slices.Index(on, first)
 	copy(on[1:i+1], on[:i])

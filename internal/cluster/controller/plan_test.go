@@ -143,7 +143,7 @@ func TestPlanReplacesDeadMembers(t *testing.T) {
 	for _, step := range []struct {
 		condition              condition
 		single, double, triple bool // c is meant to have a copy
-	}{{silent, true, false, true}, {dead, true, false, true}, {lost, true, false, false}} {
+	}{{unreachable, true, false, true}, {dead, true, false, true}, {lost, true, false, false}} {
 		w.host("c").condition = step.condition
 		w.run()
 		if has(single) != step.single || has(double) != step.double || has(triple) != step.triple {
@@ -176,7 +176,7 @@ func TestPlanLeavesLostVolumesAlone(t *testing.T) {
 	}
 	needy := w.topic(2, "b")
 	wishes := plan(w.hosts, w.topics, nil, movesMax)
-	if len(wishes) == 0 || slices.ContainsFunc(wishes, func(c wish) bool { return c.view != needy }) {
+	if len(wishes) == 0 || slices.ContainsFunc(wishes, func(c targetChange) bool { return c.view != needy }) {
 		t.Errorf("%+v, want %s alone to get a copy", wishes, needy.Name)
 	}
 }
@@ -332,7 +332,7 @@ func TestPlanReachesWhatItWants(t *testing.T) {
 			}
 		}
 		for i := range w.hosts {
-			if w.hosts[i].condition != well {
+			if w.hosts[i].condition != healthy {
 				w.hosts[i].condition = lost
 			}
 		}
@@ -367,7 +367,7 @@ func (w *world) disturb(t *rapid.T) {
 	w.apply(wishes)
 	again := plan(w.hosts, w.topics, nil, movesMax)
 	for _, c := range again {
-		same := func(d wish) bool { return c.view == d.view && c.index == d.index }
+		same := func(d targetChange) bool { return c.view == d.view && c.index == d.index }
 		if s := c.view.SetOf(c.index); s != nil && !s.Settled() && slices.ContainsFunc(wishes, same) {
 			t.Fatalf("a plan that is under way is changed: %v, then %v", wishes, again)
 		}
@@ -395,14 +395,14 @@ func (w *world) check(t *rapid.T) {
 		uniform = uniform && (v.Copies() >= receivers || v.Copies() == 1) && v.Copies() == w.topics[0].Copies()
 		for p, owner := range v.Owners {
 			s := w.set(v, p)
-			if w.host(owner).condition != well { // it waits for its leader
+			if w.host(owner).condition != healthy { // it waits for its leader
 				stuck = true
 				continue
 			}
 			kept := 0
 			for i, id := range s.Replicas {
 				kept += one(w.host(id).receives())
-				stuck = stuck || w.host(id).condition != well // nobody can take its place
+				stuck = stuck || w.host(id).condition != healthy // nobody can take its place
 				if slices.Contains(s.Replicas[:i], id) {
 					t.Fatalf("%s/%d: %v", v.Name, p, s.Replicas)
 				}

@@ -7,13 +7,13 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// receiver is a member that may take copies.
+// receiver is a member that accepts new replicas.
 type receiver struct {
 	id, zone string
-	held     int // partitions it holds a copy of, with what is dealt here
+	held     int // replicas that it holds, including those chosen here
 }
 
-// hosts are the receivers among the members.
+// hosts returns the members that accept new replicas.
 func hosts(members []model.Member, held func(id string) int) []receiver {
 	var out []receiver
 	for i := range members {
@@ -24,10 +24,9 @@ func hosts(members []model.Member, held func(id string) int) []receiver {
 	return out
 }
 
-// spread names the members that hold each partition's copies, its owner first (RS-14). A
-// member whose zone has no copy of the partition comes before one whose zone has, then one
-// that holds fewer before one that holds more. The order of those behind the owner is
-// drawn: it says who leads next, and so every other member takes over some of what a dead one led.
+// spread chooses the members that hold each partition's replicas, the leader first (RS-14). It prefers a member in a
+// zone that has no replica of the partition, then the member that holds fewer replicas. The followers are shuffled,
+// because their order decides who leads next: a dead member's partitions then fail over to all the others.
 func spread(owners []string, copies int, hosts []receiver) [][]string {
 	out := make([][]string, len(owners))
 	if copies == 1 {
@@ -59,10 +58,10 @@ func spread(owners []string, copies int, hosts []receiver) [][]string {
 	return out
 }
 
-// nextHost is the best of those that hold no copy yet, of which there is one; ties are drawn.
+// nextHost returns the best host that is not in taken, with ties broken at random. Such a host must exist.
 func nextHost(hosts []receiver, taken []*receiver) *receiver {
 	var best *receiver
-	shared := func(h *receiver) bool { // its zone has a copy
+	shared := func(h *receiver) bool { // h's zone already has a replica
 		return h.zone != "" && slices.ContainsFunc(taken, func(t *receiver) bool { return t.zone == h.zone })
 	}
 	for _, i := range rand.Perm(len(hosts)) {

@@ -29,15 +29,15 @@ func (w *world) partition(replicas []string, inSync ...string) *model.TopicView 
 }
 
 func (w *world) stick(id string, v *model.TopicView) {
-	w.host(id).refuses, w.host(id).stuck = true, map[model.PartitionKey]bool{{Topic: v.Name}: true}
+	w.host(id).recentlyStuck, w.host(id).stuck = true, map[model.PartitionKey]bool{{Topic: v.Name}: true}
 }
 
 func TestRS13aCopiesThatDoNotComeAboutHoldUpNoOtherMove(t *testing.T) {
 	for _, n := range []int{movesMax, movesMax + 1} {
 		w := lacking(n)
 		other := w.partition([]string{"a", "b", "e"}, "a", "b")
-		w.host("e").condition, w.host("d").refuses = lost, true
-		wishes := planMending(w.hosts, w.topics, nil, movesMax).out
+		w.host("e").condition, w.host("d").recentlyStuck = lost, true
+		wishes := planRepairs(w.hosts, w.topics, nil, movesMax).out
 		if len(wishes) != 1 || wishes[0].view != other || wishes[0].replicas[2] != "c" {
 			t.Errorf("%d sets lack d: %+v, want c in the place of e, which is lost", n, wishes)
 		}
@@ -61,7 +61,7 @@ func TestRS13aMoveEndsBesideAStuckCopy(t *testing.T) {
 	} {
 		w := &world{hosts: hostsOf(c.members...)}
 		v := w.partition([]string{"d", "b", "c"}, "a", "b", "d")
-		w.host("a").draining, w.host("refuses").refuses = true, true
+		w.host("a").draining, w.host("refuses").recentlyStuck = true, true
 		w.stick("c", v)
 		var got []string
 		for _, wish := range plan(w.hosts, w.topics, nil, movesMax) {
@@ -76,7 +76,7 @@ func TestRS13aMoveEndsBesideAStuckCopy(t *testing.T) {
 func TestRS13aWhoRefusesGetsCopiesAsTheLastChoice(t *testing.T) {
 	w := &world{hosts: hostsOf("a", "b")}
 	w.topic(1, "a", "a", "a", "a")
-	w.host("b").refuses = true
+	w.host("b").recentlyStuck = true
 	if wishes := plan(w.hosts, w.topics, nil, movesMax); len(wishes) != 0 {
 		t.Errorf("for balance: %+v", wishes)
 	}
@@ -94,18 +94,18 @@ func TestRS13aStuckCopyIsReplacedAndNoOther(t *testing.T) {
 	r.manual = true
 	leader, others := r.leader(), []string{"narad-7", "narad-8", "narad-9"}
 	r.beat(others...)
-	r.copied("t", stuckAsked+1, 2, model.ReplicaSet{Leader: leader.id, Replicas: []string{leader.id, "narad-8", "narad-9"}, InSync: volumes(leader.id, "narad-8")})
-	r.stuck.Store(model.PartitionKey{Topic: "t", Partition: stuckAsked}, []string{"narad-9"})
+	r.copied("t", stuckQueriesMax+1, 2, model.ReplicaSet{Leader: leader.id, Replicas: []string{leader.id, "narad-8", "narad-9"}, InSync: volumes(leader.id, "narad-8")})
+	r.stuck.Store(model.PartitionKey{Topic: "t", Partition: stuckQueriesMax}, []string{"narad-9"})
 	r.govern()
 	r.hush("narad-9")
 	r.pass(2*tickEvery, others...)
 	r.wake()
-	r.pass(sickAfter-5*time.Second, others...)
+	r.pass(stalledAfter-5*time.Second, others...)
 	r.wantLines(0, "a member takes no copy")
 	r.pass(3*tickEvery, others...)
 	r.wantLines(1, "a member takes no copy")
 	r.wantLines(1, "a partition sets out")
-	if s := r.set("t", stuckAsked); s.Replicas[2] != "narad-7" || s.Reason != model.MoveRepair {
+	if s := r.set("t", stuckQueriesMax); s.Replicas[2] != "narad-7" || s.Reason != model.MoveRepair {
 		t.Errorf("%+v", s)
 	}
 }
@@ -117,20 +117,20 @@ func TestRS13aLeaderThatNeverSaysHoldsUpNothing(t *testing.T) {
 	r.manual = true
 	leader, others := r.leader(), []string{"narad-7", "narad-8", "narad-9"}
 	r.beat(others...)
-	r.copied("hung", stuckAsked+1, 2, model.ReplicaSet{Leader: leader.id, Replicas: []string{leader.id, "narad-8", "narad-9"}, InSync: volumes(leader.id, "narad-8")})
+	r.copied("hung", stuckQueriesMax+1, 2, model.ReplicaSet{Leader: leader.id, Replicas: []string{leader.id, "narad-8", "narad-9"}, InSync: volumes(leader.id, "narad-8")})
 	r.copied("stuck", 1, 2, model.ReplicaSet{Leader: "narad-8", Replicas: []string{"narad-8", leader.id, "narad-9"}, InSync: volumes(leader.id, "narad-8")})
 	r.copied("taken", 1, 2, model.ReplicaSet{Leader: "narad-7", Replicas: others, InSync: volumes(others...)})
 	r.govern()
 	hang := make(chan struct{})
 	defer close(hang)
-	for p := range stuckAsked + 1 {
+	for p := range stuckQueriesMax + 1 {
 		r.stuck.Store(model.PartitionKey{Topic: "hung", Partition: p}, hang)
 	}
 	r.stuck.Store(model.PartitionKey{Topic: "stuck"}, []string{"narad-9"})
-	r.pass(sickAfter+3*tickEvery, others...)
+	r.pass(stalledAfter+3*tickEvery, others...)
 	r.wantLines(1, "a member takes no copy")
-	if n := r.hung.Load(); n != stuckAsked {
-		t.Errorf("%d questions hang, want %d", n, stuckAsked)
+	if n := r.hung.Load(); n != stuckQueriesMax {
+		t.Errorf("%d questions hang, want %d", n, stuckQueriesMax)
 	}
 	r.hush("narad-7")
 	r.pass(failoverAfter+time.Second, others...)
@@ -152,7 +152,7 @@ func TestRS13aAnotherLeadsInThePlaceOfAStuckSuccessor(t *testing.T) {
 	} {
 		w := &world{hosts: hostsOf(strings.Split(c.members, "")...)}
 		v := w.partition(strings.Split(c.replicas, ""), strings.Split(c.inSync, "")...)
-		w.host("a").draining, w.host(c.refuse).refuses = true, true
+		w.host("a").draining, w.host(c.refuse).recentlyStuck = true, true
 		w.stick("d", v)
 		got := ""
 		for _, wish := range plan(w.hosts, w.topics, nil, movesMax) {
@@ -169,7 +169,7 @@ func TestRS13aWhoRefusesGetsNoLeadForBalanceAndHoldsUpNoMove(t *testing.T) {
 	for range 4 {
 		w.partition([]string{"a", "b"}, "a", "b")
 	}
-	w.host("b").refuses = true
+	w.host("b").recentlyStuck = true
 	if wishes := plan(w.hosts, w.topics, nil, movesMax); len(wishes) != 0 {
 		t.Errorf("for balance: %+v", wishes)
 	}
@@ -178,7 +178,7 @@ func TestRS13aWhoRefusesGetsNoLeadForBalanceAndHoldsUpNoMove(t *testing.T) {
 		w.partition([]string{"b", "a"}, "a", "b")
 	}
 	w.partition([]string{"c"}, "c")
-	w.host("b").refuses, w.host("c").draining = true, true
+	w.host("b").recentlyStuck, w.host("c").draining = true, true
 	if wishes := plan(w.hosts, w.topics, nil, movesMax); len(wishes) != 1 {
 		t.Errorf("off a member that leaves: %+v", wishes)
 	}
@@ -193,7 +193,7 @@ func TestRS13aLeaderIsAskedAboutItsSuccessor(t *testing.T) {
 	r.copied("t", 1, 2, model.ReplicaSet{Leader: leader.id, Replicas: []string{"narad-9", "narad-8", leader.id}, InSync: volumes(leader.id, "narad-8", "narad-9")})
 	r.stuck.Store(model.PartitionKey{Topic: "t"}, []string{"narad-9"})
 	r.govern()
-	r.pass(sickAfter+2*tickEvery, others...)
+	r.pass(stalledAfter+2*tickEvery, others...)
 	if s := r.set("t", 0); s.Replicas[0] == "narad-9" {
 		t.Errorf("%+v", s)
 	}

@@ -8,49 +8,50 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 )
 
-// leaderTerm is what the loop knows in one term of this node as the leader. Times are the
-// loop's own: how long it had run in the term.
+// leaderTerm is the loop's state for one term of this node as the Raft leader. Its durations are loop time: how long
+// the loop had run in the term.
 type leaderTerm struct {
 	term       uint64
-	ran        time.Duration
-	looked     time.Time // at the last look
+	elapsed    time.Duration
+	lastPoll   time.Time // time of the last poll
 	ticks      int
 	heartbeats map[string]heartbeat // by member id
-	members    uint64               // version of the member table that heartbeats shows
+	members    uint64               // version of the member table that heartbeats reflects
 	arrived    time.Duration        // when a member last turned alive
-	sweepDue   bool                 // a sweep is due, for arrivals or for what one pass left
+	sweepDue   bool                 // members have arrived, or the last sweep left work undone
 
-	placed   uint64 // version of the topics that had every partition placed
-	scanned  bool   // placed is set
+	placed   uint64 // version of the topics at which every partition was assigned
+	scanned  bool   // placed is valid
 	refusing bool   // the breaker is open
-	drained  bool   // the line about draining members was written
+	drained  bool   // the error about all members draining has been logged
 	orphans  map[model.PartitionKey]bool
-	watched  watched
+	failover failoverState
 	planned  planned
 	stuck    stuckCopies
 }
 
-// heartbeat is the last heartbeat of a member and when the loop first saw it.
+// heartbeat is a member's last heartbeat and the loop time at which it was first seen.
 type heartbeat struct {
-	at     int64 // as on the record
+	at     int64 // timestamp in the member record
 	since  time.Duration
 	status model.MemberStatus
 }
 
-// hearing is the last answer of a member, and when it came: a look before the loop first saw it at the earliest.
-type hearing struct {
-	at     time.Time
-	since  time.Duration
-	stands bool          // its replica stands still
-	moved  time.Duration // the last look at which that was not so
+// lastResponse is a member's last response to a Raft heartbeat. since is its loop time, which is at most one poll
+// interval before the loop first saw it.
+type lastResponse struct {
+	at      time.Time
+	since   time.Duration
+	stalled bool          // the member's metadata replica is stalled
+	moved   time.Duration // the last poll at which it was not stalled
 }
 
-// look is one turn of the watch; false = there is no term.
-func (c *Controller) look(ctx context.Context) bool {
-	if c.turn.Acquire(ctx, 1) != nil {
+// poll runs one iteration of the loop. It returns false if this node has no active term as the leader.
+func (c *Controller) poll(ctx context.Context) bool {
+	if c.termLock.Acquire(ctx, 1) != nil {
 		return false // closing
 	}
-	defer c.turn.Release(1)
+	defer c.termLock.Release(1)
 	term := c.store.LeaderTerm()
 	if c.term != nil && c.term.term != term {
 		c.endTerm()
@@ -60,15 +61,15 @@ func (c *Controller) look(ctx context.Context) bool {
 	}
 	r := c.term
 	now := c.clock.Now()
-	r.ran += min(now.Sub(r.looked), stallMax)
-	r.looked = now
+	r.elapsed += min(now.Sub(r.lastPoll), stallMax)
+	r.lastPoll = now
 	c.observe()
 	c.failOver(ctx)
-	c.formingLeft() // so that the wait begins before the first create
+	c.formingLeft() // starts the forming timer before the first create
 	switch {
-	case r.ran >= time.Duration(r.ticks+1)*tickEvery:
+	case r.elapsed >= time.Duration(r.ticks+1)*tickEvery:
 		r.ticks++
-		c.markSilent(ctx)
+		c.markDead(ctx)
 		c.findStuck(ctx)
 		c.sweep(ctx)
 		if r.ticks%pruneTicks == 0 {
@@ -81,16 +82,16 @@ func (c *Controller) look(ctx context.Context) bool {
 	return true
 }
 
-// beginTerm begins a term behind its barrier; false when that has not passed yet.
+// beginTerm starts a term after a Raft barrier. It returns false if the barrier failed.
 func (c *Controller) beginTerm(ctx context.Context, term uint64) bool {
 	if err := c.store.Barrier(ctx); err != nil {
 		c.log.Debug("controller: barrier of a new term", "term", term, "err", err)
 		return false
 	}
 	c.term = &leaderTerm{
-		term: term, looked: c.clock.Now(), heartbeats: map[string]heartbeat{}, orphans: map[model.PartitionKey]bool{},
-		watched: watched{told: map[string]bool{}, sick: map[model.PartitionKey]bool{}},
-		stuck:   stuckCopies{last: map[string]time.Duration{}, away: map[string]time.Duration{}},
+		term: term, lastPoll: c.clock.Now(), heartbeats: map[string]heartbeat{}, orphans: map[model.PartitionKey]bool{},
+		failover: failoverState{logged: map[string]bool{}, stalled: map[model.PartitionKey]bool{}},
+		stuck:    stuckCopies{last: map[string]time.Duration{}, away: map[string]time.Duration{}},
 	}
 	c.log.Info("controller: leadership gained", "node", c.self, "term", term)
 	c.observe()
@@ -98,7 +99,7 @@ func (c *Controller) beginTerm(ctx context.Context, term uint64) bool {
 	return true
 }
 
-// endTerm ends a term. What was seen in it says nothing in another one.
+// endTerm discards the term's state, because observations from one term are not valid in another.
 func (c *Controller) endTerm() {
 	c.log.Info("controller: leadership lost", "node", c.self, "term", c.term.term)
 	c.term = nil
@@ -108,7 +109,7 @@ func (c *Controller) endTerm() {
 	c.forming = time.Time{}
 }
 
-// observe notes the heartbeats that are new since the last look, and who turned alive.
+// observe records the heartbeats that are new since the last poll, and the members that became alive.
 func (c *Controller) observe() {
 	r := c.term
 	version := c.store.Version(catalog.DomainMembers)
@@ -120,7 +121,7 @@ func (c *Controller) observe() {
 	known := make(map[string]heartbeat, len(members))
 	for _, m := range members {
 		old, ok := r.heartbeats[m.ID]
-		h := heartbeat{at: m.HeartbeatAt, since: r.ran, status: m.Status}
+		h := heartbeat{at: m.HeartbeatAt, since: r.elapsed, status: m.Status}
 		if ok && old.at == m.HeartbeatAt {
 			h.since = old.since
 		}
@@ -128,7 +129,7 @@ func (c *Controller) observe() {
 		if m.Status != model.MemberAlive || ok && old.status == model.MemberAlive {
 			continue
 		}
-		r.arrived, r.sweepDue = r.ran, true
+		r.arrived, r.sweepDue = r.elapsed, true
 		if ok {
 			c.log.Info("controller: member seen alive again", "member", m.ID)
 		}
@@ -139,7 +140,7 @@ func (c *Controller) observe() {
 // arrivalsOver tells whether a sweep for arrivals may begin: every voter is alive, or the
 // last arrival was 1 s ago.
 func (c *Controller) arrivalsOver() bool {
-	if c.term.ran-c.term.arrived >= settleWait {
+	if c.term.elapsed-c.term.arrived >= settleWait {
 		return true
 	}
 	voters, _, alive := registered(c.store.Servers(), c.store.Members())

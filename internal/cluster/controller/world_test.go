@@ -41,7 +41,7 @@ func (w *world) host(id string) *host {
 
 func (w *world) answers(v model.Volume) bool {
 	h := w.host(v.Node)
-	return h.condition == well && h.volume == v.Instance
+	return h.condition == healthy && h.volume == v.Instance
 }
 
 // set is a partition's record, with the implied one of a partition that has none.
@@ -58,7 +58,7 @@ func (w *world) put(v *model.TopicView, p int, s model.ReplicaSet) {
 	v.Sets[p], v.Owners[p] = &s, s.Leader
 }
 
-func (w *world) apply(wishes []wish) {
+func (w *world) apply(wishes []targetChange) {
 	for _, c := range wishes {
 		s := w.set(c.view, c.index)
 		s.Replicas, s.Reason = c.replicas, c.reason
@@ -80,7 +80,7 @@ func (w *world) step(v *model.TopicView, p int) bool {
 	}
 	var known []model.Volume
 	for _, h := range w.hosts {
-		if h.condition == well {
+		if h.condition == healthy {
 			known = append(known, model.Volume{Node: h.id, Instance: h.volume})
 		}
 	}

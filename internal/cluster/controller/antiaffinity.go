@@ -2,12 +2,12 @@ package controller
 
 import "slices"
 
-// A child's partition is kept off the member that leads the parent's partition of the same index, so that the loss of
-// one disk does not take both (RS-14b). Either of the two may be the one that moves.
+// Anti-affinity: a child topic's partition is kept off the member that leads the parent's partition of the same
+// index, so that losing one disk does not lose both (RS-14b). The planner may move either partition.
 
-// linkRelatives tells each partition of a child and of its parent about the other.
+// linkRelatives links each partition of a child topic with the parent's partition of the same index, both ways.
 func (p *planner) linkRelatives() {
-	byTopic := map[string][]part{} // each is a stretch of p.parts
+	byTopic := map[string][]part{} // each value is a subslice of p.parts
 	for first, i := 0, 1; i <= len(p.parts); i++ {
 		if i == len(p.parts) || p.parts[i].topic != p.parts[first].topic {
 			byTopic[p.parts[first].view.Name], first = p.parts[first:i], i
@@ -23,11 +23,11 @@ func (p *planner) linkRelatives() {
 	}
 }
 
-// nearRelatives is 0 if a member neither leads a relative of the partition nor is meant to. A relative that stays
-// on the member counts for more than one that is on its way elsewhere.
+// nearRelatives scores how much host h conflicts with the partition's relatives. The score is 0 if h neither leads a
+// relative nor is its preferred leader. A relative that stays on h counts more than one that is moving away.
 func (c *part) nearRelatives(h int) (n int) {
 	for _, r := range c.relatives {
-		n += 2*one(r.on[0] == h) + one(r.leader == h)
+		n += 2*one(r.target[0] == h) + one(r.leader == h)
 	}
 	return n
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 )
 
-// sweep places partitions that have no owner, of up to sweepTopics topics.
+// sweep assigns the partitions that have no leader, for up to sweepTopics topics.
 func (c *Controller) sweep(ctx context.Context) {
 	r := c.term
 	r.sweepDue = false
@@ -31,7 +31,7 @@ func (c *Controller) sweep(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, passTimeout)
 	defer cancel()
 	if err := c.assign.Acquire(ctx, assignWhole); err != nil {
-		return // creates held on to it; the next tick tries again
+		return // creates held the lock too long; the next tick retries
 	}
 	defer c.assign.Release(assignWhole)
 	ids, err := receivers(c.store.Members())
@@ -47,8 +47,7 @@ func (c *Controller) sweep(ctx context.Context) {
 	r.sweepDue = len(left) == sweepTopics
 }
 
-// unplaced says, once per episode, that partitions have no owner for want of members
-// that do not drain.
+// unplaced logs, once per episode, that partitions are unassigned because every live member is draining.
 func (c *Controller) unplaced(topics int, why error) {
 	if errors.Is(why, model.ErrAllDraining) && !c.term.drained {
 		c.term.drained = true
@@ -57,8 +56,8 @@ func (c *Controller) unplaced(topics int, why error) {
 	}
 }
 
-// scan walks all topics: up to sweepTopics names with partitions without owner, and how
-// many child partitions lie with their parent's of the same index.
+// scan returns up to sweepTopics topics that have unassigned partitions. It also counts the child partitions that
+// share a leader with the parent's partition of the same index.
 func (c *Controller) scan() (left []string, colocated int) {
 	c.store.Range(func(v *model.TopicView) bool {
 		unowned := false
@@ -79,7 +78,7 @@ func (c *Controller) scan() (left []string, colocated int) {
 	return left, colocated
 }
 
-// parentOwners are the owners of the partitions of a child's parent, nil without one.
+// parentOwners returns the partition leaders of a topic's parent, or nil if it has no parent.
 func (c *Controller) parentOwners(v *model.TopicView) []string {
 	if v.Parent == "" {
 		return nil
@@ -91,8 +90,8 @@ func (c *Controller) parentOwners(v *model.TopicView) []string {
 	return parent.Owners
 }
 
-// placeAll gives owners to the partitions without owner of the named topics. The assignment lock is
-// held, and each topic is read under it.
+// placeAll assigns the unassigned partitions of the named topics. The caller holds the assignment lock, and each
+// topic is read under it.
 func (c *Controller) placeAll(ctx context.Context, topics, receivers []string) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(inFlight)
@@ -102,8 +101,7 @@ func (c *Controller) placeAll(ctx context.Context, topics, receivers []string) e
 	return g.Wait()
 }
 
-// plan deals the partitions without owner of the named topics, parents before children,
-// then by name.
+// plan chooses leaders for the unassigned partitions of the named topics: parents before children, then by name.
 func (c *Controller) plan(topics, receivers []string) (entries []catalog.InsertPlacement) {
 	var views []*model.TopicView
 	for _, name := range topics {
@@ -116,7 +114,7 @@ func (c *Controller) plan(topics, receivers []string) (entries []catalog.InsertP
 	})
 	dealt := map[string]int{}
 	owned := func(id string) int { return c.store.OwnedPartitions(id) + dealt[id] }
-	planned := map[string][]string{} // owners by topic, with what is dealt here
+	planned := map[string][]string{} // leaders by topic, including those chosen here
 	for _, v := range views {
 		parents, ok := planned[v.Parent]
 		if !ok {
@@ -134,11 +132,11 @@ func (c *Controller) plan(topics, receivers []string) (entries []catalog.InsertP
 	return entries
 }
 
-// placementEntry is the entry that gives every partition without owner one, and the owners
-// with it; the entry names none when nothing is left to place.
+// placementEntry returns the entry that assigns every unassigned partition of a topic, and the resulting leaders. The
+// entry's Owners is nil if there is nothing to assign.
 func placementEntry(v *model.TopicView, receivers []string, owned func(id string) int, parents []string) (catalog.InsertPlacement, []string) {
 	var free []int
-	var avoid []string // of each free partition
+	var avoid []string // for each unassigned partition, the member to avoid
 	for p, id := range v.Owners {
 		if id != "" {
 			continue
@@ -164,8 +162,8 @@ func placementEntry(v *model.TopicView, receivers []string, owned func(id string
 	return entry, owners
 }
 
-// insert proposes a placement. What was refused (the topic is gone or another one, a
-// member was removed) is read anew by the next pass.
+// insert proposes a placement. A rejection (the topic was deleted or recreated, or a member was removed) is not an
+// error, because the next pass reads the state again.
 func (c *Controller) insert(ctx context.Context, entry catalog.InsertPlacement) error {
 	err := c.store.Propose(ctx, entry)
 	if err != nil && !errors.Is(err, model.ErrUnavailable) {
@@ -175,8 +173,8 @@ func (c *Controller) insert(ctx context.Context, entry catalog.InsertPlacement) 
 	return err
 }
 
-// prune deletes assignment rows that belong to no partition. While a member does not
-// apply that entry, each is reported once; the row names no data.
+// prune deletes assignment rows that belong to no partition. While some member cannot apply the prune entry, each row
+// is only logged, once. Such a row refers to no data.
 func (c *Controller) prune(ctx context.Context) {
 	rows, err := c.store.OrphanPlacements(pruneRows)
 	if err != nil {
@@ -199,8 +197,7 @@ func (c *Controller) prune(ctx context.Context) {
 	}
 }
 
-// pruneAll proposes the prune of each row and counts those that went. One that is
-// refused belongs to a partition by now.
+// pruneAll proposes deleting each row and counts the deletions. A rejected row belongs to a partition by now.
 func (c *Controller) pruneAll(ctx context.Context, rows []model.PartitionKey) (pruned int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, passTimeout)
 	defer cancel()
@@ -216,7 +213,7 @@ func (c *Controller) pruneAll(ctx context.Context, rows []model.PartitionKey) (p
 	return pruned, nil
 }
 
-// reportOrphans names each row once, in a term, while it is there.
+// reportOrphans logs each orphan row once per term, for as long as the row exists.
 func (c *Controller) reportOrphans(rows []model.PartitionKey) {
 	known := make(map[model.PartitionKey]bool, len(rows))
 	for _, row := range rows {

@@ -12,28 +12,33 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
 
-// The admissions of a 200 to a join. A leader of release 3.0 answers joined, and has
-// added the joiner as a voter.
+// The admission values of a 200 response to a join. A leader of release 3.0 responds with "joined" and has added the
+// joiner as a voter.
 const (
 	admissionStaged   = "staged"   // added as a non-voter, or made one
-	admissionDeferred = "deferred" // a non-voter, or a voter to be made one, for a reason
-	admissionPromoted = "promoted" // made a voter by this request
-	admissionVoter    = "voter"    // a voter before it
+	admissionDeferred = "deferred" // not promoted yet; the response gives the reason
+	admissionPromoted = "promoted" // promoted to voter by this request
+	admissionVoter    = "voter"    // already a voter
 )
 
-// Join decides about a node that asks to be in the cluster. 200 with an admission; 412 when this node holds nothing of a cluster;
-// 421 when it does not lead; 409 for a decommissioned id that does not come with an empty
-// volume, for a release older than the cluster's, for a data directory of another cluster,
-// and for a second process of a node that runs; 400 for a request that makes no sense, 503
-// when the change could not be committed, or when this node has lost what it knew.
+// Join handles a node's request to join the cluster. The response status is one of:
+//
+//	200  admitted; Admission says how
+//	400  the request is malformed, or its Raft address belongs to another server
+//	409  the id was decommissioned and its volume is not empty, the release is older than the cluster's,
+//	     the data directory belongs to another cluster, or another process already runs under the id
+//	412  this node has no cluster state
+//	421  this node is not the leader
+//	503  the change could not be committed, or this node has lost its metadata
 func (m *Membership) Join(ctx context.Context, r peer.JoinRequest) peer.JoinAnswer {
-	// First: a removed volume has to learn that, whoever runs under its id. Of the leader, or of its successor.
+	// This check comes first: a removed volume must learn of its removal, whichever process now runs under its id.
+	// The leader tells it, or the node that has taken over the id.
 	if same, _ := m.store.SameCluster(r.Cluster); same && (r.ID == m.self.ID || m.store.Writable() == nil) {
 		if a, refused := refuseVolume(r.ID, m.checkVolume(r.ID, r.Instance)); refused {
 			return a
 		}
 	}
-	if err := m.isSelf(r.ID, r.APIAddr, r.Identity); err != nil {
+	if err := m.checkNotSelf(r.ID, r.APIAddr, r.Identity); err != nil {
 		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeMemberRuns, Reason: err.Error()}
 	}
 	if why := m.malformed(r); why != "" {
@@ -51,11 +56,11 @@ func (m *Membership) Join(ctx context.Context, r peer.JoinRequest) peer.JoinAnsw
 	case m.store.Writable() != nil:
 		return m.redirect()
 	}
-	if err := m.vacant(ctx, r.ID, r.APIAddr, r.Identity); err != nil {
+	if err := m.checkSingleProcess(ctx, r.ID, r.APIAddr, r.Identity); err != nil {
 		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeMemberRuns, Reason: err.Error()}
 	}
 	var a peer.JoinAnswer
-	err := m.decide(ctx, func() (err error) {
+	err := m.withConfigLock(ctx, func() (err error) {
 		a, err = m.admit(ctx, r)
 		return err
 	})
@@ -73,7 +78,7 @@ func (m *Membership) Join(ctx context.Context, r peer.JoinRequest) peer.JoinAnsw
 	return a
 }
 
-// malformed is what is wrong with a request by itself, "" when nothing is.
+// malformed returns what is wrong with the request itself, or "" if nothing is.
 func (m *Membership) malformed(r peer.JoinRequest) string {
 	switch {
 	case r.ID == "" || len(r.ID) > idBytesMax:
@@ -86,13 +91,13 @@ func (m *Membership) malformed(r peer.JoinRequest) string {
 	return ""
 }
 
-// redirect is the answer of a configured node that does not decide.
+// redirect returns the 421 response of a cluster member that is not the leader.
 func (m *Membership) redirect() peer.JoinAnswer {
 	id, addr := m.Hint()
 	return peer.JoinAnswer{Status: http.StatusMisdirectedRequest, LeaderID: id, LeaderAddr: addr}
 }
 
-// refuseVolume is the answer to a joiner whose volume checkVolume has refused.
+// refuseVolume converts an error of checkVolume into the response to the joiner, if the error is a rejection.
 func refuseVolume(id string, err error) (a peer.JoinAnswer, refused bool) {
 	if errors.Is(err, model.ErrVolumeReplaced) {
 		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeReplaced, Reason: err.Error()}, true
@@ -109,9 +114,9 @@ func admitted(admission, reason string) peer.JoinAnswer {
 	return peer.JoinAnswer{Status: http.StatusOK, Admission: admission, Reason: reason}
 }
 
-// admit is Join on a node that leads, under decide.
+// admit is the leader's part of Join. It runs under withConfigLock.
 func (m *Membership) admit(ctx context.Context, r peer.JoinRequest) (peer.JoinAnswer, error) {
-	if err := m.checkVolume(r.ID, r.Instance); err != nil { // it was removed just now
+	if err := m.checkVolume(r.ID, r.Instance); err != nil { // the volume may have been removed since Join checked it
 		if a, refused := refuseVolume(r.ID, err); refused {
 			return a, nil
 		}
@@ -128,8 +133,8 @@ func (m *Membership) admit(ctx context.Context, r peer.JoinRequest) (peer.JoinAn
 	case removed && (!r.Empty || !r.Cluster.IsZero()): // a directory that knows its cluster has only lost its metadata
 		return refuseRemoved(r.ID), nil
 	case server == nil && !removed && record != nil && record.Draining:
-		// Out of the configuration, and the tombstone follows: letting it in now would
-		// undo the decommission. Raft tells it nothing any more, and the tombstone waits until it knows.
+		// The member is out of the Raft configuration and its tombstone is about to be written. Admitting it now
+		// would undo the decommission. Raft no longer sends it anything, so this response tells it of its removal.
 		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeRemoved, Reason: fmt.Sprintf("node %q is being decommissioned", r.ID)}, nil
 	}
 	for _, s := range servers {
@@ -154,13 +159,13 @@ func (m *Membership) admit(ctx context.Context, r peer.JoinRequest) (peer.JoinAn
 	case server == nil:
 		return admitted(admissionStaged, ""), m.store.AddNonvoter(ctx, r.ID, r.RaftAddr, r.EntryTypes)
 	case server.Voter:
-		return admitted(admissionVoter, ""), m.move(ctx, r, *server)
+		return admitted(admissionVoter, ""), m.updateAddress(ctx, r, *server)
 	}
 	return m.promote(ctx, r, *server, record)
 }
 
-// readmit lifts a tombstone: an empty directory is a deliberate re-add. A release that is
-// refused anyway lifts nothing.
+// readmit lifts a tombstone, because an empty data directory means a deliberate re-add. The tombstone stays if the
+// joiner's release would be rejected anyway.
 func (m *Membership) readmit(ctx context.Context, r peer.JoinRequest) error {
 	if err := m.store.CheckJoiner(r.ID, r.EntryTypes); err != nil {
 		return err
@@ -174,9 +179,8 @@ func (m *Membership) readmit(ctx context.Context, r peer.JoinRequest) error {
 	return nil
 }
 
-// move gives a server that is in the configuration its address, and changes nothing else
-// about it.
-func (m *Membership) move(ctx context.Context, r peer.JoinRequest, s metastore.Server) error {
+// updateAddress changes the address of a server in the configuration, and nothing else about it.
+func (m *Membership) updateAddress(ctx context.Context, r peer.JoinRequest, s metastore.Server) error {
 	if s.Addr == r.RaftAddr {
 		return nil
 	}
@@ -184,11 +188,11 @@ func (m *Membership) move(ctx context.Context, r peer.JoinRequest, s metastore.S
 	return m.store.AddNonvoter(ctx, r.ID, r.RaftAddr, r.EntryTypes) // a voter keeps its vote
 }
 
-// promote gives a non-voter its vote, or says why not yet.
+// promote makes a non-voter a voter, or responds with the reason for deferring that.
 func (m *Membership) promote(ctx context.Context, r peer.JoinRequest, s metastore.Server, record *model.Member) (peer.JoinAnswer, error) {
 	switch {
 	case s.Addr != r.RaftAddr:
-		return admitted(admissionDeferred, "its raft address has just changed"), m.move(ctx, r, s)
+		return admitted(admissionDeferred, "its raft address has just changed"), m.updateAddress(ctx, r, s)
 	case r.Empty:
 		return admitted(admissionDeferred, "its volume is empty"), nil
 	}
@@ -197,7 +201,7 @@ func (m *Membership) promote(ctx context.Context, r peer.JoinRequest, s metastor
 		return admitted(admissionDeferred, why), nil
 	}
 	if _, ok := m.awaitAnswers(ctx, func(answered answeredFunc) bool { return answered(s) }); !ok {
-		// One just staged, moved or gone, whose heartbeats have not failed yet.
+		// The server was just staged, moved or lost, so its heartbeats have not failed yet.
 		return admitted(admissionDeferred, "it does not answer the leader's heartbeats"), nil
 	}
 	if err := m.store.AddVoter(ctx, r.ID, r.RaftAddr); err != nil {
@@ -207,13 +211,12 @@ func (m *Membership) promote(ctx context.Context, r peer.JoinRequest, s metastor
 	return admitted(admissionPromoted, ""), nil
 }
 
-// answeredFunc tells whether a server has answered a heartbeat.
+// answeredFunc reports whether a server has responded to a heartbeat.
 type answeredFunc func(metastore.Server) bool
 
-// awaitAnswers waits a little for answers to heartbeats that are sent from now on, and returns
-// who has answered. What was heard before says nothing: a change of who votes counts at
-// once, committed or not, so one that relies on a voter that has just gone leaves the
-// cluster without a leader until that voter is back.
+// awaitAnswers waits briefly for responses to heartbeats sent from now on, and returns which servers responded.
+// Earlier responses do not count. A change of voters takes effect at once, committed or not, so a change that relies
+// on a voter that has just gone leaves the cluster without a leader until that voter returns.
 func (m *Membership) awaitAnswers(ctx context.Context, enough func(answered answeredFunc) bool) (answered answeredFunc, ok bool) {
 	since := m.clock.Now()
 	answered = func(s metastore.Server) bool { return m.store.Answered(s, since) }

@@ -192,7 +192,7 @@ func TestSecondProcessOfAServerWithoutRecordIsRefused(t *testing.T) {
 		_, m = w.running(w.leader())
 		return m.store.Propose(t.Context(), catalog.RemoveMember{ID: n.id}) == nil && m.record(n.id) == nil
 	}, "the record to go")
-	if err := m.vacant(t.Context(), n.id, "second.test:7942", peer.Identity{Process: model.NewID()}); !errors.Is(err, model.ErrMemberRuns) {
+	if err := m.checkSingleProcess(t.Context(), n.id, "second.test:7942", peer.Identity{Process: model.NewID()}); !errors.Is(err, model.ErrMemberRuns) {
 		t.Errorf("got %v, want %v", err, model.ErrMemberRuns)
 	}
 }
@@ -268,7 +268,7 @@ func TestOneDecisionAtATime(t *testing.T) {
 	t.Parallel()
 	w := formed(t, 4, 3)
 	_, m := w.running(w.leader())
-	m.deciding <- struct{}{}
+	m.configLock <- struct{}{}
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	if a := m.Join(ctx, w.request(3)); a.Status != http.StatusServiceUnavailable {
@@ -277,7 +277,7 @@ func TestOneDecisionAtATime(t *testing.T) {
 	if _, err := m.Forget(ctx, "n3", root); err == nil {
 		t.Error("forgotten during another decision")
 	}
-	<-m.deciding
+	<-m.configLock
 	if a := w.join(3, false); a.Status != http.StatusOK {
 		t.Errorf("%+v", a)
 	}

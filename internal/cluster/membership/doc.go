@@ -1,10 +1,10 @@
-// Package membership is being a member of a cluster. A node finds out whether a cluster
-// exists before it starts one (Probe), has itself admitted, asks for its vote, and says
-// every 5 s that it lives. A node that leads admits others, decides who gets a vote, and
-// removes servers that never became members.
+// Package membership manages a node's membership in the cluster. A node checks whether a cluster exists before it
+// bootstraps one (Probe), asks to join, asks to be promoted to voter, and sends a heartbeat every 5 s. The Raft
+// leader admits nodes, promotes them, decommissions members, and removes servers that never became members. The
+// package also forwards metadata changes to the leader, and makes sure that an acknowledged change is visible on
+// other nodes (WaitUntilShown, Current).
 //
-// Nothing here trusts an address, a list or a memory to prove membership: a node is
-// admitted once its own Raft sees a leader, and the leader believes about a joiner what
-// its replica, its configuration and its heartbeats say. DESIGN.md has the states, the
-// rules and the test that holds each sentence.
+// No address, peer list or remembered state is accepted as proof of membership. A node counts as admitted once its
+// own Raft sees a leader, and the leader judges a joiner only by its own metadata replica, Raft configuration and
+// heartbeats. DESIGN.md describes the states and rules, and names the test for each.
 package membership

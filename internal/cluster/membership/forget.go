@@ -11,7 +11,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/metastore"
 )
 
-// refusal is a refusal with a text of its own.
+// refusal is an error with its own message that wraps a sentinel error.
 type refusal struct {
 	is   error // sentinel of package model
 	text string
@@ -25,13 +25,14 @@ func refusef(is error, format string, args ...any) error {
 	return &refusal{is: is, text: fmt.Sprintf(format, args...)}
 }
 
-// Forget removes a server that never became a member from the Raft configuration, as the
-// leader and on behalf of caller, an admin, and tells whether it had a vote (FG-1 to FG-9).
-// It touches no data: a server with a member record in any state, or named by an assignment,
-// is refused with model.ErrConflict, and so is a voter without which the cluster might have
-// no quorum. The leader itself is model.ErrInvalid, an unknown id model.ErrMemberNotFound.
+// Forget removes a server that never became a member from the Raft configuration, and reports whether it was a voter
+// (FG-1 to FG-9). It runs on the leader, on behalf of caller, who must be an admin.
+//
+// Forget touches no data. It returns model.ErrConflict for a server that has a member record in any state or is named
+// by an assignment, and for a voter without which the cluster might have no quorum. It returns model.ErrInvalid for
+// the leader itself and model.ErrMemberNotFound for an unknown id.
 func (m *Membership) Forget(ctx context.Context, id string, caller access.Identity) (voter bool, err error) {
-	err = m.decide(ctx, func() error {
+	err = m.withConfigLock(ctx, func() error {
 		if err := m.MayAdminister(ctx, caller); err != nil {
 			return err
 		}
@@ -50,7 +51,7 @@ func (m *Membership) Forget(ctx context.Context, id string, caller access.Identi
 	return voter, err
 }
 
-// forgettable is FG-2 to FG-7: nil when the server may be removed.
+// forgettable returns nil if the server may be removed (FG-2 to FG-7).
 func (m *Membership) forgettable(ctx context.Context, servers []metastore.Server, server *metastore.Server, id string) error {
 	switch {
 	case id == m.self.ID:
@@ -70,16 +71,16 @@ func (m *Membership) forgettable(ctx context.Context, servers []metastore.Server
 	if led := m.store.LedFor(); led < m.pace.led {
 		return refusef(model.ErrConflict, "the leader %q has led for less than %s, so it cannot tell yet which voters it reaches", m.self.ID, m.pace.led)
 	}
-	answered, ok := m.awaitAnswers(ctx, func(answered answeredFunc) bool { return sufficient(servers, m.self.ID, id, answered) })
+	answered, ok := m.awaitAnswers(ctx, func(answered answeredFunc) bool { return hasQuorumWithout(servers, m.self.ID, id, answered) })
 	if !ok {
 		return refusef(model.ErrConflict, "forgetting the voter could leave the cluster without a quorum: heartbeats to %s are failing",
-			strings.Join(m.failing(servers, id, answered), ", "))
+			strings.Join(m.unresponsiveVoters(servers, id, answered), ", "))
 	}
 	return nil
 }
 
-// failing are the other voters, but one, that do not answer.
-func (m *Membership) failing(servers []metastore.Server, but string, answered answeredFunc) (ids []string) {
+// unresponsiveVoters returns the voters that did not respond, other than this node and the server but.
+func (m *Membership) unresponsiveVoters(servers []metastore.Server, but string, answered answeredFunc) (ids []string) {
 	for _, s := range servers {
 		if s.Voter && s.ID != but && s.ID != m.self.ID && !answered(s) {
 			ids = append(ids, s.ID)
@@ -88,8 +89,7 @@ func (m *Membership) failing(servers []metastore.Server, but string, answered an
 	return ids
 }
 
-// assigned is a partition whose assignment names the id as owner, move target or copy, "" when
-// there is none.
+// assigned returns a partition whose assignment names id as its leader, move target or replica, or "" if none does.
 func (m *Membership) assigned(id string) (where string) {
 	m.store.Range(func(v *model.TopicView) bool {
 		if p := slices.Index(v.Owners, id); p >= 0 {

@@ -16,7 +16,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
 
-// heartbeats is how this node's heartbeats fare. Its owner is one goroutine.
+// heartbeats tracks the results of this node's heartbeats. Only one goroutine updates it.
 type heartbeats struct {
 	member      string
 	clock       clock.Clock
@@ -24,11 +24,11 @@ type heartbeats struct {
 	failures    prometheus.Gauge
 	lastSuccess prometheus.Gauge
 
-	failed  int         // in a row
-	since   time.Time   // the first of them
-	lineAt  time.Time   // last line that they fail, zero = none of this streak
-	refused bool        // the line that the leader refuses this node is written
-	beats   atomic.Bool // one has arrived; read by all
+	failed  int         // consecutive failures
+	since   time.Time   // time of the first of those failures
+	lineAt  time.Time   // when the failures were last logged; zero if not in this streak
+	refused bool        // the leader's rejection of this node has been logged
+	beats   atomic.Bool // a heartbeat has succeeded; read by any goroutine
 }
 
 func newHeartbeats(member string, c clock.Clock, log *slog.Logger, reg prometheus.Registerer) *heartbeats {
@@ -43,7 +43,7 @@ func newHeartbeats(member string, c clock.Clock, log *slog.Logger, reg prometheu
 	}
 }
 
-// note takes in the outcome of a heartbeat.
+// note records the result of a heartbeat.
 func (p *heartbeats) note(err error) {
 	now := p.clock.Now()
 	if err == nil {
@@ -68,7 +68,7 @@ func (p *heartbeats) note(err error) {
 			p.refused = true
 			p.log.Error("member heartbeat refused", "member", p.member, "err", err)
 		}
-	case errors.Is(err, noderpc.ErrProof): // it stays so until a person compares the secrets
+	case errors.Is(err, noderpc.ErrProof): // persists until an operator fixes the secrets
 		if !p.refused {
 			p.refused = true
 			p.log.Error("the leader refuses this node's cluster secret: NARAD_CLUSTER_SECRET must be the same on every node", "member", p.member, "err", err)
@@ -79,7 +79,7 @@ func (p *heartbeats) note(err error) {
 	}
 }
 
-// Registered reports whether the leader has taken a heartbeat of this process.
+// Registered reports whether the leader has accepted a heartbeat from this process.
 func (m *Membership) Registered() bool { return m.heartbeats.beats.Load() }
 
 // beat sends heartbeats until the node stops.
@@ -87,12 +87,12 @@ func (m *Membership) beat() {
 	m.every(func() time.Duration {
 		ctx, cancel := context.WithTimeout(m.ctx, beatTimeout)
 		defer cancel()
-		removed := m.Removed() // a heartbeat that set out before the word does not end it
+		removed := m.Removed() // a heartbeat sent before the removal notice must not clear it
 		if err := m.heartbeat(ctx); m.ctx.Err() == nil {
 			if err == nil && removed {
-				m.noteMember()
+				m.clearRemoval()
 			}
-			m.heed(err)
+			m.handleRejection(err)
 			m.heartbeats.note(err)
 		}
 		if !m.heartbeats.beats.Load() {
@@ -102,7 +102,7 @@ func (m *Membership) beat() {
 	})
 }
 
-// heartbeat has the leader write this node's member record.
+// heartbeat asks the leader to write this node's member record.
 func (m *Membership) heartbeat(ctx context.Context) error {
 	r := m.store.Report()
 	r.Secured = m.users != nil

@@ -12,28 +12,28 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
 
-// Peers asks other nodes.
+// Peers sends requests to other nodes.
 type Peers interface {
 	Joiner
 	Introducer
-	// Register is a heartbeat to the leader at an API address.
+	// Register sends a heartbeat to the leader at an API address.
 	Register(ctx context.Context, addr string, r peer.MemberReport) error
-	// Change has the leader at an API address make a change of metadata.
+	// Change forwards a metadata change to the leader at an API address.
 	Change(ctx context.Context, addr string, op noderpc.Op, ch peer.Change) (peer.Answer, error)
-	// CatchUp returns nil once the node at an API address shows what this one does.
+	// CatchUp returns nil once the node at an API address and this node have caught up with each other's metadata.
 	CatchUp(ctx context.Context, addr string) error
 }
 
-// Introducer asks the node at an API address who it is.
+// Introducer asks the node at an API address for its identity.
 type Introducer interface {
 	NodeStatus(ctx context.Context, addr string) (peer.NodeStatus, error)
 }
 
-// CheckVacant is nil unless another process of the node id answers at an address. A copy of a
-// data directory has the id and the instance of the original, and a node that was given
-// another's id has neither: what tells two processes apart is what each made up when it
-// started. The address may be the asking process's own, as far as its configuration knows.
-// Silence is no process, for a node that moved leaves nobody behind.
+// CheckVacant returns an error if another process with the node id responds at an address. A copy of a data directory
+// has the id and instance of the original, and a node that was given another's id has a different instance, so
+// processes are told apart by the random id that each generates at startup. The address may be the one that the
+// calling process is configured with. No response counts as no process, because a node that has moved leaves nothing
+// at its old address.
 func CheckVacant(ctx context.Context, nodes Introducer, id, addr, own string, who peer.Identity) error {
 	s, err := nodes.NodeStatus(ctx, addr)
 	if err != nil || s.Node != id {
@@ -42,11 +42,13 @@ func CheckVacant(ctx context.Context, nodes Introducer, id, addr, own string, wh
 	return checkProcess(id, addr, own, peer.Identity{Instance: s.Instance, Process: s.Process}, who)
 }
 
-// checkCluster is an error where a data directory is not of the cluster that the peers are of: the
-// cluster of one was recovered without it, or most are of another. A single stranger, as a former
-// member or a node that was given a peer's address, is no reason to stay down: it gets nothing from
-// this node either. Nor are members of what this cluster was before its recovery, however many: they
-// have the older history. One that is silent, starts, or has no metadata says nothing.
+// checkCluster returns an error if the data directory belongs to a different cluster than the peers do: either a
+// peer's cluster was recovered without this node, or most peers belong to another cluster.
+//
+// A single foreign peer, such as a former member or a node that was given a peer's address, does not prevent the
+// start; it gets nothing from this node either. Neither do any number of members of this cluster as it was before a
+// recovery, because they have the older history. A peer that is unreachable, is starting or has no metadata gives no
+// evidence.
 func checkCluster(ctx context.Context, o ProbeOptions) error {
 	self, own := o.Self, o.Self.Identity.Cluster
 	if own.IsZero() {
@@ -84,8 +86,7 @@ func checkCluster(ctx context.Context, o ProbeOptions) error {
 	return nil
 }
 
-// checkProcess is nil unless the process that runs at an address is another than the one that
-// asks from its own.
+// checkProcess returns an error if the process running at addr differs from the one that is asking from own.
 func checkProcess(id, addr, own string, runs, asks peer.Identity) error {
 	if !runs.Process.Differs(asks.Process) {
 		return nil
@@ -102,39 +103,39 @@ func checkProcess(id, addr, own string, runs, asks peer.Identity) error {
 		model.ErrMemberRuns, id, addr, runs.Instance, own, asks.Instance, how)
 }
 
-// isSelf is an error for another process that goes by this node's own id.
-func (m *Membership) isSelf(id, addr string, who peer.Identity) error {
+// checkNotSelf returns an error for another process that uses this node's id.
+func (m *Membership) checkNotSelf(id, addr string, who peer.Identity) error {
 	if id != m.self.ID {
 		return nil
 	}
 	return checkProcess(id, m.self.APIAddr, addr, m.self.Identity, who)
 }
 
-// vacant is CheckVacant of where a member answers, or a Raft server that has no record yet. The process
-// that passed it last is not asked about again: a node is, once after each start, and of a new leader.
-func (m *Membership) vacant(ctx context.Context, id, addr string, who peer.Identity) error {
+// checkSingleProcess is CheckVacant for the known address of a member, or of a Raft server that has no record yet.
+// The last process that passed is remembered, so a node is checked once after each start and once by each new leader.
+func (m *Membership) checkSingleProcess(ctx context.Context, id, addr string, who peer.Identity) error {
 	if m.record(id) == nil && find(m.store.Servers(), id) == nil {
 		return nil
 	}
 	known := m.apiAddr(id)
-	if last, ok := m.passed.Load(id); known == "" || who.Process.IsZero() || ok && last == who.Process && known == addr {
+	if last, ok := m.verifiedProcess.Load(id); known == "" || who.Process.IsZero() || ok && last == who.Process && known == addr {
 		return nil
 	}
 	s, err := m.nodes.NodeStatus(ctx, known)
-	if err == nil && s.Node == id && !errors.Is(m.checkVolume(id, s.Instance), model.ErrVolumeReplaced) { // else its removed predecessor answers there
+	if err == nil && s.Node == id && !errors.Is(m.checkVolume(id, s.Instance), model.ErrVolumeReplaced) { // otherwise its removed predecessor responded
 		if err := checkProcess(id, known, addr, peer.Identity{Instance: s.Instance, Process: s.Process}, who); err != nil {
 			return err
 		}
 	}
-	m.passed.Store(id, who.Process)
+	m.verifiedProcess.Store(id, who.Process)
 	return nil
 }
 
-// checkVolume refuses a data directory that was removed, also once its id has come back with another (MEM-5): with
-// model.ErrMemberRemoved, or ErrVolumeReplaced where that other is in Raft.
+// checkVolume rejects a data directory that was removed, even after its id has rejoined with another one (MEM-5). It
+// returns model.ErrMemberRemoved, or model.ErrVolumeReplaced if the replacement is in the Raft configuration.
 func (m *Membership) checkVolume(id string, instance model.ID) error {
 	if r := m.record(id); r != nil && r.Instance == instance {
-		return nil // also where the cluster was recovered from it
+		return nil // includes a cluster that was recovered from this volume
 	}
 	if removed, err := m.store.VolumeRemoved(instance); err != nil || !removed {
 		return err
@@ -149,11 +150,11 @@ func (m *Membership) checkVolume(id string, instance model.ID) error {
 	return fmt.Errorf("%w: %q cannot register with the data directory that was removed", model.ErrMemberRemoved, id)
 }
 
-// refusalOf is a 409 to a join as an error.
+// refusalOf converts a 409 response to a join into an error.
 func refusalOf(a peer.JoinAnswer) error {
 	return &peer.StatusError{Status: a.Status, Code: a.Code, Text: a.Reason}
 }
 
-// fatal reports whether the leader's word means that this process must end: going on would
-// harm the process that it is taken for.
+// fatal reports whether the leader's response means that this process must exit, because continuing would harm the
+// other process that has the same id.
 func fatal(err error) bool { return errors.Is(err, model.ErrMemberRuns) }

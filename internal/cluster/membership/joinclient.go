@@ -13,13 +13,13 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
 
-// Joiner asks a node to have this one admitted. A status is no error: an error means
-// that the node gave no answer.
+// Joiner sends a join request to another node. A response of any status is not an error; an error means that the node
+// did not respond.
 type Joiner interface {
 	Join(ctx context.Context, addr string, j peer.JoinRequest) (peer.JoinAnswer, error)
 }
 
-// joinClient asks other nodes. Its owner is one goroutine.
+// joinClient sends join requests. Only one goroutine uses it.
 type joinClient struct {
 	client Joiner
 	self   Self
@@ -32,18 +32,18 @@ func newJoinClient(client Joiner, self Self, log *slog.Logger, clk clock.Clock) 
 	return &joinClient{client: client, self: self, log: log, lines: telemetry.NewLimiter(clk, rejectedEvery)}
 }
 
-// decision is the answer of a node that decided, and who that was.
+// decision is the response of the node that decided on a join, and that node's address.
 type decision struct {
 	via string // API address
 	peer.JoinAnswer
 }
 
-// refused reports whether the leader refused the join for now or for good.
+// refused reports whether the leader rejected the join, temporarily or permanently.
 func (d decision) refused() bool { return d.Status == http.StatusConflict }
 
-// attempt asks the targets in order, and after each 421 the leader it names, until a
-// node admits or refuses the joiner. It follows at most hintsFollowed hints and asks
-// nobody twice; visited are those asked before.
+// attempt asks the targets in order, and after each 421 the leader named in it, until a node admits or rejects the
+// joiner. It follows at most hintsFollowed hints and asks no address twice. visited holds the addresses already
+// asked.
 func (w *joinClient) attempt(ctx context.Context, req peer.JoinRequest, targets []string, visited map[string]bool) (decision, bool) {
 	followed := 0
 	for _, target := range targets {
@@ -66,7 +66,7 @@ func (w *joinClient) attempt(ctx context.Context, req peer.JoinRequest, targets 
 	return decision{}, false
 }
 
-// hint is the leader's address in a 421, remembered; "" when there is none to follow.
+// hint returns and remembers the leader's address in a 421 response. It returns "" if there is none to follow.
 func (w *joinClient) hint(a peer.JoinAnswer) string {
 	if a.Status != http.StatusMisdirectedRequest || !peer.Dialable(a.LeaderAddr) || a.LeaderAddr == w.self.APIAddr {
 		return ""
@@ -75,11 +75,11 @@ func (w *joinClient) hint(a peer.JoinAnswer) string {
 	return a.LeaderAddr
 }
 
-// ask sends one request, and says what is odd about the answer.
+// ask sends one join request and logs an unexpected response.
 func (w *joinClient) ask(ctx context.Context, addr string, req peer.JoinRequest) (peer.JoinAnswer, error) {
 	a, err := w.client.Join(ctx, addr, req)
 	switch {
-	case errors.Is(err, noderpc.ErrProof): // it stays so until a person compares the secrets
+	case errors.Is(err, noderpc.ErrProof): // persists until an operator fixes the secrets
 		w.lines.Warn(w.log, addr+" proof", "cluster join rejected", "via", addr, "err", err)
 		return a, err
 	case err != nil:
@@ -92,7 +92,7 @@ func (w *joinClient) ask(ctx context.Context, addr string, req peer.JoinRequest)
 			w.lines.Warn(w.log, addr+" cluster", "cluster join rejected", "via", addr, "reason", a.Reason)
 		}
 	case http.StatusOK, http.StatusPreconditionFailed, http.StatusMisdirectedRequest:
-	case http.StatusServiceUnavailable: // it starts, or has no leader either: the walk goes on
+	case http.StatusServiceUnavailable: // the node is starting or has no leader either; try the next
 		w.log.Debug("cluster join attempt failed", "via", addr, "status", a.Status, "reason", a.Reason)
 	default:
 		w.lines.Warn(w.log, addr+" "+http.StatusText(a.Status), "cluster join rejected", "via", addr, "status", a.Status, "reason", a.Reason)
@@ -100,11 +100,11 @@ func (w *joinClient) ask(ctx context.Context, addr string, req peer.JoinRequest)
 	return a, nil
 }
 
-// leaders are the addresses a node has learned of leaders, most recent first, at most
-// leadersKept. Its owner is one goroutine.
+// leaders lists up to leadersKept leader addresses that this node has learned, most recent first. Only one goroutine
+// uses it.
 type leaders []string
 
-// remember puts an address in front.
+// remember moves an address to the front, adding it if it is new.
 func (l *leaders) remember(addr string) {
 	kept := slices.DeleteFunc(*l, func(a string) bool { return a == addr })
 	kept = slices.Insert(kept, 0, addr)

@@ -10,35 +10,35 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
 
-// Codes of a 409 to a joiner.
+// The error codes of a 409 response to a join.
 const (
-	codeRemoved      = "member_removed"  // its id has a tombstone, or is about to get one
-	codeReplaced     = "volume_replaced" // its volume has one, and its id is back with another
+	codeRemoved      = "member_removed"  // the id has a tombstone, or is about to get one
+	codeReplaced     = "volume_replaced" // the volume has a tombstone, and the id has rejoined with another
 	codeOlderRelease = "older_release"
-	codeMemberRuns   = "member_runs"   // another process answers under its id
-	codeOtherCluster = "other_cluster" // its data directory is of another cluster
+	codeMemberRuns   = "member_runs"   // another process responds under the id
+	codeOtherCluster = "other_cluster" // the data directory belongs to another cluster
 )
 
-// raftState is what a node is in its cluster, by its own Raft.
+// raftState is a node's membership state according to its own Raft.
 type raftState uint8
 
 const (
-	outside    raftState = iota // nobody has admitted it
-	unfounded                   // nobody has, and it may begin a cluster with others like it
-	following                   // it sees a leader; it has a vote, or has not caught up yet
-	promotable                  // it sees a leader, has caught up, and has no vote
-	leaderless                  // it was admitted once, and sees no leader
+	outside    raftState = iota // not admitted yet
+	unfounded                   // not admitted, and may bootstrap a cluster with the other initial members
+	following                   // sees a leader; is a voter, or has not caught up yet
+	promotable                  // sees a leader, has caught up, and is not a voter
+	leaderless                  // was admitted earlier, and sees no leader
 )
 
-// joining is the loop that has this node admitted, asks for its vote, and joins again
-// when it has lost its leader. Its owner is one goroutine.
+// joining is the join loop. It gets this node admitted, asks for its promotion to voter, and joins again when the
+// node has lost its leader. Only one goroutine uses it.
 type joining struct {
 	m      *Membership
 	client *joinClient
 
-	lost   time.Time // since when it is leaderless; zero = it is not
-	warned bool      // the line of this leaderless stretch is written
-	logged string    // the last outcome a line was written of
+	lost   time.Time // when the node lost its leader; zero while it has one
+	warned bool      // the current leaderless period has been logged
+	logged string    // key of the last outcome that was logged
 }
 
 func (j *joining) run() {
@@ -50,7 +50,7 @@ func (j *joining) run() {
 	})
 }
 
-// step looks once, and asks once where asking may help.
+// step checks this node's state and sends one join request if that could help.
 func (j *joining) step(ctx context.Context) raftState {
 	s, own := j.raftState()
 	if s != leaderless {
@@ -69,9 +69,9 @@ func (j *joining) step(ctx context.Context) raftState {
 		j.ask(ctx, s)
 	case leaderless:
 		overdue := j.overdue(own != nil && !own.Voter)
-		// A voter asks at once: it may have been removed, and takes messages until it knows. For
-		// a non-voter the same question asks for the vote, and it may not have caught up.
-		if overdue || own != nil && (own.Voter || own.Addr != j.m.self.RaftAddr) { // or no leader finds it where it was
+		// A voter asks immediately, because it may have been removed and accepts messages until it finds out. A
+		// non-voter waits, because the same request asks for promotion and it may not have caught up.
+		if overdue || own != nil && (own.Voter || own.Addr != j.m.self.RaftAddr) { // a leader cannot reach it at its old address
 			j.ask(ctx, s)
 		}
 		if overdue {
@@ -81,9 +81,8 @@ func (j *joining) step(ctx context.Context) raftState {
 	return s
 }
 
-// raftState is that of this node, with this node's own server, nil when it is
-// not in the configuration. An admitted node is one whose Raft has a configuration: only
-// a bootstrap or a leader gives it one.
+// raftState returns this node's state and its entry in the Raft configuration, which is nil if it has none. A node is
+// admitted if its Raft has a configuration, which only a bootstrap or a leader can give it.
 func (j *joining) raftState() (s raftState, own *metastore.Server) {
 	servers := j.m.store.Servers()
 	own = find(servers, j.m.self.ID)
@@ -101,7 +100,7 @@ func (j *joining) raftState() (s raftState, own *metastore.Server) {
 	return following, own
 }
 
-// find is a server of the configuration, nil when it is not in it.
+// find returns the server with the given id, or nil if there is none.
 func find(servers []metastore.Server, id string) *metastore.Server {
 	for i := range servers {
 		if servers[i].ID == id {
@@ -111,8 +110,8 @@ func find(servers []metastore.Server, id string) *metastore.Server {
 	return nil
 }
 
-// overdue reports whether this node has been without a leader for so long that it says so, and
-// joins again whatever it is in its configuration.
+// overdue reports whether this node has been leaderless long enough to log a warning and to join again, whatever its
+// role in the configuration.
 func (j *joining) overdue(nonvoter bool) bool {
 	now := j.m.clock.Now()
 	if j.lost.IsZero() {
@@ -132,11 +131,12 @@ func (j *joining) overdue(nonvoter bool) bool {
 	return true
 }
 
-// ask has the cluster asked once: the leader this node knows, the configured peers, the
-// leaders it has learned of, and the members on its replica, who may have replaced all of those.
+// ask makes one join attempt. It tries the current leader, the configured peers, the leaders learned earlier, and
+// then the members in the local metadata, which may have replaced all of those.
 func (j *joining) ask(ctx context.Context, s raftState) {
-	// Once anything has arrived here the declaration would be a lie that lifts a later tombstone. The first
-	// entry has not: an initial member writes that itself, in this process or an earlier one, where no peer answers.
+	// Once any entry has been replicated here, declaring an empty volume would be false and could lift a later
+	// tombstone. The first entry does not count: an initial member writes it itself, in this process or an earlier
+	// one, when no peer responds.
 	empty := j.m.store.Unfounded() && (j.m.self.Empty || !j.m.self.Topics)
 	req := j.m.self.request(empty, j.m.store.Report().EntryTypes)
 	var targets []string
@@ -159,12 +159,12 @@ func (j *joining) ask(ctx context.Context, s raftState) {
 		return
 	}
 	if d.refused() {
-		j.m.heed(refusalOf(d.JoinAnswer))
+		j.m.handleRejection(refusalOf(d.JoinAnswer))
 	}
 	j.logDecision(d, s, req.EntryTypes)
 }
 
-// logDecision writes a line about a decision that differs from the one before.
+// logDecision logs a decision if it differs from the previous one.
 func (j *joining) logDecision(d decision, s raftState, entryTypes int) {
 	key := d.Admission + " " + d.Reason
 	if d.refused() {

@@ -10,10 +10,10 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
 
-// LeaderIsHere reports whether this node leads.
+// LeaderIsHere reports whether this node is the Raft leader.
 func (m *Membership) LeaderIsHere() bool { return m.store.IsLeader() }
 
-// LeaderAddr is the API address of the leader; model.ErrUnavailable while it is not known.
+// LeaderAddr returns the leader's API address, or model.ErrUnavailable while it is unknown.
 func (m *Membership) LeaderAddr() (string, error) {
 	id, addr := m.Hint()
 	if addr == "" {
@@ -22,25 +22,23 @@ func (m *Membership) LeaderAddr() (string, error) {
 	return addr, nil
 }
 
-// Change has the leader, which is another node, make a change of metadata. It gives up, with
-// the outcome unknown, once this node sees that the leader it asked leads no more: a leader
-// that died does not answer.
+// Change forwards a metadata change to the leader, which must be another node. It gives up, with the outcome unknown,
+// as soon as this node sees the leader change, because a leader that died will never respond.
 func (m *Membership) Change(ctx context.Context, op noderpc.Op, ch peer.Change) (peer.Answer, error) {
 	addr, err := m.LeaderAddr()
 	if err != nil {
 		return peer.Answer{}, err
 	}
-	ctx, cancel := m.whileLeads(ctx)
+	ctx, cancel := m.untilLeaderChanges(ctx)
 	defer cancel()
 	return m.nodes.Change(ctx, addr, op, ch)
 }
 
-// leaderPoll is how often a change that waits for the leader looks whether it still leads.
+// leaderPoll is how often a forwarded change checks that the leader is still the same.
 const leaderPoll = 100 * time.Millisecond
 
-// whileLeads returns a context that ends when the leader known here is another than now,
-// or none.
-func (m *Membership) whileLeads(ctx context.Context) (context.Context, context.CancelFunc) {
+// untilLeaderChanges returns a context that is canceled when this node sees a different leader, or none.
+func (m *Membership) untilLeaderChanges(ctx context.Context) (context.Context, context.CancelFunc) {
 	asked, _ := m.store.Leader()
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {

@@ -2,33 +2,33 @@ package membership
 
 import "time"
 
-// Cadences and bounds.
+// Intervals, timeouts and limits.
 const (
-	joinEvery       = 2 * time.Second        // a join attempt, a promotion request
-	leaderlessAfter = 15 * time.Second       // without a leader, a member says so, and a non-voter joins again
-	hintsFollowed   = 4                      // leader addresses followed in one attempt
-	leadersKept     = 8                      // leader addresses remembered for later ones
-	foundEvery      = 250 * time.Millisecond // between two looks for the other members of a new cluster
-	foundSilence    = 3 * time.Second        // in which no cluster calls a node that begins one
-	beatEvery       = 5 * time.Second        // a heartbeat
-	beatFirstEvery  = 250 * time.Millisecond // the same, until the first one arrived
-	beatTimeout     = 5 * time.Second        // what the leader gets to store one
-	failingBeats    = 3                      // failed heartbeats in a row that are worth a line,
-	failingFor      = 10 * time.Second       // if they took as long as this
-	failingEvery    = time.Minute            // and again after that
-	ledMin          = 12 * time.Second       // what a leader has led before it trusts its heartbeats
-	answerWait      = time.Second            // what servers get to answer a heartbeat before a vote is given or taken
-	answerPoll      = 20 * time.Millisecond  // and how often that is looked at
-	leaveEvery      = 2 * time.Second        // between two looks at members that are being decommissioned
-	leaveTimeout    = 10 * time.Second       // of one look
-	votersMin       = 3                      // that a decommission leaves
-	spreadMax       = time.Second            // what other nodes get to show a change before it is answered
-	askEvery        = 100 * time.Millisecond // between two questions to a member that did not show one in time
-	rejectedEvery   = time.Minute            // a line per peer and status of an odd answer
-	idBytesMax      = 128                    // of a node id
+	joinEvery          = 2 * time.Second        // between join attempts or promotion requests
+	leaderlessAfter    = 15 * time.Second       // leaderless time until a member warns and a non-voter joins again
+	hintsFollowed      = 4                      // leader addresses followed in one attempt
+	leadersKept        = 8                      // leader addresses remembered for later attempts
+	foundEvery         = 250 * time.Millisecond // between checks for the other initial members of a new cluster
+	foundSilence       = 3 * time.Second        // time without a request from an existing cluster before bootstrapping
+	beatEvery          = 5 * time.Second        // between heartbeats
+	beatFirstEvery     = 250 * time.Millisecond // between heartbeats until the first succeeds
+	beatTimeout        = 5 * time.Second        // for the leader to store a heartbeat
+	failingBeats       = 3                      // consecutive heartbeat failures before a warning
+	failingFor         = 10 * time.Second       // how long the failures must also have lasted
+	failingEvery       = time.Minute            // between repeats of that warning
+	ledMin             = 12 * time.Second       // time as the leader before a node trusts its heartbeat results
+	answerWait         = time.Second            // for servers to respond to a heartbeat before the voters change
+	answerPoll         = 20 * time.Millisecond  // poll interval during answerWait
+	leaveEvery         = 2 * time.Second        // between checks of the draining members
+	leaveTimeout       = 10 * time.Second       // for the check of one member
+	votersMin          = 3                      // voters that must remain after a decommission
+	propagationTimeout = time.Second            // for other nodes to apply a change before it is acknowledged
+	askEvery           = 100 * time.Millisecond // between retries to a member that did not apply a change in time
+	rejectedEvery      = time.Minute            // between log lines about unexpected responses, per peer and status
+	idBytesMax         = 128                    // length of a node id
 )
 
-// pace is the cadences of one node; tests over real Raft hurry them.
+// pace holds one node's intervals. Tests that run real Raft shorten them.
 type pace struct {
 	join, found, foundSilence, leaderless, led time.Duration
 	beat, beatFirst, leave                     time.Duration

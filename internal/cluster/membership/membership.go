@@ -21,39 +21,39 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// Self is this node as others know it.
+// Self is this node's identity as other nodes know it.
 type Self struct {
 	ID       string
 	APIAddr  string // host:port of its API and of its node RPC
 	RaftAddr string // host:port others dial for its Raft
 	Empty    bool   // the volume had no Raft state when the process started
-	Topics   bool   // the data directory holds data of topics: without metadata it begins no cluster
+	Topics   bool   // the data directory holds topic data, so without metadata the node must not bootstrap
 	Identity peer.Identity
 }
 
 // Options configures a Membership.
 type Options struct {
 	Self  Self
-	Peers []config.Peer // as configured; none = a node of its own, which never joins
-	// Founders are the ids of the initial members, which begin a cluster together once all
-	// have empty volumes; none = every peer.
+	Peers []config.Peer // as configured; empty for a standalone node, which never joins
+	// Founders are the ids of the initial members, which bootstrap a cluster together once all of them have empty
+	// volumes. If it is empty, every peer is an initial member.
 	Founders []string
 	Store    *metastore.Store
 	Client   Peers
-	Users    access.Reader // who may forget a server; nil = security is off
+	Users    access.Reader // used to check that a caller is an admin; nil if security is off
 
-	FS      disk.FS       // nil = that this node was removed is forgotten at its end
-	DataDir string        // with slashes
-	Backlog func() uint64 // messages it has accepted and not handed on, asked after Start; nil = none
+	FS      disk.FS       // if nil, this node's removal is not remembered across restarts
+	DataDir string        // slash-separated
+	Backlog func() uint64 // counts accepted messages not yet dispatched; called after Start; may be nil
 
 	Clock    clock.Clock
 	Logger   *slog.Logger
 	Registry prometheus.Registerer // nil = unregistered
 
-	pace pace // zero = the lifecycle's; for tests
+	pace pace // for tests; zero means the defaults
 }
 
-// Membership is the node's part in its cluster. All methods are safe for concurrent use.
+// Membership manages this node's membership in its cluster. All methods are safe for concurrent use.
 type Membership struct {
 	self     Self
 	peers    []config.Peer
@@ -67,20 +67,20 @@ type Membership struct {
 
 	heartbeats *heartbeats // owned by the heartbeat's goroutine
 	join       *joining    // owned by the join loop's goroutine
-	leaving    *departures // owned by the goroutine that sees members off
+	leaving    *departures // owned by the decommission goroutine
 	draining   atomic.Pointer[drainingView]
 	removal    removal
 
-	// deciding is held while this node, as the leader, changes the configuration: what
-	// one decision counted on must still hold when the next is taken.
-	deciding  chan struct{}
-	refused   chan error // see Refused
-	passed    sync.Map   // member id -> process (model.ID) that is known to be the only one; see vacant
-	spreading spreading
+	// configLock is held while this node, as the leader, changes the Raft configuration, so that what one decision
+	// relied on is not changed by a concurrent one.
+	configLock      chan struct{}
+	refused         chan error // see Refused
+	verifiedProcess sync.Map   // member id -> its only process (model.ID); see checkSingleProcess
+	propagation     propagation
 	background
 }
 
-// background is what Start begins and Close ends.
+// background holds the goroutines that Start starts and Close stops.
 type background struct {
 	ctx       context.Context
 	cancel    context.CancelFunc
@@ -88,36 +88,35 @@ type background struct {
 	workers   workers.Group
 }
 
-// New returns a membership that does nothing until Start, but serves others: Join,
-// Register and Forget.
+// New returns a Membership. It does no background work until Start, but already serves Join, Register and Forget.
 func New(o Options) *Membership {
 	if o.pace == (pace{}) {
 		o.pace = lifecyclePace()
 	}
 	m := &Membership{
 		self: o.Self, peers: o.Peers, store: o.Store, users: o.Users, nodes: o.Client, clock: o.Clock, log: o.Logger, pace: o.pace,
-		heartbeats: newHeartbeats(o.Self.ID, o.Clock, o.Logger, o.Registry), deciding: make(chan struct{}, 1),
-		leaving:   newDepartures(o.Registry),
-		refused:   make(chan error, 1),
-		spreading: spreading{catching: make(chan struct{}, 1), turn: make(chan struct{}, 1)},
+		heartbeats: newHeartbeats(o.Self.ID, o.Clock, o.Logger, o.Registry), configLock: make(chan struct{}, 1),
+		leaving:     newDepartures(o.Registry),
+		refused:     make(chan error, 1),
+		propagation: propagation{catchUpLock: make(chan struct{}, 1), waitLock: make(chan struct{}, 1)},
 	}
 	if m.founders = o.Founders; len(m.founders) == 0 {
 		for _, p := range o.Peers {
 			m.founders = append(m.founders, p.ID)
 		}
 	}
-	m.recallRemoval(o)
+	m.loadRemoval(o)
 	m.join = &joining{m: m, client: newJoinClient(o.Client, o.Self, o.Logger, o.Clock)}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	return m
 }
 
-// Start begins the heartbeats and, on a node with peers, the join loop, which also asks
-// for this node's vote. Close ends them.
+// Start starts the heartbeats, the decommission and catch-up loops and, on a node with peers, the join loop, which
+// also asks for this node's promotion to voter. Close stops them.
 func (m *Membership) Start() {
 	m.startOnce.Do(func() {
 		m.workers.Go(m.beat)
-		m.workers.Go(func() { m.every(m.seeOffAll) })
+		m.workers.Go(func() { m.every(m.advanceDecommissions) })
 		m.workers.Go(m.catchUpAfterSilences)
 		if len(m.peers) > 0 {
 			m.workers.Go(m.join.run)
@@ -125,11 +124,11 @@ func (m *Membership) Start() {
 	})
 }
 
-// Refused yields why this process must not be a member, if the leader says so: another one
-// runs under its id, or its data directory is of another cluster. It must then end.
+// Refused delivers an error if the cluster rejects this process: another process runs under its id, or its volume was
+// replaced and it has dispatched all its messages. The process must then exit.
 func (m *Membership) Refused() <-chan error { return m.refused }
 
-// refuse hands the first such word on.
+// refuse delivers err on the Refused channel, unless an earlier error is still pending.
 func (m *Membership) refuse(err error) {
 	select {
 	case m.refused <- err:
@@ -137,16 +136,16 @@ func (m *Membership) refuse(err error) {
 	}
 }
 
-// Close ends what Start began, and waits for it. It is idempotent. What is served goes
-// on until its callers leave.
+// Close stops the goroutines that Start started and waits for them. It is idempotent. Requests that are being served
+// continue until their callers give up.
 func (m *Membership) Close() error {
 	m.cancel()
 	m.workers.Close()
 	return nil
 }
 
-// every calls f, again and again, each time at the next beat of the period it returned: so the
-// heartbeats of all members share their writes, as far as their clocks agree.
+// every calls f repeatedly, each time at the next clock-aligned multiple of the period that f returned. The alignment
+// lets the heartbeats of all members share disk writes, as far as their clocks agree.
 func (m *Membership) every(f func() time.Duration) {
 	timer := m.clock.NewTimer(0)
 	defer timer.Stop()
@@ -160,14 +159,14 @@ func (m *Membership) every(f func() time.Duration) {
 	}
 }
 
-// Hint is the leader as this node knows it: its id, and the address of its API, which
-// is that of its node RPC too. Either is "" when unknown.
+// Hint returns the id and API address of the leader as this node knows it. The API address also serves node RPC.
+// Either value is "" if it is unknown.
 func (m *Membership) Hint() (id, apiAddr string) {
 	id, _ = m.store.Leader()
 	return id, m.apiAddr(id)
 }
 
-// apiAddr is where a node answers, by its member record or by the configuration.
+// apiAddr returns a node's API address from its member record, or else from the configured peers.
 func (m *Membership) apiAddr(id string) string {
 	if id == m.self.ID {
 		return m.self.APIAddr
@@ -183,7 +182,8 @@ func (m *Membership) apiAddr(id string) string {
 	return ""
 }
 
-// record is a member's record on this replica, nil when there is none. It is shared.
+// record returns a member's record from the local metadata, or nil if there is none. The record is shared and must
+// not be modified.
 func (m *Membership) record(id string) *model.Member {
 	members := m.store.Members()
 	for i := range members {
@@ -194,9 +194,9 @@ func (m *Membership) record(id string) *model.Member {
 	return nil
 }
 
-// Register stores a member's heartbeat, as the leader, stamped with this node's clock.
-// A tombstoned id is refused with model.ErrMemberRemoved, one of another cluster with
-// model.ErrOtherCluster, and a second process of a running node with model.ErrMemberRuns.
+// Register stores a member's heartbeat, on the leader, with a timestamp from this node's clock. It returns
+// model.ErrMemberRemoved for a tombstoned id, model.ErrOtherCluster for a node of another cluster, and
+// model.ErrMemberRuns for a second process of a running node.
 func (m *Membership) Register(ctx context.Context, r peer.MemberReport) error {
 	switch {
 	case !peer.Dialable(r.APIAddr):
@@ -207,10 +207,10 @@ func (m *Membership) Register(ctx context.Context, r peer.MemberReport) error {
 	if err := m.checkVolume(r.ID, r.Instance); err != nil {
 		return err
 	}
-	if err := m.isSelf(r.ID, r.APIAddr, r.Identity); err != nil {
+	if err := m.checkNotSelf(r.ID, r.APIAddr, r.Identity); err != nil {
 		return err
 	}
-	if err := m.vacant(ctx, r.ID, r.APIAddr, r.Identity); err != nil {
+	if err := m.checkSingleProcess(ctx, r.ID, r.APIAddr, r.Identity); err != nil {
 		return err
 	}
 	if old := m.record(r.ID); old != nil && old.Instance.Differs(r.Instance) {
@@ -224,11 +224,11 @@ func (m *Membership) Register(ctx context.Context, r peer.MemberReport) error {
 	return err
 }
 
-// decide runs f while no other change of the configuration is decided here.
-func (m *Membership) decide(ctx context.Context, f func() error) error {
+// withConfigLock runs f while no other configuration change is being decided on this node.
+func (m *Membership) withConfigLock(ctx context.Context, f func() error) error {
 	select {
-	case m.deciding <- struct{}{}:
-		defer func() { <-m.deciding }()
+	case m.configLock <- struct{}{}:
+		defer func() { <-m.configLock }()
 		return f()
 	case <-ctx.Done():
 		return fmt.Errorf("%w: %w", model.ErrUnavailable, ctx.Err())

@@ -13,14 +13,14 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
 
-// ProbeOptions is a node that is about to open its metastore.
+// ProbeOptions describes a node that is about to open its metastore.
 type ProbeOptions struct {
 	Self       Self
-	Peers      []config.Peer // as configured; none = a node of its own
-	Initial    []string      // ids that may start the cluster; none = every peer
+	Peers      []config.Peer // as configured; empty for a standalone node
+	Initial    []string      // ids that may bootstrap the cluster; empty means every peer
 	EntryTypes int           // newest Raft entry type this node applies
 
-	Former func() ([]model.ID, error) // what this node's cluster was before it was recovered; asked where peers are of another
+	Former func() ([]model.ID, error) // the cluster's ids before recoveries; called if a peer has a different id
 
 	Client interface {
 		Joiner
@@ -30,14 +30,14 @@ type ProbeOptions struct {
 	Logger *slog.Logger
 }
 
-// Probe decides whether a node opens its metastore join-only. One that may not start a
-// cluster does, always. An initial member with an empty volume does when any peer answers
-// for a configured cluster. A peer that is silent now is asked again by the running node,
-// which takes part in no election before every initial member has answered.
+// Probe decides whether a node opens its metastore in join-only mode. A node that may not bootstrap a cluster always
+// does. An initial member with an empty volume does if any peer responds as a member of an existing cluster. Peers
+// that are unreachable now are asked again by the running node, which takes part in no election until every initial
+// member has responded.
 //
-// A node that has metadata is refused where its peers are of another cluster: checkCluster.
+// A node that has metadata is rejected if its peers belong to another cluster; see checkCluster.
 //
-// It takes up to 2 s. The error is the context's, or why this node must not start.
+// Probe takes up to 2 s. The error is the context's, or the reason why this node must not start.
 func Probe(ctx context.Context, o ProbeOptions) (join bool, err error) {
 	if !o.Self.Empty {
 		if err := checkCluster(ctx, o); err != nil {
@@ -62,24 +62,24 @@ func Probe(ctx context.Context, o ProbeOptions) (join bool, err error) {
 	return c.configured != "", ctx.Err()
 }
 
-// request is the join of this node.
+// request builds this node's join request.
 func (s *Self) request(empty bool, entryTypes int) peer.JoinRequest {
 	return peer.JoinRequest{
 		ID: s.ID, RaftAddr: s.RaftAddr, Empty: empty, EntryTypes: entryTypes, APIAddr: s.APIAddr, Identity: s.Identity,
 	}
 }
 
-// survey is what the peers of a list say at one time.
+// survey summarizes the peers' responses to one round of join requests.
 type survey struct {
-	configured string          // address of one that answers for a cluster; "" = none does
-	holds      map[string]bool // ids of those that have metadata of this cluster
-	empty      map[string]bool // ids of those that hold nothing: there is no cluster they know of
-	refusal    error           // another process runs under the node's id, or a peer is of another cluster
+	configured string          // address of a peer that belongs to a cluster; "" if none does
+	holds      map[string]bool // ids of the peers that have this cluster's metadata
+	empty      map[string]bool // ids of the peers that have no cluster state
+	refusal    error           // another process runs under this node's id, or a peer is of another cluster
 }
 
-// askPeers asks every peer at once.
+// askPeers sends a join request to every peer concurrently.
 func (w *joinClient) askPeers(ctx context.Context, req peer.JoinRequest, peers []config.Peer) survey {
-	answers := make([]peer.JoinAnswer, len(peers)) // no answer has status 0
+	answers := make([]peer.JoinAnswer, len(peers)) // status 0 means no response
 	var asked sync.WaitGroup
 	for i, p := range peers {
 		if p.ID != w.self.ID {

@@ -13,9 +13,8 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// Draining reports whether this node takes no messages: it is being decommissioned, or was
-// removed, as far as it knows. It is asked with each message, and costs three atomic loads while
-// no member changes.
+// Draining reports whether this node rejects new messages because, as far as it knows, it is being decommissioned or
+// was removed. It is called for every message, and costs three atomic loads while the members do not change.
 func (m *Membership) Draining() bool {
 	if m.Removed() {
 		return true
@@ -27,7 +26,7 @@ func (m *Membership) Draining() bool {
 	}
 	r := m.record(m.self.ID)
 	if r == nil {
-		// A tombstone is not kept in the view: to lift it moves no version.
+		// A tombstone is not cached, because lifting it does not change the version.
 		switch tombstone, err := m.store.Removed(m.self.ID); {
 		case err != nil:
 			return last != nil && last.is
@@ -40,7 +39,7 @@ func (m *Membership) Draining() bool {
 	return v.is
 }
 
-// drainingView is whether this node is being decommissioned, at one version of the members.
+// drainingView caches whether this node is being decommissioned, for one version of the member table.
 type drainingView struct {
 	version uint64
 	is      bool
@@ -49,21 +48,21 @@ type drainingView struct {
 // Removed reports whether a leader has told this node that it was removed.
 func (m *Membership) Removed() bool { return m.removal.told.Load() }
 
-// removal is a leader's word that this node was removed. Its replica may never show that: Raft
-// sends nothing to a server that is out. So a file keeps the word for the next start.
+// removal records a leader's notice that this node was removed. The local metadata may never show the removal,
+// because Raft sends nothing to a removed server, so a file keeps the notice for the next start.
 type removal struct {
 	fs      disk.FS
-	file    string        // "" = none is kept
+	file    string        // "" if no file is kept
 	backlog func() uint64 // see Options.Backlog
 	told    atomic.Bool
 
-	mu      sync.Mutex // held while told and the file change
-	counted bool       // this process has said what it holds
-	kept    bool       // and has the word on its disk
+	mu        sync.Mutex // held while told and the file change
+	counted   bool       // this process has logged what data it still holds
+	persisted bool       // this process has persisted the notice
 }
 
-// recallRemoval finds what an earlier process was told. A file that cannot be read is no word.
-func (m *Membership) recallRemoval(o Options) {
+// loadRemoval reads the notice that an earlier process received. An unreadable file counts as no notice.
+func (m *Membership) loadRemoval(o Options) {
 	r := &m.removal
 	r.fs, r.backlog = o.FS, o.Backlog
 	if o.FS == nil {
@@ -74,9 +73,10 @@ func (m *Membership) recallRemoval(o Options) {
 	r.told.Store(err == nil)
 }
 
-// heed acts on what a leader answers to a join or a heartbeat. A volume that was replaced ends, for it may be at the
-// address where Raft looks for its successor; but not while it has the only copy of what it accepted.
-func (m *Membership) heed(err error) {
+// handleRejection acts on the leader's response to a join or a heartbeat. A process whose volume was replaced must
+// exit, because it may occupy the address where Raft looks for its successor. It keeps running, however, while it has
+// the only copy of messages that it accepted.
+func (m *Membership) handleRejection(err error) {
 	replaced := errors.Is(err, model.ErrVolumeReplaced)
 	if replaced || errors.Is(err, model.ErrMemberRemoved) {
 		m.noteRemoved()
@@ -86,13 +86,13 @@ func (m *Membership) heed(err error) {
 	}
 }
 
-// noteRemoved takes a leader's refusal of this id.
+// noteRemoved records that a leader rejected this node as removed.
 func (m *Membership) noteRemoved() {
 	r := &m.removal
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.told.Store(true) // first: no message is taken that the count lacks
-	if r.kept {
+	r.told.Store(true) // first, so that no message is accepted after the backlog is counted
+	if r.persisted {
 		return
 	}
 	if !r.counted && r.backlog != nil {
@@ -112,20 +112,20 @@ func (m *Membership) noteRemoved() {
 	if err != nil && !r.counted {
 		m.log.Error("cannot note that this node was removed: after a restart it takes messages until it is told again", "err", err)
 	}
-	r.counted, r.kept = true, err == nil
+	r.counted, r.persisted = true, err == nil
 }
 
-// noteMember ends a removal, since a leader has taken a heartbeat: the id was readmitted, or the
-// cluster recovered from this volume.
-func (m *Membership) noteMember() {
+// clearRemoval clears the removal notice after a leader has accepted a heartbeat: the id was readmitted, or the
+// cluster was recovered from this volume.
+func (m *Membership) clearRemoval() {
 	r := &m.removal
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.told.Store(false)
-	r.counted, r.kept = false, false
+	r.counted, r.persisted = false, false
 	err := m.store.KeepVote()
 	if err == nil && r.file != "" {
-		err = r.fs.Remove(r.file) // not synced: should it come back, the first heartbeat removes it again
+		err = r.fs.Remove(r.file) // not synced: if the file reappears, the first heartbeat removes it again
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		m.log.Warn("cannot remove the note that this node was removed", "err", err)

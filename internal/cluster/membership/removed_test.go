@@ -340,7 +340,7 @@ func TestMEM5ReplacedVolumeIsToldAndEndsOnceItHasHandedOn(t *testing.T) {
 		<-old.refused
 	}
 	old.removal.backlog = func() uint64 { return 1 }
-	if old.heed(model.ErrVolumeReplaced); len(old.refused) > 0 {
+	if old.handleRejection(model.ErrVolumeReplaced); len(old.refused) > 0 {
 		t.Error("it ends with a message that nobody else has")
 	}
 }

@@ -377,7 +377,7 @@ func (c courier) NodeStatus(ctx context.Context, addr string) (peer.NodeStatus, 
 
 // CatchUp has two nodes show what the other does.
 func (c courier) CatchUp(ctx context.Context, addr string) error {
-	ctx, cancel := context.WithTimeout(ctx, spreadMax) // as the real one does
+	ctx, cancel := context.WithTimeout(ctx, propagationTimeout) // as the real one does
 	defer cancel()
 	n, _, err := c.reach(addr)
 	if err != nil { // as of a node that is gone: nobody says so

@@ -13,13 +13,13 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/metastore"
 )
 
-// Departure is what a member still has, and what keeps it from leaving.
+// Departure describes what a member still holds and what prevents it from leaving.
 type Departure struct {
-	Led, Copies int       // partitions it leads, and has or is to have another copy of
-	Blocked     []Blocker // nothing of this clears by itself
+	Led, Copies int       // partitions that it leads, and others of which it has or is to get a replica
+	Blocked     []Blocker // none of these clears by itself
 }
 
-// Blocker is why a member cannot leave.
+// Blocker is a reason why a member cannot leave.
 type Blocker struct {
 	Code    string `json:"code"`
 	Message string `json:"message"`
@@ -37,14 +37,15 @@ const (
 	waitsLeader      = "leader_transfer"
 )
 
-// waits reports whether a reason goes away by itself.
-func (b Blocker) waits() bool { return b.Code == waitsBacklog || b.Code == waitsLeader }
+// transient reports whether the blocker clears by itself.
+func (b Blocker) transient() bool { return b.Code == waitsBacklog || b.Code == waitsLeader }
 
-// Decommission has a member leave, on the leader and on behalf of caller, an admin: it gets no
-// more partitions, and the planner moves away what it has; seeOff does the rest. Refused with
-// model.ErrConflict and the numbers where that could not end. lost is the operator's word that
-// nothing is left of a dead member: one that has no copy is removed now, and messages that only
-// its ingress WAL had are lost.
+// Decommission starts removing a member. It runs on the leader, on behalf of caller, who must be an admin. The member
+// gets no new partitions, the planner moves its replicas away, and advanceDecommission does the rest. If the
+// decommission could never finish, it returns model.ErrConflict with the relevant counts.
+//
+// lost is the operator's confirmation that a dead member's data is gone. Such a member is removed immediately if it
+// has no replicas, and messages that were only in its ingress WAL are lost.
 func (m *Membership) Decommission(ctx context.Context, caller access.Identity, id string, lost bool) error {
 	return m.changeMember(ctx, caller, id, func(r *model.Member) error {
 		d := m.Departure(id)
@@ -74,8 +75,8 @@ func (m *Membership) Decommission(ctx context.Context, caller access.Identity, i
 	})
 }
 
-// Keep ends a decommission: the member gets partitions again. What has moved away comes back as
-// balance needs it.
+// Keep cancels a decommission, so that the member gets partitions again. Replicas that were moved away return as
+// rebalancing requires.
 func (m *Membership) Keep(ctx context.Context, caller access.Identity, id string) error {
 	return m.changeMember(ctx, caller, id, func(r *model.Member) error {
 		if !r.Draining {
@@ -85,9 +86,9 @@ func (m *Membership) Keep(ctx context.Context, caller access.Identity, id string
 	})
 }
 
-// changeMember runs f on the leader while nothing else of the configuration is decided.
+// changeMember checks that caller is an admin and runs f on the member's record, under withConfigLock on the leader.
 func (m *Membership) changeMember(ctx context.Context, caller access.Identity, id string, f func(*model.Member) error) error {
-	return m.decide(ctx, func() error {
+	return m.withConfigLock(ctx, func() error {
 		if err := m.MayAdminister(ctx, caller); err != nil {
 			return err
 		}
@@ -99,7 +100,7 @@ func (m *Membership) changeMember(ctx context.Context, caller access.Identity, i
 	})
 }
 
-// MayAdminister is nil on the leader where caller is an admin by what is committed now.
+// MayAdminister returns nil if this node is the leader and caller is an admin according to the committed state.
 func (m *Membership) MayAdminister(ctx context.Context, caller access.Identity) error {
 	if err := m.store.Barrier(ctx); err != nil {
 		return err
@@ -111,11 +112,11 @@ func (m *Membership) MayAdminister(ctx context.Context, caller access.Identity) 
 	return by.MayAdminister()
 }
 
-// Departure is how far a member is from leaving, by this node's replica.
+// Departure reports how far a member is from being able to leave, according to the local metadata.
 func (m *Membership) Departure(id string) (d Departure) {
-	most, topic := 0, "" // copies of a topic, and which that is
+	most, topic := 0, "" // the highest replica count, and a topic that has it
 	members := m.store.Members()
-	leaders := map[string]bool{} // of its partitions
+	leaders := map[string]bool{} // leaders of the member's partitions
 	var waiting []model.PartitionKey
 	m.store.Range(func(v *model.TopicView) bool {
 		if v.Copies() > most && len(v.Owners) > 0 {
@@ -144,27 +145,27 @@ func (m *Membership) Departure(id string) (d Departure) {
 	if r := m.record(id); r != nil && r.Status != model.MemberAlive && d.Led > 0 {
 		d.block(blockedOwner, "it is dead, and has the only copy of %d partitions, which 'narad cluster partitions' shows: bring it back, "+
 			"or give up the messages of each with 'narad cluster partitions recover TOPIC PARTITION --from NODE --accept-loss'", d.Led)
-	} else if r != nil && r.Draining && len(waiting) > 0 { // no reason to refuse: all else can move meanwhile
+	} else if r != nil && r.Draining && len(waiting) > 0 { // does not reject a decommission: the rest can move meanwhile
 		first := slices.MinFunc(waiting, func(a, b model.PartitionKey) int { return strings.Compare(a.String(), b.String()) })
 		d.block(blockedOwner, "%d of its partitions, first %s, cannot move, for each copy that may lead is dead or gone with its volume: bring one back, "+
 			"or give up what only they had with 'narad cluster partitions recover %s %d --from NODE --accept-loss'", len(waiting), first, first.Topic, first.Partition)
 	}
-	if r := m.record(id); r != nil && r.Draining && !d.free() && d.Blocked == nil {
-		d.judgeStanding(members, id, leaders, max(most, 1), m.store.Stands)
+	if r := m.record(id); r != nil && r.Draining && !d.removable() && d.Blocked == nil {
+		d.checkStalledMembers(members, id, leaders, max(most, 1), m.store.Stands)
 		if err := m.store.Applies(catalog.ChangeReplicas{}); err != nil {
 			d.block(blockedHeldBack, "no partition can move, since %v: upgrade that node, or if it never joined, 'narad cluster members forget' it", err)
 		}
 	}
 	servers := m.store.Servers()
 	if s := find(servers, id); s != nil && s.Voter {
-		d.judgeVoters(servers, members, id)
+		d.checkVoters(servers, members, id)
 	}
 	return d
 }
 
-// judgeStanding names the members that a drain waits for because their metadata stands still: they are alive on record,
-// and the planner moves nothing from or to them. Only the leader knows who they are.
-func (d *Departure) judgeStanding(members []model.Member, id string, leaders map[string]bool, copies int, stands func(id string) bool) {
+// checkStalledMembers adds a blocker if the drain waits for a member whose metadata replica is stalled. Such a member
+// is recorded as alive, but the planner moves nothing from or to it. Only the leader knows which members are stalled.
+func (d *Departure) checkStalledMembers(members []model.Member, id string, leaders map[string]bool, copies int, stands func(id string) bool) {
 	able := slices.DeleteFunc(slices.Clone(members), func(r model.Member) bool { return stands(r.ID) })
 	for _, r := range members {
 		if stands(r.ID) && (leaders[r.ID] || r.ID != id && r.Receives() && receivers(able, id) < copies) {
@@ -174,8 +175,8 @@ func (d *Departure) judgeStanding(members []model.Member, id string, leaders map
 	}
 }
 
-// stranded reports whether nobody can lead a partition, so that the planner leaves it alone. One
-// that rests on a single member begins anew there by itself (RS-3b).
+// stranded reports whether no replica can lead a partition, in which case the planner skips it. A partition with a
+// single replica is never stranded, because it restarts on its member by itself (RS-3b).
 func stranded(s *model.ReplicaSet, members []model.Member) bool {
 	if len(s.Replicas) == 1 && s.Settled() {
 		return false
@@ -187,7 +188,7 @@ func stranded(s *model.ReplicaSet, members []model.Member) bool {
 	})
 }
 
-// receivers is how many members but one may have partitions.
+// receivers counts the members, other than without, that accept partitions.
 func receivers(members []model.Member, without string) (n int) {
 	for i := range members {
 		if members[i].ID != without && members[i].Receives() {
@@ -197,16 +198,16 @@ func receivers(members []model.Member, without string) (n int) {
 	return n
 }
 
-// free reports whether the metadata has nothing against a removal.
-func (d *Departure) free() bool { return d.Led+d.Copies == 0 && len(d.Blocked) == 0 }
+// removable reports whether the metadata allows the member to be removed.
+func (d *Departure) removable() bool { return d.Led+d.Copies == 0 && len(d.Blocked) == 0 }
 
 func (d *Departure) block(code, format string, args ...any) {
 	d.Blocked = append(d.Blocked, Blocker{code, fmt.Sprintf(format, args...)})
 }
 
-// judgeVoters keeps a cluster able to lose one more: of the voters that stay there are at least
-// votersMin, and most of them alive. Others that are on their way out do not count.
-func (d *Departure) judgeVoters(servers []metastore.Server, members []model.Member, id string) {
+// checkVoters makes sure that the cluster can still tolerate a failure: at least votersMin voters must remain, and a
+// majority of them must be alive. Other draining members do not count.
+func (d *Departure) checkVoters(servers []metastore.Server, members []model.Member, id string) {
 	left, alive := 0, 0
 	for _, s := range servers {
 		i := slices.IndexFunc(members, func(m model.Member) bool { return m.ID == s.ID })
@@ -226,12 +227,12 @@ func (d *Departure) judgeVoters(servers []metastore.Server, members []model.Memb
 	}
 }
 
-// seeOff takes the next step of a member that is being decommissioned, on the leader, and returns
-// what it waits for. Each step shows in the metadata: whoever leads next goes on from there.
-func (m *Membership) seeOff(ctx context.Context, r *model.Member) []Blocker {
+// advanceDecommission takes the next step for a draining member, on the leader, and returns what it is waiting for.
+// Each step is visible in the metadata, so the next leader can continue from there.
+func (m *Membership) advanceDecommission(ctx context.Context, r *model.Member) []Blocker {
 	d := m.Departure(r.ID)
-	if !d.free() {
-		return d.Blocked // if none, the planner is at it
+	if !d.removable() {
+		return d.Blocked // if there are no blockers, the planner is still moving replicas
 	}
 	if r.ID == m.self.ID {
 		if err := m.store.TransferLeadership(ctx); err != nil {
@@ -239,12 +240,12 @@ func (m *Membership) seeOff(ctx context.Context, r *model.Member) []Blocker {
 		}
 		return nil
 	}
-	if b := m.emptied(ctx, r); b != nil {
+	if b := m.checkDrained(ctx, r); b != nil {
 		return []Blocker{*b}
 	}
-	err := m.decide(ctx, func() error {
+	err := m.withConfigLock(ctx, func() error {
 		if now := m.record(r.ID); now == nil || !now.Draining {
-			return nil // it stays after all
+			return nil // the decommission was canceled
 		}
 		return m.remove(ctx, r.ID)
 	})
@@ -254,9 +255,9 @@ func (m *Membership) seeOff(ctx context.Context, r *model.Member) []Blocker {
 	return nil
 }
 
-// emptied is nil once a member takes no more messages and has handed on all it took. A member
-// that cannot tell may have the only copy of some.
-func (m *Membership) emptied(ctx context.Context, r *model.Member) *Blocker {
+// checkDrained returns nil once a member accepts no more messages and has dispatched all that it accepted. A member
+// that does not confirm this may hold the only copy of some messages.
+func (m *Membership) checkDrained(ctx context.Context, r *model.Member) *Blocker {
 	s, err := m.nodes.NodeStatus(ctx, r.Addr)
 	switch {
 	case err == nil && s.Node != r.ID:
@@ -272,18 +273,18 @@ func (m *Membership) emptied(ctx context.Context, r *model.Member) *Blocker {
 	return nil
 }
 
-// remove takes a member out of Raft and then off the record, which tombstones its id. Caller is
-// in decide.
+// remove takes a member out of the Raft configuration and then deletes its record, which tombstones its id. The
+// caller runs under withConfigLock.
 func (m *Membership) remove(ctx context.Context, id string) error {
 	servers := m.store.Servers()
 	if s := find(servers, id); s != nil {
 		if s.Voter {
-			answered, ok := m.awaitAnswers(ctx, func(answered answeredFunc) bool { return sufficient(servers, m.self.ID, id, answered) })
+			answered, ok := m.awaitAnswers(ctx, func(answered answeredFunc) bool { return hasQuorumWithout(servers, m.self.ID, id, answered) })
 			if !ok {
-				return refusef(model.ErrConflict, "without %q the cluster might have no quorum: heartbeats to %s are failing", id, strings.Join(m.failing(servers, id, answered), ", "))
+				return refusef(model.ErrConflict, "without %q the cluster might have no quorum: heartbeats to %s are failing", id, strings.Join(m.unresponsiveVoters(servers, id, answered), ", "))
 			}
 		}
-		if d := m.Departure(id); !d.free() { // again, after all that was waited for: Raft checks none of it
+		if d := m.Departure(id); !d.removable() { // check again after the waits; Raft checks none of this
 			return refusef(model.ErrConflict, "%q is needed again: it has %d copies of partitions, and is blocked by %v", id, d.Led+d.Copies, d.Blocked)
 		}
 		if err := m.store.Remove(ctx, id); err != nil && !errors.Is(err, metastore.ErrServerNotFound) {

@@ -36,7 +36,7 @@ func TestSpreadChangeShowsEverywhere(t *testing.T) {
 		if _, m := w.running(i); m != lead {
 			began := time.Now()
 			m.WaitUntilShown(t.Context())
-			if took := time.Since(began); took >= spreadMax {
+			if took := time.Since(began); took >= propagationTimeout {
 				t.Errorf("a node that does not lead waits %v", took)
 			}
 		}
@@ -78,11 +78,11 @@ func TestSpreadLeavesOutWhoIsSilent(t *testing.T) {
 		return time.Since(began)
 	}
 	w.stop(gone)
-	if took := spread("first"); took > 3*spreadMax {
+	if took := spread("first"); took > 3*propagationTimeout {
 		t.Errorf("the first change after it went takes %v", took)
 	}
 	for i := range 5 {
-		if took := spread(fmt.Sprint("later", i)); took >= spreadMax {
+		if took := spread(fmt.Sprint("later", i)); took >= propagationTimeout {
 			t.Errorf("change %d after it went takes %v", i, took)
 		}
 	}
@@ -106,7 +106,7 @@ func TestSpreadAsksOnWhomOnlyRaftReaches(t *testing.T) {
 		w.mark(fmt.Sprint("c", i))
 		began := time.Now()
 		lead.WaitUntilShown(t.Context())
-		if time.Since(began) >= spreadMax {
+		if time.Since(began) >= propagationTimeout {
 			slow++
 		}
 		last := lead.store.LastAnswer(w.nodes[(l+1)%3].id)
@@ -116,7 +116,7 @@ func TestSpreadAsksOnWhomOnlyRaftReaches(t *testing.T) {
 		t.Errorf("%d of 5 changes waited for a member that does not answer", slow)
 	}
 	w.heal()
-	w.eventually(func() bool { _, silent := lead.spreading.silent.Load(w.nodes[(l+1)%3].id); return !silent }, "the member to be waited for again")
+	w.eventually(func() bool { _, silent := lead.propagation.lagging.Load(w.nodes[(l+1)%3].id); return !silent }, "the member to be waited for again")
 }
 
 // A node that heard nothing for a while catches up with a majority, and may not act on what it
@@ -150,7 +150,7 @@ func TestCurrentAfterASilence(t *testing.T) {
 	current(nil, "nobody answers")
 	began := time.Now()
 	current(nil, "nobody answers")
-	if took := time.Since(began); took >= spreadMax {
+	if took := time.Since(began); took >= propagationTimeout {
 		t.Errorf("a node that is cut off waits %v again", took)
 	}
 	for i := range w.nodes {

@@ -8,15 +8,15 @@ import (
 	"github.com/narad-mq/narad/internal/base/config"
 )
 
-// beginCluster asks every peer whether there is a cluster. This node begins one only if every
-// initial member says that it holds nothing either: one that is silent may hold a cluster
-// that the others have lost, and nobody but an operator can know that it does not. Members that
-// joined later may be in nobody's list; but they have the initial ones on record, and call them.
+// beginCluster asks every peer whether a cluster exists. This node bootstraps one only if every initial member
+// responds that it has no state either. An unreachable member may hold a cluster that the others have lost, and only
+// an operator can know that it does not. Members that joined later may be in no peer list, but they have the initial
+// members on record and contact them.
 func (j *joining) beginCluster(ctx context.Context) {
 	c := j.client.askPeers(ctx, j.m.self.request(j.m.store.Blank(), j.m.store.Report().EntryTypes), j.m.peers)
 	var missing []string
 	for _, p := range j.m.peers {
-		if p.ID != j.m.self.ID && slices.Contains(j.m.founders, p.ID) && !(c.empty[p.ID] && j.answers(ctx, p)) {
+		if p.ID != j.m.self.ID && slices.Contains(j.m.founders, p.ID) && !(c.empty[p.ID] && j.answersAsItself(ctx, p)) {
 			missing = append(missing, p.ID)
 		}
 	}
@@ -28,10 +28,10 @@ func (j *joining) beginCluster(ctx context.Context) {
 	case c.configured != "":
 		j.ask(ctx, outside)
 	case len(missing) > 0:
-		j.once("missing "+strings.Join(missing, ","),
+		j.logOnce("missing "+strings.Join(missing, ","),
 			"a new cluster begins once every initial member says that its volume is empty; waiting for those that do not answer", "members", missing)
 	case ago < j.m.pace.foundSilence && caller != nil:
-		j.once("called by "+caller.ID+" "+caller.Addr, "no new cluster begins while a member of another one takes this node for its own: "+
+		j.logOnce("called by "+caller.ID+" "+caller.Addr, "no new cluster begins while a member of another one takes this node for its own: "+
 			"if that cluster is given up, stop that member for good", "member", caller.ID, "addr", caller.Addr, "cluster", caller.Cluster)
 	case ago < j.m.pace.foundSilence:
 	default:
@@ -39,28 +39,28 @@ func (j *joining) beginCluster(ctx context.Context) {
 			j.m.log.Error("cannot begin a cluster", "err", err)
 			return
 		}
-		j.once("founded", "every initial member has an empty volume; they begin a new cluster", "members", j.m.founders)
+		j.logOnce("founded", "every initial member has an empty volume; they begin a new cluster", "members", j.m.founders)
 	}
 }
 
-// answers reports whether it is this peer that answers at its address: the word of another
-// node, which an old address or a wrong list leads to, says nothing about the peer's volume.
-func (j *joining) answers(ctx context.Context, p config.Peer) bool {
+// answersAsItself reports whether the node at a peer's address is that peer. A stale address or a wrong list may lead
+// to another node, whose response says nothing about the peer's volume.
+func (j *joining) answersAsItself(ctx context.Context, p config.Peer) bool {
 	s, err := j.m.nodes.NodeStatus(ctx, p.APIAddr)
 	return err == nil && s.Node == p.ID
 }
 
-// once writes a line about what has changed since the last one.
-func (j *joining) once(key, line string, args ...any) {
+// logOnce logs a line unless the previous line had the same key.
+func (j *joining) logOnce(key, line string, args ...any) {
 	if j.logged != key {
 		j.logged = key
 		j.m.log.Info(line, args...)
 	}
 }
 
-// reportLostQuorum says so when this node cannot have a leader again by itself: most voters are silent,
-// or have lost what they knew, and those without metadata elect nobody who has some. Which of
-// them are gone for good only an operator knows.
+// reportLostQuorum logs an error if the cluster cannot elect a leader without help: at least half of the voters are
+// unreachable or have lost their metadata, and a node without metadata does not vote for one that has some. Only an
+// operator knows which of them are permanently gone.
 func (j *joining) reportLostQuorum(ctx context.Context) {
 	if !j.m.store.Votes() {
 		return

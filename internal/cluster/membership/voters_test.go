@@ -63,7 +63,7 @@ func TestQuorumWithout(t *testing.T) {
 		{"abc", "Z", "", false},
 	} {
 		answers := func(s metastore.Server) bool { return slices.Contains([]rune(c.answer), rune(s.ID[0])) }
-		if got := sufficient(configuration(c.servers), "a", c.without, answers); got != c.want {
+		if got := hasQuorumWithout(configuration(c.servers), "a", c.without, answers); got != c.want {
 			t.Errorf("%s without %s, %q answering: %v", c.servers, c.without, c.answer, got)
 		}
 	}
@@ -93,7 +93,7 @@ func TestNoDecisionBreaksAQuorum(t *testing.T) {
 				if answers(servers[i]) {
 					leftReached--
 				}
-				if sufficient(servers, "a", without, answers) != (2*leftReached > left) {
+				if hasQuorumWithout(servers, "a", without, answers) != (2*leftReached > left) {
 					t.Fatalf("%s without %s, set %b", ids[:n], without, set)
 				}
 			}

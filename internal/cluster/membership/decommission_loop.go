@@ -9,10 +9,9 @@ import (
 	"github.com/narad-mq/narad/internal/base/telemetry"
 )
 
-// departures is what the leader last found in the way of members that leave. Its owner is one
-// goroutine.
+// departures holds the blockers that the leader last found for draining members. Only one goroutine uses it.
 type departures struct {
-	blocked map[departure]string // with what to say of it
+	blocked map[departure]string // the value is the blocker's message
 	metric  *prometheus.GaugeVec
 }
 
@@ -28,10 +27,11 @@ func newDepartures(reg prometheus.Registerer) *departures {
 	}
 }
 
-// seeOffAll sees to the members that are being decommissioned, while this node leads.
-func (m *Membership) seeOffAll() time.Duration {
+// advanceDecommissions advances the decommission of every draining member, if this node is the leader. It returns the
+// time until the next call.
+func (m *Membership) advanceDecommissions() time.Duration {
 	if m.store.Writable() != nil || m.store.LedFor() < m.pace.led {
-		clear(m.leaving.blocked) // another leader says the rest
+		clear(m.leaving.blocked) // the next leader reports them
 		m.leaving.metric.Reset()
 		return m.pace.leave
 	}
@@ -40,8 +40,8 @@ func (m *Membership) seeOffAll() time.Duration {
 		if !r.Draining {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(m.ctx, leaveTimeout) // of its own: those before it may be silent
-		for _, b := range m.seeOff(ctx, &r) {
+		ctx, cancel := context.WithTimeout(m.ctx, leaveTimeout) // one timeout per member, as earlier members may be unreachable
+		for _, b := range m.advanceDecommission(ctx, &r) {
 			now[departure{r.ID, b.Code}] = b.Message
 		}
 		cancel()
@@ -50,14 +50,14 @@ func (m *Membership) seeOffAll() time.Duration {
 	return m.pace.leave
 }
 
-// report says once when something gets in the way, and once when it is gone.
+// report logs each blocker once when it appears and once when it clears.
 func (d *departures) report(m *Membership, now map[departure]string) {
 	for at, why := range now {
 		if _, ok := d.blocked[at]; ok {
 			continue
 		}
 		d.metric.WithLabelValues(at.node, at.reason).Set(1)
-		if (Blocker{Code: at.reason}).waits() {
+		if (Blocker{Code: at.reason}).transient() {
 			m.log.Warn("controller: decommission waiting", "node", at.node, "reason", at.reason, "detail", why)
 		} else {
 			m.log.Error("controller: decommission blocked", "node", at.node, "reason", at.reason, "detail", why)

@@ -151,7 +151,7 @@ func TestDM6AbortedDecommission(t *testing.T) {
 	_, self := w.running(slices.IndexFunc(w.nodes, func(n *worldNode) bool { return n.id == id }))
 	w.eventually(func() bool { return !self.Draining() }, "the member to know")
 	w.backlogOf(id, 0)
-	m.seeOff(context.Background(), &late)
+	m.advanceDecommission(context.Background(), &late)
 	if r := m.record(id); r == nil || r.Draining {
 		t.Errorf("%+v", r)
 	}
@@ -219,7 +219,7 @@ func TestDM3MemberThatGotAPartitionMeanwhileStaysInRaft(t *testing.T) {
 	})
 	w.eventually(func() bool {
 		_, m := w.running(w.leader())
-		m.seeOff(ctx, m.record(id))
+		m.advanceDecommission(ctx, m.record(id))
 		return asked
 	}, "the member to be asked")
 	if _, m := w.running(w.leader()); find(m.store.Servers(), id) == nil {
@@ -232,7 +232,7 @@ func (w *world) wantStranded(id string) {
 	w.t.Helper()
 	w.eventually(func() bool {
 		_, m := w.running(w.leader())
-		b := m.seeOff(w.t.Context(), m.record(id))
+		b := m.advanceDecommission(w.t.Context(), m.record(id))
 		return len(b) == 1 && b[0].Code == blockedOwner && strings.Contains(b[0].Message, "t/0") &&
 			strings.Contains(b[0].Message, "'narad cluster partitions recover t 0 --from NODE --accept-loss'")
 	}, "the partition to be named that holds up "+id)
@@ -288,7 +288,7 @@ func TestDM9MemberWhoseMetadataStandsStillIsNamed(t *testing.T) {
 		named          bool
 	}{{"leaves", "leaves", 1, true}, {"leaves", "leads", 3, false}, {"leads", "leads", 2, true}, {"a", "leads", 3, true}, {"a", "leads", 2, false}} {
 		var d Departure
-		d.judgeStanding(members, "leaves", map[string]bool{tc.leader: true}, tc.copies, func(id string) bool { return id == tc.stands })
+		d.checkStalledMembers(members, "leaves", map[string]bool{tc.leader: true}, tc.copies, func(id string) bool { return id == tc.stands })
 		if named := len(d.Blocked) == 1 && strings.Contains(d.Blocked[0].Message, `"`+tc.stands+`"`); named != tc.named {
 			t.Errorf("%+v: %+v", tc, d.Blocked)
 		}

@@ -6,10 +6,10 @@ import (
 	"net"
 )
 
-// warnOfAddress says when the Raft configuration has this node at another address
-// than it advertises: peers whose configuration has no other dial the recorded one, which only
-// the leader can change. A node alone on loopback has no peers to miss it.
-func (s *Store) warnOfAddress() {
+// warnIfAddressDiffers logs if the Raft configuration records this node at a different address than it advertises.
+// Peers that are not configured with the new address dial the recorded one, which only the leader can change. For a
+// single node on loopback this is harmless and is logged at info level.
+func (s *Store) warnIfAddressDiffers() {
 	recorded, others := "", 0
 	for _, server := range s.Servers() {
 		if server.ID == s.self.NodeID {
@@ -32,7 +32,7 @@ func (s *Store) warnOfAddress() {
 		slog.String("advertise_addr", advertised), slog.Int("other_servers", others))
 }
 
-// Listening is the host:port Raft's listener is bound to; peers dial the advertised one.
+// Listening returns the host:port that Raft's listener is bound to. Peers dial the advertised address instead.
 func (s *Store) Listening() string { return s.transport.Listening() }
 
 func isLoopback(addr string) bool {

@@ -14,11 +14,10 @@ import (
 // keyTerm is the name Raft stores its current term under.
 var keyTerm = []byte("CurrentTerm")
 
-// bootstrap gives a node without log and snapshot its first log entry, the initial
-// configuration. A term alone is no state: a crash between the two writes below, or
-// a vote given before the first entry arrived, leaves one behind. Peers that
-// bootstrap the same configuration write the same entry, so it can be written
-// whatever the term is. A node that joins is given its configuration by the leader.
+// bootstrap writes the first log entry, the initial configuration, on a node that has no log and no snapshot. A
+// stored term alone does not count as state: a crash between the two writes below, or a vote cast before the first
+// entry arrived, leaves one behind. Peers that bootstrap the same configuration write the same entry, so it is safe
+// to write at any term. A joining node gets its configuration from the leader instead.
 func bootstrap(o Options, rd raftDisk, advertise string) error {
 	if o.Join {
 		return nil
@@ -47,20 +46,19 @@ func bootstrap(o Options, rd raftDisk, advertise string) error {
 	return rd.logs.StoreLog(&raft.Log{Index: 1, Term: 1, Type: raft.LogConfiguration, Data: raft.EncodeConfiguration(initial)})
 }
 
-// bootstrapLate is bootstrap for a node that runs: it started to join a cluster, which is gone by now.
+// bootstrapLate is bootstrap for a running node that started in order to join a cluster that no longer exists.
 func (s *Store) bootstrapLate() error {
 	initial, err := initialConfiguration(s.self, string(s.transport.LocalAddr()))
 	if err != nil {
 		return err
 	}
-	if err := s.logs.SetUint64(keyTerm, 0); err != nil { // Raft takes the term of a former leader for state
+	if err := s.logs.SetUint64(keyTerm, 0); err != nil { // Raft would treat a former leader's term as existing state
 		return err
 	}
 	return s.await(context.Background(), func() raft.Future { return s.raft.BootstrapCluster(initial) })
 }
 
-// initialConfiguration is the voters a new cluster starts with, in an order every
-// node agrees on.
+// initialConfiguration returns the voters of a new cluster, in an order that every node agrees on.
 func initialConfiguration(o Options, advertise string) (raft.Configuration, error) {
 	servers := slices.Clone(o.Initial)
 	if len(servers) == 0 {

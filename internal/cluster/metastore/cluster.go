@@ -14,11 +14,11 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/raftnet"
 )
 
-// ErrNotLeader: the call needs the leader, and this node is not. It is a
-// model.ErrNotLeader, and so an ErrUnavailable, for every caller.
+// ErrNotLeader means that the call needs the Raft leader and this node is not the leader. It wraps
+// model.ErrNotLeader, and therefore also matches model.ErrUnavailable.
 var ErrNotLeader = fmt.Errorf("%w", model.ErrNotLeader)
 
-// ErrServerNotFound: no server of that id in the Raft configuration.
+// ErrServerNotFound means that the Raft configuration has no server with that id.
 var ErrServerNotFound = errors.New("no such raft server")
 
 // Server is one server of the Raft configuration.
@@ -28,8 +28,8 @@ type Server struct {
 	Voter bool
 }
 
-// Servers is the latest configuration known here, committed or not, ascending by
-// id; empty on a node nobody admitted yet.
+// Servers returns the latest Raft configuration known to this node, committed or not, sorted by id. It is empty on a
+// node that has not been admitted yet.
 func (s *Store) Servers() []Server {
 	raftServers := s.raft.GetConfiguration().Configuration().Servers
 	out := make([]Server, 0, len(raftServers))
@@ -40,8 +40,8 @@ func (s *Store) Servers() []Server {
 	return out
 }
 
-// Leader is the id and Raft address of the leader as known here; "" = unknown. Raft forgets a
-// silent one when it stands for election, which a node without vote never does.
+// Leader returns the id and Raft address of the leader, or "" if it is unknown. Raft forgets an unreachable leader
+// only when it starts an election. A node that may not vote never does, so Leader applies the timeout for it.
 func (s *Store) Leader() (id, addr string) {
 	a, i := s.raft.LeaderWithID()
 	if !s.Votes() && s.clock.Now().Sub(s.raft.LastContact()) > s.elections.heartbeat {
@@ -50,7 +50,7 @@ func (s *Store) Leader() (id, addr string) {
 	return string(i), string(a)
 }
 
-// LedFor is how long this node has led in the current term, 0 when it does not.
+// LedFor returns how long this node has been the leader in the current term, or 0 if it is not the leader.
 func (s *Store) LedFor() time.Duration {
 	r := s.leading.Load()
 	if r == nil || !s.IsLeader() || s.raft.CurrentTerm() != r.term {
@@ -59,45 +59,44 @@ func (s *Store) LedFor() time.Duration {
 	return s.clock.Now().Sub(r.since)
 }
 
-// Predecessor is who led before this node ("" = not known), for how long this node has not heard it,
-// and for how long at least nobody has: voters elect another only a heartbeat timeout after they
-// heard it or started, and a leader that is left with a minority of them steps down after its lease.
+// Predecessor returns the previous leader ("" if unknown), how long this node has not heard from it, and a lower
+// bound on how long no node has. The bound holds because voters elect a new leader only a heartbeat timeout after
+// they last heard from the old one or started, and a leader that reaches only a minority steps down when its lease
+// expires.
 func (s *Store) Predecessor() (id string, unheard, unheardByAll time.Duration) {
 	r := s.leading.Load()
 	if r == nil || r.after.ID == "" {
 		return "", 0, 0
 	}
 	unheard, unheardByAll = s.clock.Now().Sub(r.after.Heard), s.LedFor()+s.elections.heartbeat
-	if len(s.Servers()) > 3 { // of three, any other makes a majority with it
+	if len(s.Servers()) > 3 { // with three servers, the old leader and any other are a majority
 		unheardByAll -= s.elections.lease
 	}
 	return r.after.ID, unheard, min(unheard, unheardByAll)
 }
 
-// HeartbeatFailing is why this node's heartbeats, as the leader, do not reach a
-// server; nil when the last one did, or none failed in the last 12 s.
+// HeartbeatFailing returns why this leader's heartbeats do not reach a server. It returns nil if the last one
+// succeeded or none failed in the last 12 s.
 func (s *Store) HeartbeatFailing(id string) error { return s.transport.HeartbeatFailing(id) }
 
-// Answered is whether a server, at the address the configuration has for it, has
-// answered a heartbeat that this node, as the leader, sent it since then; there is one
-// every 250 ms. Where HeartbeatFailing takes up to the transport's 10 s to notice
-// a server that drops packets, this one shows that it can be reached.
+// Answered reports whether a server, at its address in the configuration, has responded to a heartbeat that this
+// leader sent after since. Heartbeats are sent every 250 ms. HeartbeatFailing can take the transport's 10 s timeout
+// to notice a server that drops packets, whereas Answered is positive proof that the server is reachable.
 func (s *Store) Answered(server Server, since time.Time) bool {
 	return s.transport.AnsweredSince(server.ID, server.Addr, since)
 }
 
-// LastAnswer is when a server last answered a heartbeat of this node, whenever it was sent;
-// zero when it never has in this term. A process that stood still answers the moment it goes
-// on.
+// LastAnswer returns when a server last responded to one of this node's heartbeats, regardless of when that was sent,
+// or zero if it has not responded in this term. A paused process responds as soon as it resumes.
 func (s *Store) LastAnswer(id string) time.Time { return s.transport.LastAnswer(id) }
 
-// Stands reports whether a server answers the heartbeats of this node, which leads, with a replica that has stood still for 10 s.
+// Stands reports whether this node is the leader and a server's heartbeat responses say that its metadata replica has
+// been stalled for 10 s.
 func (s *Store) Stands(id string) bool { return s.IsLeader() && s.transport.Stands(id) }
 
-// AddNonvoter stages a server: it receives every entry and does not vote. One that
-// is in the configuration already keeps its vote and gets the address. A joiner of
-// an older release than the cluster is refused with ErrOlderRelease; entryTypes is
-// the newest type it reported, 0 = none.
+// AddNonvoter stages a server, which then receives every entry but does not vote. A server that is already in the
+// configuration keeps its vote and gets the new address. A joiner that runs an older release than the cluster is
+// rejected with model.ErrOlderRelease. entryTypes is the newest entry type that the joiner reported, or 0 if none.
 func (s *Store) AddNonvoter(ctx context.Context, id, addr string, entryTypes int) error {
 	if err := s.CheckJoiner(id, entryTypes); err != nil {
 		return err
@@ -107,25 +106,25 @@ func (s *Store) AddNonvoter(ctx context.Context, id, addr string, entryTypes int
 	})
 }
 
-// AddVoter makes a server a voter, or changes the address of one.
+// AddVoter makes a server a voter, or changes a voter's address.
 func (s *Store) AddVoter(ctx context.Context, id, addr string) error {
 	return s.reconfigure(ctx, func() raft.IndexFuture {
 		return s.raft.AddVoter(raft.ServerID(id), raft.ServerAddress(addr), 0, configTimeout)
 	})
 }
 
-// AnswersAt is nil if a server answers at an address of Raft's.
+// AnswersAt returns nil if the server with the given id responds at a Raft address.
 func (s *Store) AnswersAt(id, addr string) error { return s.transport.Confirm(id, addr) }
 
-// Displace has a server that is gone leave its address to another: Raft allows it but one. What it gets instead
-// has a port that nobody can dial.
+// Displace frees the address of a server that is gone, because Raft allows only one server per address. The server
+// gets a placeholder address that cannot be dialed.
 func (s *Store) Displace(ctx context.Context, server Server) error {
 	return s.reconfigure(ctx, func() raft.IndexFuture { // a voter keeps its vote
 		return s.raft.AddNonvoter(raft.ServerID(server.ID), raft.ServerAddress(server.Addr+" left by "+server.ID), 0, configTimeout)
 	})
 }
 
-// Demote takes a server's vote; it stays a non-voter.
+// Demote turns a voter into a non-voter.
 func (s *Store) Demote(ctx context.Context, id string) error {
 	if err := s.inConfiguration(id); err != nil {
 		return err
@@ -148,7 +147,7 @@ func (s *Store) inConfiguration(id string) error {
 	return nil
 }
 
-// reconfigure has the leader commit a change of the configuration.
+// reconfigure commits a change of the Raft configuration. This node must be the leader.
 func (s *Store) reconfigure(ctx context.Context, change func() raft.IndexFuture) error {
 	if err := s.Writable(); err != nil {
 		return err
@@ -159,11 +158,11 @@ func (s *Store) reconfigure(ctx context.Context, change func() raft.IndexFuture)
 	return nil
 }
 
-// answeredLately is how recent an answer to a heartbeat shows that a voter can take over.
+// answeredLately is how recent a heartbeat response must be to show that a voter can take over.
 const answeredLately = time.Second
 
-// preferStaying is those of some servers that are not being decommissioned, or all if there are none: two
-// that leave would pass the lead back and forth.
+// preferStaying returns the servers that are not being decommissioned, or all servers if every one is. Otherwise two
+// draining nodes could pass the leadership back and forth.
 func preferStaying(servers []Server, members []model.Member) []Server {
 	stay := slices.DeleteFunc(slices.Clone(servers), func(s Server) bool {
 		return slices.ContainsFunc(members, func(m model.Member) bool { return m.ID == s.ID && m.Draining })
@@ -174,10 +173,9 @@ func preferStaying(servers []Server, members []model.Member) []Server {
 	return stay
 }
 
-// TransferLeadership hands leadership to a voter that answers: the one that is furthest
-// along while they all do. Raft by itself would choose by what it has sent, and so may
-// wait for one that is gone. A node that does not lead, or is the only voter, has nothing
-// to hand over.
+// TransferLeadership transfers Raft leadership to a responsive voter. If all voters respond, Raft picks the most
+// up-to-date one. Otherwise the target is named explicitly, because Raft chooses by what it has sent and could wait
+// for a voter that is gone. The call does nothing if this node is not the leader or is the only voter.
 func (s *Store) TransferLeadership(ctx context.Context) error {
 	voters := slices.DeleteFunc(s.Servers(), func(server Server) bool { return !server.Voter || server.ID == s.self.NodeID })
 	if !s.IsLeader() || len(voters) == 0 {
@@ -205,8 +203,8 @@ func (s *Store) TransferLeadership(ctx context.Context) error {
 	return fmt.Errorf("transfer leadership: %w", err)
 }
 
-// cedeLeadership lets another voter lead, if this node does: its disk is full, and every change
-// of metadata would wait for it.
+// cedeLeadership transfers leadership in the background, if this node has it. It is called when the disk is full,
+// because every metadata change would otherwise wait for that disk.
 func (s *Store) cedeLeadership() {
 	s.inflight.Go(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), cedeTimeout)
@@ -217,15 +215,15 @@ func (s *Store) cedeLeadership() {
 	})
 }
 
-// Bounds of the waits for a voter that answers, and for this replica.
+// Limits on waiting for a responsive voter and for the local replica.
 const (
-	answerWait = time.Second
-	answerPoll = 20 * time.Millisecond
-	standsMax  = 2 * time.Second // that a replica may stand still and is waited for
+	answerWait     = time.Second
+	answerPoll     = 20 * time.Millisecond
+	stalledWaitMax = 2 * time.Second // how long a stalled replica is still waited for
 )
 
-// answering is which of the voters have answered of late; where none has, as on a busy
-// machine, the first that do within a second.
+// answering returns the voters that have responded recently. If none has, as on a busy machine, it returns the first
+// that respond within a second.
 func (s *Store) answering(ctx context.Context, voters []Server) []Server {
 	since := s.clock.Now().Add(-answeredLately)
 	timer := s.clock.NewTimer(answerWait)
@@ -248,20 +246,20 @@ func (s *Store) answering(ctx context.Context, voters []Server) []Server {
 	}
 }
 
-// Contact is this node's with the others, as its Raft hears them.
+// Contact returns the state of this node's Raft contact with the other nodes.
 func (s *Store) Contact() *raftnet.Contact { return s.transport.Contact() }
 
-// StandsStill reports whether this replica does not show what a leader told it.
+// StandsStill reports whether this replica is stalled: it has not applied what a leader reported as committed.
 func (s *Store) StandsStill() bool { return s.transport.Contact().StandsStill() }
 
-// ReachTold returns nil once this replica shows all that a leader had told it by now, and model.ErrBehind if it
-// has stood still for long.
+// ReachTold returns nil once this replica has applied everything that a leader had reported as committed at the time
+// of the call. It returns model.ErrBehind if the replica has been stalled for too long.
 func (s *Store) ReachTold(ctx context.Context) error {
 	told := s.transport.LeaderCommit()
 	timer := s.clock.NewTimer(answerPoll)
 	defer timer.Stop()
-	for s.holds(told) != nil {
-		if s.Contact().Behind() > standsMax {
+	for s.checkApplied(told) != nil {
+		if s.Contact().Behind() > stalledWaitMax {
 			return model.ErrBehind
 		}
 		select {
@@ -274,5 +272,5 @@ func (s *Store) ReachTold(ctx context.Context) error {
 	return nil
 }
 
-// Degraded is what is wrong with Raft's TLS that does not make this node not ready.
+// Degraded lists the problems with Raft's TLS that do not affect this node's readiness.
 func (s *Store) Degraded() []string { return s.transport.Degraded() }

@@ -11,14 +11,14 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// Names in the metastore directory, beside those of the catalog; see the package comment.
+// File names in the metastore directory, in addition to the catalog's; see the package comment.
 const (
 	raftName       = "raft.db"
 	raftCreateName = "raft.db.create"
 	snapshotsName  = "snapshots"
 )
 
-// volume is where the metastore lives: bbolt needs real files.
+// volume is the metastore's file system. It is always the real one, because bbolt needs real files.
 var volume = disk.OS{}
 
 // inspectLog reads all of raft.db without writing a byte to it.
@@ -30,9 +30,8 @@ func inspectLog(path string) error {
 	})
 }
 
-// removeLeftovers deletes the transient files of an earlier process: copies,
-// half-installed images and unfinished snapshots, which hold nothing that fsm.db,
-// the log or a finished snapshot does not.
+// removeLeftovers deletes the transient files of an earlier process: database copies, half-installed images and
+// unfinished snapshots. They hold nothing that is not also in fsm.db, the log or a finished snapshot.
 func removeLeftovers(dir string) error {
 	if err := removeUnfinished(filepath.Join(dir, snapshotsName)); err != nil {
 		return err
@@ -54,8 +53,8 @@ func removeLeftovers(dir string) error {
 	return nil
 }
 
-// removeUnfinished deletes the snapshots a crash left half-written: directories
-// Raft names with this suffix until they are complete, and never looks at again.
+// removeUnfinished deletes the snapshots that a crash left half-written. Raft gives their directories the suffix .tmp
+// until they are complete, and never cleans them up.
 func removeUnfinished(dir string) error {
 	entries, err := volume.List(dir)
 	if err != nil {

@@ -1,22 +1,22 @@
-// Package metastore keeps the catalog the same on every node, by Raft: it opens what is on the
-// disk, decides what becomes of it, votes, leads, proposes changes, and knows whether this node's
-// replica is current.
+// Package metastore replicates the catalog to every node with Raft. It opens the state on disk and decides how to
+// resume from it, controls whether this node may vote, proposes changes as the leader, and knows whether this node's
+// replica is current. DESIGN.md has the invariants and design choices.
 //
 // # Files
 //
-// In the directory handed to Open, beside those of the catalog:
+// The directory passed to Open holds these files in addition to the catalog's:
 //
-//	raft.db              the Raft log and its stable values (raft-boltdb)
-//	snapshots/           Raft's file snapshots, the newest two
-//	raft.db.create       log store being created; transient
+//	raft.db           the Raft log and its stable values (raft-boltdb)
+//	snapshots/        Raft's file snapshots, the newest two
+//	raft.db.create    the log store while it is being created; transient
 //
-// And beside that directory:
+// Next to that directory is:
 //
-//	metastore.starts/    an empty file, named by the last start; raft.db has the name, too
+//	metastore.starts/ holds one empty file, named with the id of the last start, which raft.db also records
 //
-// Transient files are deleted at start. A new database is created under its
-// transient name and renamed, so a crash never leaves half of one under its own.
+// Transient files are deleted at startup. A new database is created under its transient name and then renamed, so a
+// crash never leaves a partial database under the final name.
 //
-// raft.db's pages carry no checksums: a flipped bit of an entry that still decodes is
-// applied, if the entry was not held yet.
+// The pages of raft.db have no checksums. If a bit flips in an entry that has not been applied yet and the entry
+// still decodes, the corrupted entry is applied.
 package metastore

@@ -13,7 +13,7 @@ func (s *Store) Format() model.DataFormat { return s.machine.Newest().Format() }
 // to read, up to the newest format of this release.
 func (s *Store) memberFormats() map[string]model.DataFormat {
 	formats := map[string]model.DataFormat{}
-	for _, h := range holders(s.Servers(), s.Members(), s.self.NodeID, s.gate.newest) {
+	for _, h := range supportByNode(s.Servers(), s.Members(), s.self.NodeID, s.gate.newest) {
 		formats[h.id] = h.newest.Format()
 	}
 	return formats

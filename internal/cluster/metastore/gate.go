@@ -22,7 +22,7 @@ const (
 	newest32 = catalog.EntryType(37)
 )
 
-// newestOf is the newest entry type a level applies.
+// newestOf returns the newest entry type that a release level can apply.
 func newestOf(l model.ReleaseLevel) catalog.EntryType {
 	switch l {
 	case model.Level30:
@@ -35,33 +35,34 @@ func newestOf(l model.ReleaseLevel) catalog.EntryType {
 	return catalog.NewestType
 }
 
-// gateLineEvery is how often a type that is held back says so.
+// gateLineEvery is how often a held-back entry type is logged.
 const gateLineEvery = time.Minute
 
 // gate decides which entry types a leader may propose.
 type gate struct {
 	level  model.ReleaseLevel
-	newest catalog.EntryType  // of the level
+	newest catalog.EntryType  // the newest type that level can apply
 	lines  *telemetry.Limiter // once a minute per type, and per joiner
 
 	mu   sync.Mutex                 // guards used
 	used map[catalog.EntryType]bool // types this process has proposed
 }
 
-// Applies is nil when every server and member applies the entry type of a command, so
-// that the leader may propose it; otherwise it is a *model.HeldBackError.
+// Applies returns nil if every server and member can apply the command's entry type, so that the leader may propose
+// it. Otherwise it returns a *model.HeldBackError.
 func (s *Store) Applies(c catalog.Command) error {
 	t := catalog.TypeOf(c)
 	if t <= newest30 {
 		return nil
 	}
 	if t > newest32 && t <= min(s.machine.Newest(), s.gate.newest) {
-		// The log has such entries, so whoever follows it applies them (CheckJoiner). These have no older
-		// ones to stand in: a joiner that never reports would stop every takeover.
+		// The log already has such entries, so every node that follows it can apply them (see CheckJoiner). These
+		// types have no older fallback, so a joiner that never reports its release would otherwise block every
+		// failover.
 		return nil
 	}
 	held := &model.HeldBackError{EntryType: int(t), Name: t.String(), Remotes: t > newest31 && t <= newest32, Format: formatOf(c)}
-	for _, h := range holders(s.Servers(), s.Members(), s.self.NodeID, s.gate.newest) {
+	for _, h := range supportByNode(s.Servers(), s.Members(), s.self.NodeID, s.gate.newest) {
 		if h.newest >= t {
 			continue
 		}
@@ -76,17 +77,17 @@ func (s *Store) Applies(c catalog.Command) error {
 	return held
 }
 
-// holder is one server or member and the newest type it is known to apply.
-type holder struct {
+// nodeSupport is a server or member and the newest entry type that it is known to apply.
+type nodeSupport struct {
 	id, why string
 	newest  catalog.EntryType
 }
 
-// holders is every server (voter or not) and every member (alive, dead or draining)
-// by its last report, however old, ascending by id. self, the leader, counts as its
-// own release; a server without record as the oldest.
-func holders(servers []Server, members []model.Member, self string, own catalog.EntryType) []holder {
-	out := []holder{{self, fmt.Sprintf("this node applies entry types up to %d", own), own}}
+// supportByNode lists every server (voter or not) and every member (alive, dead or draining), sorted by id, each
+// according to its last report, however old. The leader, self, counts as its own release. A server without a member
+// record counts as the oldest release.
+func supportByNode(servers []Server, members []model.Member, self string, own catalog.EntryType) []nodeSupport {
+	out := []nodeSupport{{self, fmt.Sprintf("this node applies entry types up to %d", own), own}}
 	recorded := map[string]bool{self: true}
 	for _, m := range members {
 		if m.ID == self {
@@ -97,29 +98,29 @@ func holders(servers []Server, members []model.Member, self string, own catalog.
 		if build == "" {
 			build = "not reported"
 		}
-		out = append(out, holder{m.ID, fmt.Sprintf("member %q (build %s) applies entry types up to %d", m.ID, build, reported(m)), reported(m)})
+		out = append(out, nodeSupport{m.ID, fmt.Sprintf("member %q (build %s) applies entry types up to %d", m.ID, build, reported(m)), reported(m)})
 	}
 	for _, server := range servers {
 		if !recorded[server.ID] {
-			out = append(out, holder{server.ID, fmt.Sprintf("raft server %q has no member record yet", server.ID), newest30})
+			out = append(out, nodeSupport{server.ID, fmt.Sprintf("raft server %q has no member record yet", server.ID), newest30})
 		}
 	}
-	slices.SortFunc(out, func(a, b holder) int { return strings.Compare(a.id, b.id) })
+	slices.SortFunc(out, func(a, b nodeSupport) int { return strings.Compare(a.id, b.id) })
 	return out
 }
 
-// reported is the newest type a member says it applies; no report is that of 3.0.
+// reported returns the newest entry type that a member says it applies. No report means release 3.0.
 func reported(m model.Member) catalog.EntryType {
 	return catalog.EntryType(min(max(m.EntryTypes, int(newest30)), math.MaxUint8))
 }
 
-// proposeBase commits the entries of an older release one after the other. A create
-// whose later steps fail is taken back.
+// proposeBase commits a command's fallback entries, those of an older release, one after the other. If a later step
+// of a topic creation fails, the creation is rolled back.
 func (s *Store) proposeBase(ctx context.Context, c catalog.Command, steps []catalog.Command, held error) error {
 	for i, step := range steps {
 		if err := s.propose(ctx, step); err != nil {
 			if i > 0 {
-				s.takeBack(ctx, steps[0])
+				s.rollBackCreate(ctx, steps[0])
 			}
 			return err
 		}
@@ -130,8 +131,8 @@ func (s *Store) proposeBase(ctx context.Context, c catalog.Command, steps []cata
 	return nil
 }
 
-// takeBack deletes a topic whose schema or link could not follow it.
-func (s *Store) takeBack(ctx context.Context, first catalog.Command) {
+// rollBackCreate deletes a new topic whose schema or parent link could not be committed.
+func (s *Store) rollBackCreate(ctx context.Context, first catalog.Command) {
 	created, ok := first.(catalog.CreateTopic)
 	if !ok {
 		return
@@ -141,7 +142,7 @@ func (s *Store) takeBack(ctx context.Context, first catalog.Command) {
 	}
 }
 
-// logHeld says, once a minute and type, why a type is not used yet.
+// logHeld logs why an entry type is not used yet, once a minute per type.
 func (s *Store) logHeld(t catalog.EntryType, reason error) {
 	if s.gate.lines.Allow(t.String()) {
 		s.log.Info("metastore: not using a new raft entry type yet; proposing the entries every member applies",
@@ -149,7 +150,7 @@ func (s *Store) logHeld(t catalog.EntryType, reason error) {
 	}
 }
 
-// logUse says that a type is used for the first time by this process.
+// logUse logs the first use of an entry type by this process.
 func (s *Store) logUse(t catalog.EntryType) {
 	s.gate.mu.Lock()
 	first := !s.gate.used[t]
@@ -160,11 +161,11 @@ func (s *Store) logUse(t catalog.EntryType) {
 	}
 }
 
-// ownerlessNamed is how many topics that line names.
+// ownerlessNamed is the most topics that logOwnerless lists.
 const ownerlessNamed = 20
 
-// logOwnerless names the topics an older user delete left to the next user of the
-// name (AZ-23).
+// logOwnerless logs the topics that still name a deleted user as their owner. The fallback delete leaves them to the
+// next user with that name (AZ-23).
 func (s *Store) logOwnerless(username string, held error) {
 	var topics []string
 	s.Range(func(v *model.TopicView) bool {

@@ -40,7 +40,7 @@ func TestHolders(t *testing.T) {
 		{"no build", []Server{{ID: "a"}}, []model.Member{memberAt("b", "", 5)}, 22, `member "b" (build not reported) applies entry types up to 22`},
 	} {
 		newest, first := catalog.NewestType, ""
-		for _, h := range holders(c.servers, c.members, "a", catalog.NewestType) {
+		for _, h := range supportByNode(c.servers, c.members, "a", catalog.NewestType) {
 			newest = min(newest, h.newest)
 			if first == "" && h.newest < catalog.NewestType {
 				first = h.why

@@ -13,32 +13,32 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 )
 
-// errAnotherHistory: the replica holds entries that are not those of its Raft log.
+// errAnotherHistory means that the replica has applied entries that differ from those in its Raft log.
 var errAnotherHistory = errors.New("the replica and the raft log are of two histories: " +
 	"this node holds what its cluster does not; move its metastore directory away and start it, and it joins with what the cluster has")
 
-// keptLog is Raft's log, and keeps what was committed: Raft may replace the end of a log, but
-// never an entry that it has called committed. Where a leader would have it do that, this node
-// and its cluster have two histories, and the node stops with its replica as it was.
-type keptLog struct {
+// guardedLog wraps Raft's log store and protects committed entries. Raft may replace the end of a log, but never an
+// entry that it has reported as committed. If a leader asks for that, this node's history has diverged from the
+// cluster's, and the node stops with its replica unchanged.
+type guardedLog struct {
 	raft.LogStore
 	machine *catalog.Machine
-	writing func() (done func()) // notes a write
+	writing func() (done func()) // marks a write as in progress
 	raft    *raft.Raft           // set before any request reaches Raft
 	clock   clock.Clock
 
-	fullAt atomic.Pointer[time.Time] // when the last write found no room; nil = it did
+	fullAt atomic.Pointer[time.Time] // when the last write failed on a full disk; nil if it did not
 
-	truncated bool // the end was deleted, and nothing stored since; owned by Raft's main goroutine
+	truncated bool // the tail was deleted and nothing stored since; owned by Raft's main goroutine
 }
 
 // StoreLog implements raft.LogStore.
-func (k *keptLog) StoreLog(l *raft.Log) error { return k.StoreLogs([]*raft.Log{l}) }
+func (k *guardedLog) StoreLog(l *raft.Log) error { return k.StoreLogs([]*raft.Log{l}) }
 
-// StoreLogs implements raft.LogStore. Where the end was deleted, Raft learns of the new one by the write
-// that follows. If the disk refuses that, Raft goes on to look for entries that are gone, and refuses
-// whatever a leader sends: the node stops, and its next start reads where the log ends.
-func (k *keptLog) StoreLogs(logs []*raft.Log) error {
+// StoreLogs implements raft.LogStore. After the tail of the log is deleted, Raft learns the new end only from the
+// next write. If that write fails, Raft keeps looking for the deleted entries and rejects everything that a leader
+// sends. The node therefore stops, and its next start reads where the log ends.
+func (k *guardedLog) StoreLogs(logs []*raft.Log) error {
 	defer k.writing()()
 	err := k.LogStore.StoreLogs(logs)
 	if err != nil && catalog.DiskFull(err) {
@@ -55,19 +55,20 @@ func (k *keptLog) StoreLogs(logs []*raft.Log) error {
 	return err
 }
 
-// fullFor is how long a write that found no room speaks for the disk: longer than a leader waits
-// to send it again. Without a leader no write follows that could show that there is room.
+// fullFor is how long the disk counts as full after a write failed for lack of space. It is longer than a leader
+// waits before retrying. It must expire, because without a leader no later write could show that there is space
+// again.
 const fullFor = 15 * time.Second
 
-// full reports whether the disk has lately had no room for the log.
-func (k *keptLog) full() bool {
+// full reports whether a log write recently failed for lack of space.
+func (k *guardedLog) full() bool {
 	at := k.fullAt.Load()
 	return at != nil && k.clock.Now().Sub(*at) < fullFor
 }
 
-// DeleteRange implements raft.LogStore. Compaction deletes from the first entry on. A conflict
-// is past it: the leader's entry before the conflict is one that the log has, too.
-func (k *keptLog) DeleteRange(from, to uint64) error {
+// DeleteRange implements raft.LogStore. Compaction deletes from the first entry. A conflict always starts later,
+// because the log also has the leader's entry that precedes the conflict.
+func (k *guardedLog) DeleteRange(from, to uint64) error {
 	first, err := k.FirstIndex()
 	if err != nil {
 		return err
@@ -84,9 +85,9 @@ func (k *keptLog) DeleteRange(from, to uint64) error {
 	return k.LogStore.DeleteRange(from, to)
 }
 
-// sameHistory is nil unless the log's entry at the index that fsm.db is at is another one:
-// files of two moments, or of two clusters, lie side by side.
-func (rd raftDisk) sameHistory(facts catalog.Facts) error {
+// checkSameHistory returns an error if the log's entry at fsm.db's applied index has a different term, which means
+// that the two files come from different times or different clusters.
+func (rd raftDisk) checkSameHistory(facts catalog.Facts) error {
 	if rd.logs == nil || !facts.Trusted || facts.Index == 0 {
 		return nil
 	}
@@ -101,23 +102,22 @@ func (rd raftDisk) sameHistory(facts catalog.Facts) error {
 	return err
 }
 
-// Cluster is the id of the cluster this node is of, zero until it has held all that the
-// cluster holds.
+// Cluster returns the id of this node's cluster. It is zero until the node has caught up with the cluster once.
 func (s *Store) Cluster() model.ID { return s.transport.Cluster() }
 
-// SameCluster reports whether an id is, or was before a recovery, that of this replica's
-// cluster. Where either is unknown there is no difference.
+// SameCluster reports whether id is the id of this replica's cluster, or was before a recovery. It is also true if
+// either id is unknown.
 func (s *Store) SameCluster(id model.ID) (bool, error) {
 	past, err := s.Recoveries()
 	return catalog.SameCluster(s.Cluster(), id, past), err
 }
 
-// checkCluster holds the replica, once it is current, to the cluster that the data directory is
-// of, and has the directory learn it. Until then nothing on this node is served or removed
-// by what the replica says. One of another cluster stops the node.
+// checkCluster verifies that the replica, once it is current, belongs to the same cluster as the data directory, and
+// records the cluster id in the directory. Until that succeeds, this node serves and deletes nothing based on the
+// replica. A replica of another cluster stops the node.
 func (s *Store) checkCluster() error {
 	if s.CaughtUp() {
-		return nil // it was held to it before
+		return nil // already verified
 	}
 	known, cluster := s.self.Directory, s.Cluster()
 	same, err := s.SameCluster(known.Cluster)
@@ -139,8 +139,7 @@ func (s *Store) checkCluster() error {
 	return err
 }
 
-// logRecovery says, on each node that learns of it, that its cluster is the work of an
-// operator.
+// logRecovery logs, on each node that learns of it, that an operator recovered the cluster.
 func (s *Store) logRecovery(cluster model.ID) {
 	past, err := s.Recoveries()
 	if err != nil {

@@ -45,7 +45,7 @@ func (f *fullLog) StoreLogs(logs []*raft.Log) error {
 func TestFullLogIsRemembered(t *testing.T) {
 	s, clk := openStore(t, t.TempDir()), clock.NewFake(time.Unix(1000, 0))
 	disk := &fullLog{LogStore: raft.NewInmemStore()}
-	log := &keptLog{LogStore: disk, machine: s.machine, writing: s.transport.WritingLog, clock: clk}
+	log := &guardedLog{LogStore: disk, machine: s.machine, writing: s.transport.WritingLog, clock: clk}
 	for _, step := range []struct {
 		refused bool
 		after   time.Duration
@@ -64,7 +64,7 @@ func TestFullLogIsRemembered(t *testing.T) {
 func TestRefusedWriteAfterATruncationStopsTheNode(t *testing.T) {
 	s := openStore(t, t.TempDir())
 	disk := &fullLog{LogStore: s.logs}
-	log := &keptLog{LogStore: disk, machine: s.machine, writing: s.transport.WritingLog, raft: s.raft, clock: s.clock}
+	log := &guardedLog{LogStore: disk, machine: s.machine, writing: s.transport.WritingLog, raft: s.raft, clock: s.clock}
 	end := s.raft.LastIndex() + 1
 	store := func(full bool) error {
 		disk.full = full

@@ -15,11 +15,10 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 )
 
-// CheckJoiner refuses a server that is not in the Raft configuration yet and runs
-// an older release than the cluster, with ErrOlderRelease: it applies fewer entry
-// types than every member on record, this node included, or fewer than the newest
-// this replica has applied. entryTypes is the newest type it reported, 0 = none.
-// A server without member record is left out: its release is unknown.
+// CheckJoiner returns model.ErrOlderRelease for a server that is not in the Raft configuration yet and runs an older
+// release than the cluster. That means that it applies fewer entry types than every member on record, including this
+// node, or cannot apply the newest type that this replica has applied. entryTypes is the newest type that the joiner
+// reported, or 0 if none. Servers without a member record are ignored, because their release is unknown.
 func (s *Store) CheckJoiner(id string, entryTypes int) error {
 	if slices.ContainsFunc(s.Servers(), func(server Server) bool { return server.ID == id }) {
 		return nil
@@ -46,8 +45,8 @@ func (s *Store) CheckJoiner(id string, entryTypes int) error {
 // bucketLogs is where Raft's log store keeps its entries.
 var bucketLogs = []byte("logs")
 
-// HasState reports whether a metastore directory holds Raft state to resume from, a
-// log entry or a snapshot, without writing to it. A term or a vote alone is none.
+// HasState reports whether a metastore directory holds Raft state to resume from: a log entry or a snapshot. A term
+// or a vote alone does not count. HasState writes nothing.
 func HasState(dir string) (bool, error) {
 	snapshots, err := volume.List(filepath.Join(dir, snapshotsName))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -73,15 +72,14 @@ func HasState(dir string) (bool, error) {
 	return has, err
 }
 
-// HasReplica reports whether a metastore directory holds metadata, with Raft state beside it
-// or not, without writing to it.
+// HasReplica reports whether a metastore directory holds metadata, with or without Raft state. It writes nothing.
 func HasReplica(dir string) (bool, error) {
 	facts, err := catalog.Inspect(filepath.Join(dir, catalog.File), catalog.NewestType)
 	return facts.Holds, err
 }
 
-// FormerClusters are the ids that the cluster of a metastore directory had before it was recovered. It
-// reads all metadata.
+// FormerClusters returns the ids that a metastore directory's cluster had before its recoveries. It reads all
+// metadata.
 func FormerClusters(dir string) (ids []model.ID, err error) {
 	facts, err := catalog.Inspect(filepath.Join(dir, catalog.File), catalog.NewestType)
 	for _, r := range facts.Past {
@@ -90,6 +88,5 @@ func FormerClusters(dir string) (ids []model.ID, err error) {
 	return ids, err
 }
 
-// Blank reports whether this node still has no Raft state: HasState of a node that
-// runs.
+// Blank reports whether this node still has no Raft state. It is the negation of HasState for a running node.
 func (s *Store) Blank() bool { return s.raft.LastIndex() == 0 }

@@ -19,8 +19,8 @@ const leadRetry = 250 * time.Millisecond
 // contactMax is how old the last contact with the leader may be.
 const contactMax = 5 * time.Second
 
-// ErrNotReady: the replica is not known to be current; the rest of the text says
-// why (H-6 to H-9, H-15).
+// ErrNotReady means that the replica is not known to be current. The rest of the error text says why (H-6 to H-9,
+// H-15).
 var ErrNotReady = errors.New("metastore: node is not ready")
 
 // watch follows this node's leadership and the state machine's health.
@@ -42,12 +42,11 @@ func (s *Store) watch() {
 	}
 }
 
-// campaign makes the only voter of a cluster the leader at once. Raft's follower
-// would wait out one to two heartbeat timeouts (1 to 2 s) for a leader that cannot
-// exist. Lower timeouts would do too, but the leader lease among them is fixed for
-// the process's life, and too short once the node has peers. So the node tells
-// itself what a leader that hands over tells its successor: time out now. If the
-// message is lost, the ordinary timeout elects it a second later.
+// campaign makes the only voter of a cluster the leader immediately. As a follower, Raft would wait one to two
+// heartbeat timeouts (1 to 2 s) for a leader that cannot exist. Lower timeouts would also work, but they include the
+// leader lease, which is fixed for the life of the process and would be too short once the node has peers. So the
+// node sends itself the TimeoutNow request that a leadership transfer uses. If that request is lost, the ordinary
+// timeout elects the node a second later.
 func (s *Store) campaign() {
 	servers := s.raft.GetConfiguration().Configuration().Servers
 	if len(servers) != 1 || servers[0].ID != raft.ServerID(s.self.NodeID) || servers[0].Suffrage != raft.Voter {
@@ -58,9 +57,8 @@ func (s *Store) campaign() {
 	}
 }
 
-// prepareToLead makes a new leader able to write: one barrier per term, then its own
-// member record, so that placement finds it. It returns when that is done, or the
-// node no longer leads.
+// prepareToLead makes a new leader writable. It passes one barrier per term and then writes the leader's own member
+// record, so that placement can find it. It returns when that is done or the node is no longer the leader.
 func (s *Store) prepareToLead() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
@@ -94,8 +92,7 @@ func (s *Store) prepareToLead() {
 	}
 }
 
-// beginTerm notes the beginning of a term as the leader. What heartbeats told an
-// earlier one is forgotten.
+// beginTerm records the start of a term as the leader, and discards the heartbeat results of earlier terms.
 func (s *Store) beginTerm(term uint64) {
 	if r := s.leading.Load(); r == nil || r.term != term {
 		s.transport.ForgetHeartbeats()
@@ -103,9 +100,9 @@ func (s *Store) beginTerm(term uint64) {
 	}
 }
 
-// registerSelf writes this node's member record. The first leader's founds the cluster:
-// behind its barrier it knows that nobody did before. A decommissioned id cannot have a
-// record, and leads until the removal it is part of completes.
+// registerSelf writes this node's member record. The first leader's record also sets the cluster id; after its
+// barrier the leader knows that no earlier leader did. A decommissioned id cannot have a record, and such a node
+// stays the leader until its removal completes.
 func (s *Store) registerSelf(ctx context.Context) error {
 	report := s.Report()
 	if report.Cluster.IsZero() {
@@ -122,9 +119,10 @@ func (s *Store) registerSelf(ctx context.Context) error {
 	return err
 }
 
-// CheckOwnVolume is model.ErrVolumeReplaced where this node's volume was removed, and another is on record under its
-// id. Raft may take it for that one: it does not count as caught up, so that it owns nothing, and does not register
-// itself if it is elected (MEM-5). The only server is whom the cluster was recovered from.
+// CheckOwnVolume returns model.ErrVolumeReplaced if this node's volume was removed and another volume is on record
+// under its id. Raft may mistake this node for the replacement. The node therefore does not count as caught up, so
+// that it leads no partition, and it does not register itself if it is elected (MEM-5). The check passes on a
+// cluster's only server, because the cluster was recovered from that server.
 func (s *Store) CheckOwnVolume() error {
 	own := s.self.Directory.Instance
 	if !slices.ContainsFunc(s.Members(), func(m model.Member) bool { return m.ID == s.self.NodeID && m.Instance != own }) || len(s.Servers()) == 1 {
@@ -137,9 +135,8 @@ func (s *Store) CheckOwnVolume() error {
 	return err
 }
 
-// Report is this node's member record as of now: what a registration and every
-// heartbeat sends to the leader. It names the build and the newest entry type this
-// node applies, except as release 3.0, which reports neither.
+// Report returns this node's current member record, which registration and every heartbeat send to the leader. It
+// includes the build and the newest entry type that this node applies, unless the node acts as release 3.0.
 func (s *Store) Report() catalog.RegisterMember {
 	r := catalog.RegisterMember{ID: s.self.NodeID, Addr: s.self.APIAddr, RaftAddr: string(s.transport.LocalAddr()), At: s.clock.Now().UnixMilli(),
 		Cluster: s.Cluster(), Instance: s.self.Directory.Instance, Zone: s.self.Zone}
@@ -149,12 +146,12 @@ func (s *Store) Report() catalog.RegisterMember {
 	return r
 }
 
-// leaveRaft leaves Raft: a replica that stopped must not vote, lead or acknowledge.
+// leaveRaft shuts Raft down, because a replica that has stopped applying must not vote, lead or acknowledge entries.
 func (s *Store) leaveRaft() {
 	s.term.Store(0)
 	select {
 	case <-s.quit:
-		return // Close ended a retry; nothing failed for good
+		return // Close interrupted a retry; nothing failed permanently
 	default:
 	}
 	if err := s.stopRaft(); err != nil {
@@ -163,11 +160,11 @@ func (s *Store) leaveRaft() {
 	close(s.done)
 }
 
-// IsLeader reports whether this node leads, by its own knowledge.
+// IsLeader reports whether this node believes that it is the Raft leader.
 func (s *Store) IsLeader() bool { return s.raft.State() == raft.Leader }
 
-// AwaitElection waits, on a node that does not lead, until it may have begun to take writes, and reports
-// whether that is why it returns. It is for one caller.
+// AwaitElection blocks until this node may have begun to accept writes as the leader, and then returns true. It
+// returns false if the node is already the leader or ctx ends. It supports only one caller.
 func (s *Store) AwaitElection(ctx context.Context) bool {
 	if s.IsLeader() {
 		return false
@@ -180,8 +177,7 @@ func (s *Store) AwaitElection(ctx context.Context) bool {
 	}
 }
 
-// CaughtUp reports whether the replica has been current once since the start
-// (RT-7).
+// CaughtUp reports whether the replica has been current at least once since startup (RT-7).
 func (s *Store) CaughtUp() bool {
 	select {
 	case <-s.caughtUp:
@@ -191,13 +187,14 @@ func (s *Store) CaughtUp() bool {
 	}
 }
 
-// ownVolume is whether this node's volume was replaced, at one version of the members.
+// ownVolume caches whether this node's volume was replaced, for one version of the member table.
 type ownVolume struct {
 	version  uint64
 	replaced bool
 }
 
-// replaced is CheckOwnVolume for each message: two atomic loads while no member changes.
+// replaced is a cached CheckOwnVolume for the per-message path. It costs two atomic loads while the members do not
+// change.
 func (s *Store) replaced() bool {
 	version := s.Version(catalog.DomainMembers)
 	known := s.ownVolume.Load()
@@ -208,8 +205,8 @@ func (s *Store) replaced() bool {
 	return known.replaced
 }
 
-// Writable is nil while this node takes metadata writes: it leads and has passed
-// the barrier of its term (RT-6).
+// Writable returns nil while this node accepts metadata writes: it is the leader and has passed the barrier of its
+// term (RT-6).
 func (s *Store) Writable() error {
 	if err := s.Err(); err != nil {
 		return err
@@ -226,8 +223,8 @@ func (s *Store) Writable() error {
 	return nil
 }
 
-// LeaderTerm is the Raft term in which this node leads and takes writes, 0 while
-// Writable refuses. Another answer is another term, however short the time between.
+// LeaderTerm returns the Raft term in which this node is the leader and accepts writes, or 0 while Writable fails. A
+// different result means a different term, however little time has passed.
 func (s *Store) LeaderTerm() uint64 {
 	term := s.term.Load()
 	if s.Writable() != nil || s.raft.CurrentTerm() != term {
@@ -236,20 +233,20 @@ func (s *Store) LeaderTerm() uint64 {
 	return term
 }
 
-// contact is what readiness is judged by.
+// contact holds the inputs of readiness.
 type contact struct {
 	hasLeader, leads, caughtUp bool
-	full                       bool      // the disk has no room for the log, or for what is to be applied
-	stalled                    bool      // the disk refuses what is to be applied
+	full                       bool      // the disk has no space for the log or for applying entries
+	stalled                    bool      // the disk fails the writes that apply entries
 	last                       time.Time // last contact with the leader, zero = never
 	now                        time.Time
-	behind                     time.Duration // how old the newest word of the leader is that the replica shows
+	behind                     time.Duration // how long the replica has lagged behind what the leader reported as committed
 }
 
-// readiness is H-6 to H-9, H-15 and H-16.
+// readiness implements rules H-6 to H-9, H-15 and H-16.
 func readiness(c contact) error {
 	switch {
-	case c.full: // first: it is why a node alone has no leader, and why one does not catch up
+	case c.full: // first, since a full disk is why a single node has no leader or a follower does not catch up
 		return fmt.Errorf("%w: its disk is full (no space left on device) and takes no changes of metadata: "+
 			"free a few MB on its volume, or grow it, and it goes on by itself", ErrNotReady)
 	case !c.hasLeader:
@@ -268,7 +265,7 @@ func readiness(c contact) error {
 	return nil
 }
 
-// Ready is nil while the node may serve; the texts are those of /readyz.
+// Ready returns nil while the node may serve. /readyz shows the error's text.
 func (s *Store) Ready() error {
 	if err := s.Err(); err != nil {
 		return err
@@ -276,12 +273,11 @@ func (s *Store) Ready() error {
 	_, leader := s.Leader()
 	return readiness(contact{
 		hasLeader: leader != "", leads: s.IsLeader(), caughtUp: s.CaughtUp(), stalled: s.machine.Stalled(),
-		last: s.raft.LastContact(), now: s.clock.Now(), behind: s.Contact().Behind(), full: s.kept.full() || s.machine.WaitsForRoom(),
+		last: s.raft.LastContact(), now: s.clock.Now(), behind: s.Contact().Behind(), full: s.guarded.full() || s.machine.WaitsForRoom(),
 	})
 }
 
-// WaitReady returns once the replica has caught up since the start, or with why it
-// has not.
+// WaitReady blocks until the replica has caught up since startup, or returns the reason why it has not.
 func (s *Store) WaitReady(ctx context.Context) error {
 	select {
 	case <-s.caughtUp:

@@ -83,9 +83,9 @@ func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// fsmPending is a figure Raft publishes in its statistics only.
+// fsmPending returns a figure that Raft exposes only through Stats.
 func (s *Store) fsmPending() float64 {
-	n, _ := strconv.ParseUint(s.raft.Stats()["fsm_pending"], 10, 64) // 0 where it is no number
+	n, _ := strconv.ParseUint(s.raft.Stats()["fsm_pending"], 10, 64) // 0 if it is not a number
 	return float64(n)
 }
 
@@ -100,7 +100,7 @@ func (s *Store) contactSeconds() float64 {
 	return s.clock.Now().Sub(since).Seconds()
 }
 
-// servers counts those of the latest configuration known here that vote, or do not.
+// servers counts the voters, or the non-voters, in the latest configuration.
 func (s *Store) servers(voters bool) (n float64) {
 	for _, server := range s.Servers() {
 		if server.Voter == voters {

@@ -26,15 +26,15 @@ import (
 
 const (
 	snapshotsKept   = 2
-	snapshotImage   = "state.bin" // of a snapshot, in the directory Raft gives it
+	snapshotImage   = "state.bin" // file name inside a Raft snapshot's directory
 	logCacheEntries = 512         // newest log entries kept in memory for the appliers
 )
 
-// Directory is the data directory of a node, as it is known before its metadata is read.
+// Directory describes a node's data directory as it is known before the metadata is read.
 type Directory struct {
-	Instance model.ID                     // tells it from every other directory of the node
-	Cluster  model.ID                     // it is of; zero = not known yet
-	Learn    func(cluster model.ID) error // makes that durable; nil = nobody wants to know
+	Instance model.ID                     // distinguishes it from every other data directory of the node
+	Cluster  model.ID                     // the cluster that it belongs to; zero if not known yet
+	Learn    func(cluster model.ID) error // persists the cluster id; may be nil
 }
 
 // Options configures a Store.
@@ -44,36 +44,36 @@ type Options struct {
 	BindAddr  string // Raft's TCP listener, host:port
 	Advertise string // host:port peers dial for Raft; "" = the bound address
 	APIAddr   string // host:port of this node's API, for its member record
-	Build     string // release, for its member record and the stop line
-	Zone      string // for its member record; "" = not said
+	Build     string // release, for the member record and the log line when the node stops
+	Zone      string // for the member record; may be empty
 
-	Directory Directory // that Dir is in
+	Directory Directory // the data directory that contains Dir
 
 	Clock    clock.Clock
 	Logger   *slog.Logger
 	Registry prometheus.Registerer // nil = unregistered
 
-	// Join starts the node join-only: it bootstraps nothing and waits until a leader
-	// admits it. A node that has Raft state resumes with it either way.
+	// Join starts the node in join-only mode: it does not bootstrap, and waits until a leader admits it. A node that
+	// has Raft state resumes from it either way.
 	Join bool
-	// Initial is the Raft configuration a node without state bootstraps, this node
-	// included, the same on each; nil = this node alone.
+	// Initial is the Raft configuration that a node without state bootstraps. It includes this node and must be the
+	// same on every node. If it is nil, the node bootstraps alone.
 	Initial []Server
-	// Peers are the addresses to dial for the Raft of other nodes, by id, as configured now.
-	// They come before those that Raft has recorded.
+	// Peers are the currently configured Raft addresses of other nodes, by id. They take precedence over the
+	// addresses that Raft has recorded.
 	Peers map[string]string
 	// Level is the release to act as, for tests; 0 = this one.
 	Level model.ReleaseLevel
 
-	Reader LeaderReader // reads the leader's state; nil = only the leader confirms
+	Reader LeaderReader // reads the leader's state; if nil, only the leader can confirm
 	TLS    *raftnet.TLS // Raft's mutual TLS; nil = plaintext
 
 	SnapshotThreshold uint64        // entries since the last snapshot; 0 = Raft's default
 	SnapshotInterval  time.Duration // how often that is checked; 0 = Raft's default
-	TrailingLogs      uint64        // entries kept behind a snapshot, as given
+	TrailingLogs      uint64        // entries kept after a snapshot; 0 is not replaced by a default
 
 	Dial func(addr string, timeout time.Duration) (net.Conn, error) // nil = TCP; for tests
-	Tune func(*raft.Config)                                         // nil = as set here; for tests
+	Tune func(*raft.Config)                                         // adjusts Raft's configuration; for tests
 }
 
 func (o *Options) check() error {
@@ -131,15 +131,15 @@ func Open(ctx context.Context, o Options) (_ *Store, err error) {
 	if err = s.register(o.Registry); err != nil {
 		return nil, errors.Join(err, s.stopRaft(), machine.Close())
 	}
-	s.warnOfAddress()
+	s.warnIfAddressDiffers()
 	s.loops.Go(machine.Notify)
 	s.loops.Go(s.watch)
 	s.loops.Go(s.awaitCurrent)
 	return s, nil
 }
 
-// prepare reads what is on the disk, decides what becomes of fsm.db, and does it.
-// Until the decision nothing is written, so a refusal leaves every file untouched.
+// prepare inspects the files on disk, decides what to do with fsm.db, and does it. Nothing is written before the
+// decision, so a rejected start leaves every file untouched.
 func prepare(o Options, logger hclog.Logger) (raftDisk, restartAction, error) {
 	fsmPath, raftPath := filepath.Join(o.Dir, catalog.File), filepath.Join(o.Dir, raftName)
 	facts, err := catalog.Inspect(fsmPath, newestOf(o.Level))
@@ -168,7 +168,7 @@ func prepare(o Options, logger hclog.Logger) (raftDisk, restartAction, error) {
 	}
 	action, err := rd.decide(o, facts)
 	if err == nil {
-		err = rd.sameHistory(facts)
+		err = rd.checkSameHistory(facts)
 	}
 	if err == nil && rd.logs == nil {
 		if err = boltfile.Create(raftPath, filepath.Join(o.Dir, raftCreateName)); err == nil {
@@ -176,7 +176,7 @@ func prepare(o Options, logger hclog.Logger) (raftDisk, restartAction, error) {
 		}
 	}
 	if err == nil {
-		err = rd.act(o, action, facts)
+		err = rd.carryOut(o, action, facts)
 	}
 	if err != nil && rd.logs != nil {
 		err = errors.Join(err, rd.logs.Close())
@@ -194,7 +194,7 @@ func openLog(path string) (*raftboltdb.BoltStore, error) {
 	return logs, nil
 }
 
-// decide completes the facts with Raft's side of them.
+// decide adds Raft's state to the facts about fsm.db and chooses the restart action.
 func (rd raftDisk) decide(o Options, facts catalog.Facts) (action restartAction, err error) {
 	f := restartFacts{holds: facts.Holds, index: facts.Index, trusted: facts.Trusted, joins: o.Join}
 	snaps, err := rd.snaps.List()
@@ -219,15 +219,15 @@ func (rd raftDisk) decide(o Options, facts catalog.Facts) (action restartAction,
 	return action, err
 }
 
-// restorable is nil if a snapshot can be read and the log goes on from it. Raft
-// restores the newest one it can read: falling back to an older one it would end the
-// process where the log does not reach back to it, and forget what only the newer one
-// held where the log is shorter. One of a newer release is refused as fsm.db would be.
+// restorable returns nil if a snapshot is readable and the log continues from it. Raft restores the newest snapshot
+// that it can read. If it fell back to an older one, it would terminate the process when the log does not reach back
+// that far, and lose what only the newer snapshot held when the log ends too early. A snapshot from a newer release
+// is rejected, as fsm.db would be.
 func (rd raftDisk) restorable(o Options, f restartFacts, snaps []*raft.SnapshotMeta) error {
 	newest := f.snapshotIndex
 	var damaged error
 	for _, snap := range snaps {
-		_, image, err := rd.snaps.Open(snap.ID) // reads all of it, to check its sum
+		_, image, err := rd.snaps.Open(snap.ID) // reads the whole snapshot to verify its checksum
 		if err != nil {
 			damaged = errors.Join(damaged, fmt.Errorf("snapshot %s: %w: %w", snap.ID, model.ErrCorrupt, err))
 			continue
@@ -245,8 +245,8 @@ func (rd raftDisk) restorable(o Options, f restartFacts, snaps []*raft.SnapshotM
 	return errors.Join(f.refusal(errLogGap), damaged)
 }
 
-// act carries out a decision up to the opening of fsm.db.
-func (rd raftDisk) act(o Options, action restartAction, facts catalog.Facts) error {
+// carryOut performs the part of a restart action that comes before fsm.db is opened.
+func (rd raftDisk) carryOut(o Options, action restartAction, facts catalog.Facts) error {
 	switch action {
 	case rebuild:
 		stale, err := catalog.SetAside(o.Dir, o.Clock.Now())
@@ -277,7 +277,7 @@ func (s *Store) startRaft(o Options, rd raftDisk, action restartAction, logger h
 	var err error
 	if s.transport, err = raftnet.Listen(raftnet.Options{
 		NodeID: o.NodeID, BindAddr: o.BindAddr, Advertise: o.Advertise, Peers: o.Peers, TLS: o.TLS, Dial: o.Dial,
-		Cluster: s.machine.Cluster, Shows: func(index uint64) bool { return s.holds(index) == nil },
+		Cluster: s.machine.Cluster, Shows: func(index uint64) bool { return s.checkApplied(index) == nil },
 		Clock: o.Clock, Logger: o.Logger, RaftLog: logger,
 	}); err != nil {
 		return err
@@ -292,7 +292,7 @@ func (s *Store) startRaft(o Options, rd raftDisk, action restartAction, logger h
 	conf.NoSnapshotRestoreOnStart = action != restoreSnapshot
 	conf.NoLegacyTelemetry = true
 	conf.CommitTimeout = conf.HeartbeatTimeout * 3 / 8      // raftnet announces commits; twice this is its silenceMax
-	conf.LeaderLeaseTimeout = conf.HeartbeatTimeout * 3 / 4 // Raft's own half, behind a heartbeat that may be a quarter old
+	conf.LeaderLeaseTimeout = conf.HeartbeatTimeout * 3 / 4 // Raft's default of half, plus a quarter for the heartbeat interval
 	if o.Tune != nil {
 		o.Tune(conf)
 	}
@@ -306,17 +306,17 @@ func (s *Store) startRaft(o Options, rd raftDisk, action restartAction, logger h
 	if err != nil {
 		return err
 	}
-	putBack, _ := rd.logs.GetUint64(keyPutBack) // there may be none
+	putBack, _ := rd.logs.GetUint64(keyPutBack) // the key may be missing
 	s.putBack.Store(putBack != 0)
 	s.elections = electionTimers{conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout}
 	if votes {
 		s.transport.AllowVotes()
-		s.transport.WithholdVotes(conf.HeartbeatTimeout) // Predecessor counts on it
+		s.transport.WithholdVotes(conf.HeartbeatTimeout) // Predecessor relies on this
 	} else {
 		conf.HeartbeatTimeout, conf.ElectionTimeout = never, never
 	}
-	s.kept = &keptLog{LogStore: rd.logs, machine: s.machine, writing: s.transport.WritingLog, clock: s.clock}
-	cache, err := raft.NewLogCache(logCacheEntries, s.kept)
+	s.guarded = &guardedLog{LogStore: rd.logs, machine: s.machine, writing: s.transport.WritingLog, clock: s.clock}
+	cache, err := raft.NewLogCache(logCacheEntries, s.guarded)
 	if err != nil {
 		return err
 	}
@@ -328,7 +328,7 @@ func (s *Store) startRaft(o Options, rd raftDisk, action restartAction, logger h
 		o.Logger.Warn("metastore: older metadata was put back, and may lack what this node agreed to since: the node elects nobody until it has "+
 			"caught up with a leader; if that was done on most nodes, stop one and run 'narad cluster recover'", "dir", o.Dir)
 	}
-	s.kept.raft = s.raft
+	s.guarded.raft = s.raft
 	s.transport.Start(s.raft)
 	return nil
 }

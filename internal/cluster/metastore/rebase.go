@@ -11,8 +11,8 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 )
 
-// rebase makes a Raft snapshot of fsm.db as of an index, when the one the log follows
-// is gone: Raft starts from a snapshot or from the first entry, and from nothing else.
+// rebase creates a Raft snapshot from fsm.db at an index, when the snapshot that the log continues from is missing.
+// Raft can start only from a snapshot or from the first entry.
 func (rd raftDisk) rebase(o Options, index uint64) error {
 	term, err := rd.termAt(index)
 	if err != nil {
@@ -29,9 +29,9 @@ func (rd raftDisk) rebase(o Options, index uint64) error {
 	return nil
 }
 
-// snapshot makes fsm.db, which is not open, the snapshot as of an entry.
+// snapshot stores fsm.db, which must not be open, as the Raft snapshot at an index.
 func (rd raftDisk) snapshot(o Options, index, term uint64, conf raft.Configuration, confIndex uint64) error {
-	_, names := raft.NewInmemTransport("") // addresses are written as they are
+	_, names := raft.NewInmemTransport("") // encodes addresses unchanged
 	sink, err := rd.snaps.Create(raft.SnapshotVersionMax, index, term, conf, confIndex, names)
 	if err != nil {
 		return err
@@ -42,7 +42,7 @@ func (rd raftDisk) snapshot(o Options, index, term uint64, conf raft.Configurati
 	return sink.Close()
 }
 
-// termAt is the term of an entry, or of the one after it when the log begins there.
+// termAt returns the term of an entry, or of the next entry if the log begins there.
 func (rd raftDisk) termAt(index uint64) (uint64, error) {
 	var l raft.Log
 	err := rd.logs.GetLog(index, &l)
@@ -52,9 +52,8 @@ func (rd raftDisk) termAt(index uint64) (uint64, error) {
 	return l.Term, err
 }
 
-// configurationAt is the newest configuration the log still holds up to an index. If
-// none is left, a node that joins waits for the leader's; any other has the one it
-// bootstrapped with.
+// configurationAt returns the newest configuration that the log still holds at or before an index. If there is none,
+// a joining node waits for the leader's configuration, and any other node uses the one it bootstrapped with.
 func (rd raftDisk) configurationAt(o Options, index uint64) (conf raft.Configuration, at uint64, err error) {
 	first, err := rd.logs.FirstIndex()
 	if err != nil {

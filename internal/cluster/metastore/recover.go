@@ -14,15 +14,13 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// Recover makes the metadata of a stopped node a cluster of that node alone: the way back
-// when most voters have lost theirs for good, on an operator's word. agree is shown what
-// would be recorded, and decides; until it has, nothing is written. r names the operator and
-// the time.
+// Recover turns a stopped node's metadata into a single-node cluster. An operator uses it when most voters have
+// permanently lost their metadata. agree receives the record that would be written and can veto it; nothing is
+// written before it returns. r names the operator and the time.
 //
-// The new configuration and the record are appended to the Raft log in one transaction. The
-// node's next start commits them, with whatever else the log holds: nobody is left who could
-// tell what had been committed. The cluster has another id from then on, so that a lost
-// member that comes back after all is refused, and does not take over.
+// The new configuration and the record are appended to the Raft log in one transaction. The node's next start commits
+// them along with everything else in the log, because no other node is left to say what had been committed. The
+// cluster gets a new id, so that a lost member that returns after all is rejected and cannot take over.
 func Recover(o Options, r catalog.Recovery, agree func(catalog.Recovery) error) (_ catalog.Recovery, err error) {
 	if err := o.check(); err != nil {
 		return r, err
@@ -50,7 +48,7 @@ func Recover(o Options, r catalog.Recovery, agree func(catalog.Recovery) error) 
 		return r, err
 	}
 	defer func() { err = errors.Join(err, rd.logs.Close()) }()
-	if _, err := rd.decide(o, facts); err != nil { // it would not start either
+	if _, err := rd.decide(o, facts); err != nil { // the node could not start from this state either
 		return r, fmt.Errorf("metastore %s: %w", o.Dir, err)
 	}
 	return rd.recover(o, facts, r, agree)
@@ -71,7 +69,7 @@ func (rd raftDisk) recover(o Options, facts catalog.Facts, r catalog.Recovery, a
 		if s.ID != self.ID {
 			r.Lost = append(r.Lost, string(s.ID))
 		} else if self.Address == "" {
-			self.Address = s.Address // a port on every address is none that others can dial
+			self.Address = s.Address // peers cannot dial a wildcard bind address
 		}
 	}
 	self.Address = cmp.Or(self.Address, raft.ServerAddress(o.BindAddr))
@@ -97,10 +95,10 @@ func (rd raftDisk) recover(o Options, facts catalog.Facts, r catalog.Recovery, a
 	if err != nil {
 		return r, err
 	}
-	return r, rd.logs.SetUint64(keyVotes, o.mark()) // whatever it has forgotten, nobody else remembers
+	return r, rd.logs.SetUint64(keyVotes, o.mark()) // allow voting: no other node remembers what this one forgot
 }
 
-// newest is the last index this node holds, and the configuration as of it.
+// newest returns the last index that this node holds and the configuration at that index.
 func (rd raftDisk) newest() (last uint64, conf raft.Configuration, err error) {
 	snaps, err := rd.snaps.List()
 	if err != nil {

@@ -9,19 +9,19 @@ import (
 type restartFacts struct {
 	holds         bool   // fsm.db holds anything
 	index         uint64 // fsm.db's applied index
-	trusted       bool   // and whether it still describes the file
+	trusted       bool   // index still describes the file's contents
 	snapshotIndex uint64 // of the newest snapshot, 0 = none
 	logFirst      uint64 // 0 = empty log
 	logLast       uint64
-	joins         bool // the node may join a running cluster, which brings the rest
+	joins         bool // the node may join a running cluster, which sends what is missing
 }
 
-// raftState says whether Raft has anything to resume from. A term or a vote alone
-// is nothing: a joiner gets one before its first entry.
+// raftState reports whether Raft has anything to resume from. A term or a vote alone does not count, because a joiner
+// gets one before its first entry.
 func (f restartFacts) raftState() bool { return f.logLast > 0 || f.snapshotIndex > 0 }
 
-// baseless says that the log's first entry follows nothing Raft could start from: its
-// snapshots are gone, or older than what the log was cut at.
+// baseless reports whether there is a gap before the log's first entry: the snapshots are missing, or older than the
+// point where the log was compacted.
 func (f restartFacts) baseless() bool { return f.logFirst > f.snapshotIndex+1 }
 
 // restartAction is what to do with fsm.db.
@@ -35,22 +35,22 @@ const (
 	restoreSnapshot
 	// rebuild: fsm.db is set aside and built again from the log, or by the cluster.
 	rebuild
-	// resumeOnBase: as resume, but Raft has lost the snapshot its log follows. One is
-	// made of fsm.db first.
+	// resumeOnBase: like resume, but the snapshot that the log continues from is missing, so one is first created
+	// from fsm.db.
 	resumeOnBase
-	// replayOnto: fsm.db is kept as it is and the log replayed onto it; there is
-	// nothing to rebuild it from. Logged at error.
+	// replayOnto: fsm.db is kept as it is and the log is replayed onto it, because there is nothing to rebuild it
+	// from. This is logged as an error.
 	replayOnto
 )
 
-// Refusals of a start (RST-1, RST-2); fsm.db is untouched.
+// Reasons to reject a start (RST-1, RST-2). fsm.db is left untouched.
 var (
 	errNoRaftState  = errors.New("holds metadata, but there is no raft state beside it")
 	errRaftStateOld = errors.New("raft state is older than fsm.db")
 	errLogGap       = errors.New("raft entries are missing before the log")
 )
 
-// decideRestart is the restart table of the metastore design, row by row.
+// decideRestart chooses the restart action by rules RST-1 to RST-7.
 func decideRestart(f restartFacts) (restartAction, error) {
 	switch {
 	case !f.raftState() && !f.holds: // a fresh node
@@ -73,9 +73,8 @@ func decideRestart(f restartFacts) (restartAction, error) {
 	return resume, nil
 }
 
-// decideOlderRaft is the row of a Raft state that ends before fsm.db: a backup of
-// raft.db and the snapshots, without fsm.db. Only a node the cluster can bring up to
-// date goes on, and only from a state that is whole.
+// decideOlderRaft handles Raft state that ends before fsm.db, as when raft.db and the snapshots were restored from a
+// backup without fsm.db. The node starts only if the cluster can bring it up to date and the Raft state has no gap.
 func decideOlderRaft(f restartFacts) (restartAction, error) {
 	switch {
 	case f.joins && f.snapshotIndex > 0 && !f.baseless():
@@ -86,9 +85,9 @@ func decideOlderRaft(f restartFacts) (restartAction, error) {
 	return 0, f.refusal(errRaftStateOld)
 }
 
-// decideBaseless is the rows of a compacted log without its snapshot: what fsm.db is
-// known to hold stands in for it; what it may hold is all there is; and where entries
-// are missing for certain the node does not start, for it would part from the others.
+// decideBaseless handles a compacted log whose snapshot is missing. A trusted fsm.db replaces the snapshot. An
+// untrusted one is used if there is nothing else. If entries are certainly missing, the node does not start, because
+// it would diverge from the others.
 func decideBaseless(f restartFacts) (restartAction, error) {
 	switch {
 	case f.trusted && f.logFirst <= f.index+1:

@@ -13,12 +13,12 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// seedIndex is the entry that a seed stands for. It is in no log, so whoever lacks it is sent a
-// snapshot; and it is not the first, which Raft takes for the same on all that have one.
+// seedIndex is the Raft index of a seed. No log contains that entry, so a node that lacks it is sent a snapshot. It
+// is not 1, because Raft assumes that the first entry is the same on every node that has one.
 const seedIndex = 2
 
-// Seed makes the metadata of an initial member of a cluster that has never run: a snapshot of
-// the seed and the initial servers, and an empty log. Seeds that differ must differ in their cluster.
+// Seed creates the metadata of an initial member of a cluster that has never run: a snapshot of the seed and the
+// initial servers, and an empty log. Seeds with different contents must have different cluster ids.
 func Seed(o Options, seed *catalog.Seed) (err error) {
 	conf, err := initialConfiguration(o, cmp.Or(o.Advertise, o.BindAddr))
 	if err != nil {

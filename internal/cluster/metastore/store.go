@@ -22,7 +22,7 @@ import (
 // Store is the metastore of one node. All methods are safe for concurrent use.
 type Store struct {
 	*catalog.Catalog
-	machine   *catalog.Machine // alone changes the catalog
+	machine   *catalog.Machine // the only writer of the catalog
 	collector *collector
 	clock     clock.Clock
 	log       *slog.Logger
@@ -33,19 +33,19 @@ type Store struct {
 
 	raft      *raft.Raft
 	logs      *raftboltdb.BoltStore
-	kept      *keptLog // logs, as Raft writes to them
+	guarded   *guardedLog // wraps logs; Raft writes through it
 	transport *raftnet.Transport
 	elections electionTimers
 
-	term         atomic.Uint64           // term whose barrier passed and record is written; 0 = none
-	leading      atomic.Pointer[ledTerm] // the newest one, over or not
-	quiet        atomic.Uint64           // committed index with no command between it and what is stored
-	caughtUp     chan struct{}           // closed once the replica was current
-	caughtUpOnce sync.Once
-	ownVolume    atomic.Pointer[ownVolume] // see replaced
-	elected      chan struct{}             // holds one once term was set
+	term           atomic.Uint64           // term whose barrier passed and record is written; 0 = none
+	leading        atomic.Pointer[ledTerm] // the latest term as the leader, even if it has ended
+	appliedThrough atomic.Uint64           // committed index with no unapplied command at or before it
+	caughtUp       chan struct{}           // closed once the replica was current
+	caughtUpOnce   sync.Once
+	ownVolume      atomic.Pointer[ownVolume] // see replaced
+	elected        chan struct{}             // signaled when term is set
 
-	quit chan struct{} // closed by Close; the state machine's too
+	quit chan struct{} // closed by Close; also stops the state machine
 	done chan struct{} // closed when the state machine stopped
 	down chan struct{} // closed once Raft is shut down
 	background
@@ -55,7 +55,7 @@ type Store struct {
 type ledTerm struct {
 	term  uint64
 	since time.Time
-	after raftnet.Leader // whom this node followed until then
+	after raftnet.Leader // the leader that this node followed before
 }
 
 // background holds the goroutines of a Store.
@@ -67,15 +67,14 @@ type background struct {
 	closeErr, raftErr   error
 }
 
-// Propose commits a command on this node, as the leader, and returns once its replica
-// shows it. On any other node nothing is written: what was checked here is never handed to a
-// leader that came later. A refusal of the state machine is the command's sentinel
-// (model.ErrTopicExists and so on). ErrUnavailable alone means nothing was written; together
-// with ErrOutcomeUnknown the change may still be applied.
+// Propose commits a command and returns once the local replica has applied it. On a node that is not the leader it
+// writes nothing: a command that was validated here is never forwarded to a later leader. If the state machine
+// rejects the command, the error is the command's sentinel (model.ErrTopicExists and so on). model.ErrUnavailable
+// alone means that nothing was written. Together with model.ErrOutcomeUnknown it means that the change may still be
+// applied.
 //
-// An entry type that some member does not apply yet is proposed as the older entries it falls
-// back to, after the same checks on this replica; one without older entries is refused with
-// ErrHeldBack.
+// If some member cannot apply the entry type yet, the command is checked against this replica and then proposed as
+// its older fallback entries. A command without a fallback is rejected with model.ErrHeldBack.
 func (s *Store) Propose(ctx context.Context, c catalog.Command) error {
 	if err := s.Writable(); err != nil {
 		return err
@@ -115,7 +114,7 @@ func (s *Store) propose(ctx context.Context, c catalog.Command) error {
 	}
 	out, ok := future.Response().(catalog.Outcome)
 	switch {
-	case !ok: // only an entry that was held already has no outcome
+	case !ok: // only an entry that had already been applied has no outcome
 		return nil
 	case errors.Is(out.Err, catalog.ErrStopped):
 		return unknownOutcome(out.Err)
@@ -123,18 +122,18 @@ func (s *Store) propose(ctx context.Context, c catalog.Command) error {
 	return out.Err
 }
 
-// Bounds of waiting for Raft.
+// Timeouts for waiting on Raft.
 const (
 	enqueueTimeout = 5 * time.Second // for room in Raft's queue
 	configTimeout  = 5 * time.Second // the same, for a change of the configuration
 	barrierTimeout = 5 * time.Second // spec: barrier timeout
-	cedeTimeout    = 5 * time.Second // for another voter to lead instead of one whose disk is full
+	cedeTimeout    = 5 * time.Second // for a leadership transfer away from a node whose disk is full
 	drainTimeout   = 5 * time.Second // for what is in flight when Raft shuts down
 )
 
-// await asks Raft for something and waits for its answer, or for ctx. Errors are
-// ErrUnavailable, with ErrOutcomeUnknown unless nothing was appended for certain.
-// What ask stores may be read only after nil.
+// await calls ask and waits for the resulting Raft future or for ctx. Every error matches ErrUnavailable, and also
+// ErrOutcomeUnknown unless it is certain that nothing was appended. Variables that ask sets may be read only if await
+// returns nil.
 func (s *Store) await(ctx context.Context, ask func() raft.Future) error {
 	answered := make(chan error, 1)
 	if !s.inflight.Go(func() { answered <- ask().Error() }) {
@@ -164,8 +163,8 @@ func unknownOutcome(cause error) error {
 	return fmt.Errorf("%w: %w: %w", model.ErrUnavailable, model.ErrOutcomeUnknown, cause)
 }
 
-// Done is closed when the node stopped applying entries (an entry type it does not
-// know, a write its disk refuses): the process must exit non-zero. Err says why.
+// Done is closed when the node has stopped applying entries, for example after an unknown entry type or a failed disk
+// write. The process must then exit with a non-zero status. Err returns the cause.
 func (s *Store) Done() <-chan struct{} { return s.done }
 
 // Close stops Raft and closes every file. It is idempotent.
@@ -182,10 +181,9 @@ func (s *Store) Close() error {
 	return s.closeErr
 }
 
-// stopRaft shuts down whatever startRaft got to start, and waits for it. Raft never
-// answers a future that its queues still hold when it shuts down, so what is in
-// flight is let through first: a leader answers it within a commit, or within its
-// lease once it cannot.
+// stopRaft shuts down whatever startRaft started, and waits for it. Raft never resolves a future that is still queued
+// at shutdown, so requests in flight are allowed to finish first. A leader resolves them within one commit, or within
+// its lease if it cannot commit.
 func (s *Store) stopRaft() error {
 	s.raftOnce.Do(func() {
 		defer close(s.down)

@@ -12,36 +12,36 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/raftnet"
 )
 
-// A vote vouches for everything its node ever acknowledged. A node that starts with an empty
-// volume has forgotten what that was: its vote could elect a leader without entries that a
-// majority had stored. So a node votes, and stands for election, only once its volume has
-// the mark below. It gets the mark when the cluster begins, as one of those that found all
-// others empty too; as a node without peers; or once it holds all that a leader of the cluster has.
+// keyVotes is the key of the vote mark, which says whether this node may vote.
 //
-// What the log says of the servers is no reason to have a vote. A node that is being sent the log
-// of a cluster that one node began sees, for a while, a cluster of that node alone.
+// Raft relies on a voter remembering every entry that it acknowledged. A node that starts with an empty volume has
+// forgotten them, so its vote could elect a leader that lacks entries that a majority had stored. A node therefore
+// votes and stands for election only once its volume has the mark. It gets the mark when it bootstraps a cluster
+// after finding all other initial members empty, when it has no peers, or once it has caught up with a leader.
 //
-// The mark lies in raft.db, so that whoever removes a node's metadata removes it as well. It
-// is the time at which that file was created, so that it says nothing in a copy of the file: one
-// that is put back has forgotten what its node acknowledged since. Where the file itself is back,
-// or what is in it, the name of the start tells; see startsSuffix. An image of the whole volume
-// cannot be told from the volume.
+// The configuration in the log is not enough to allow voting. A node that is receiving the log of a cluster that
+// began with one node sees, for a while, a cluster of only that node.
+//
+// The mark is stored in raft.db, so that removing a node's metadata removes it too. Its value is the creation time of
+// that file, so it is invalid in a copy: a restored copy has forgotten what the node acknowledged since. If the
+// original file or its content is restored, the start name detects that; see startsSuffix. An image of the whole
+// volume cannot be distinguished from the volume.
 var keyVotes = []byte("NaradVotes")
 
-// The marks that are no time.
+// The values of the vote mark that are not a creation time.
 const (
-	markNo   = 0
-	markYes  = 1 // the file system does not say when a file was created
-	markBack = 2 // no vote: this is older metadata that was put back
+	markNo       = 0
+	markYes      = 1 // may vote; the file system does not report creation times
+	markRestored = 2 // may not vote; older metadata was restored
 )
 
-// mark is the one that lets a volume's node vote.
+// mark returns the vote mark that allows this volume's node to vote.
 func (o Options) mark() uint64 {
 	return max(uint64(volume.Born(filepath.Join(o.Dir, raftName))), markYes)
 }
 
-// initVote sees to it that a volume has a mark: an empty one has no vote, and one that was in use
-// before there were marks keeps its own.
+// initVote makes sure that the volume has a vote mark. An empty volume may not vote, and a volume that was in use
+// before marks existed keeps its vote.
 func initVote(o Options, logs *raftboltdb.BoltStore) error {
 	_, err := logs.GetUint64(keyVotes)
 	if !errors.Is(err, raftboltdb.ErrKeyNotFound) {
@@ -57,9 +57,9 @@ func initVote(o Options, logs *raftboltdb.BoltStore) error {
 	return logs.SetUint64(keyVotes, o.mark())
 }
 
-// readVote reads the mark, and names this start: whether this node may vote, or could before
-// older metadata was put back. One without peers may always: nobody else can know of a cluster, and
-// its own replica is all there is to go by, an older one too.
+// readVote reads the vote mark and names this start. votes reports whether this node may vote, and back whether it
+// lost its vote because older metadata was restored. A node without peers may always vote: no other node can know of
+// the cluster, so its own replica is all there is, even if it is old.
 func readVote(o Options, rd raftDisk) (votes, back bool, err error) {
 	had, err := rd.logs.GetUint64(keyVotes)
 	if err != nil {
@@ -71,9 +71,9 @@ func readVote(o Options, rd raftDisk) (votes, back bool, err error) {
 	}
 	now, is := o.mark(), had
 	if had != markNo && (!newest || had != now && had != markYes && now != markYes) {
-		is = markBack
+		is = markRestored
 	}
-	if (is == markNo || is == markBack) && len(o.Peers) == 0 && !o.Join {
+	if (is == markNo || is == markRestored) && len(o.Peers) == 0 && !o.Join {
 		_, conf, err := rd.newest()
 		if err != nil {
 			return false, false, err
@@ -82,7 +82,7 @@ func readVote(o Options, rd raftDisk) (votes, back bool, err error) {
 			is = now
 		}
 	}
-	if is == markBack {
+	if is == markRestored {
 		err = rd.logs.SetUint64(keyPutBack, 1)
 	}
 	if err == nil && is != had {
@@ -91,17 +91,17 @@ func readVote(o Options, rd raftDisk) (votes, back bool, err error) {
 	if err == nil {
 		err = rd.nameStart(o, names)
 	}
-	return is != markNo && is != markBack, is == markBack, err
+	return is != markNo && is != markRestored, is == markRestored, err
 }
 
-// keyPutBack outlasts markBack, which goes with the first catching up.
+// keyPutBack records that older metadata was restored. It outlasts markRestored, which the first catch-up clears.
 var keyPutBack = []byte("NaradPutBack")
 
-// PutBack reports whether older metadata was put back, at this start or an earlier one, and MessagesChecked was
-// not called since: the node's messages may be as old.
+// PutBack reports whether older metadata was restored, at this start or an earlier one, and MessagesChecked has not
+// been called since. The node's messages may then be just as old.
 func (s *Store) PutBack() bool { return s.putBack.Load() }
 
-// MessagesChecked ends PutBack.
+// MessagesChecked clears the state that PutBack reports.
 func (s *Store) MessagesChecked() error {
 	if !s.putBack.Swap(false) {
 		return nil
@@ -109,12 +109,11 @@ func (s *Store) MessagesChecked() error {
 	return s.logs.SetUint64(keyPutBack, 0)
 }
 
-// never is how long a node without vote waits for its leader before it stands for election.
-// The transport keeps its requests for votes back, but where it is the only server that it knows
-// of, it needs none but its own.
+// never is the election timeout of a node that may not vote. The transport already blocks the node's vote requests,
+// but a node that knows of no other server would need only its own vote.
 const never = 10 * 365 * 24 * time.Hour
 
-// electionTimers are Raft's, of a node that votes.
+// electionTimers are Raft's timeouts for a node that may vote.
 type electionTimers struct{ heartbeat, election, lease time.Duration }
 
 // allowVote makes the mark durable, then lets this node vote.
@@ -131,11 +130,11 @@ func (s *Store) allowVote() error {
 	return s.raft.ReloadConfig(conf)
 }
 
-// ForfeitVote has this volume start without a vote from now on, until it has caught up with a leader. It is for one
-// that was removed: its id may come back with another volume, and agree to what this one never saw.
+// ForfeitVote makes this volume start without the right to vote from now on, until it has caught up with a leader. It
+// is for a removed node, whose id may rejoin with another volume and acknowledge entries that this one never saw.
 func (s *Store) ForfeitVote() error { return s.logs.SetUint64(keyVotes, markNo) }
 
-// KeepVote undoes that for a node that has voted all the time.
+// KeepVote undoes ForfeitVote for a node that has been allowed to vote throughout.
 func (s *Store) KeepVote() error {
 	if !s.transport.MayVote() {
 		return nil
@@ -143,10 +142,10 @@ func (s *Store) KeepVote() error {
 	return s.logs.SetUint64(keyVotes, s.self.mark())
 }
 
-// complete reports whether a replica that is current may vote, and lets it. Of a leader that
-// led all the time it has whatever was committed; of a new one whatever came before its
-// term, once it has an entry of that term.
-func (s *Store) complete() bool {
+// allowVoteIfComplete lets a current replica vote if it has all committed entries, and reports whether it may vote.
+// Under a long-standing leader, a current replica has them all. Under a new leader, it has everything from earlier
+// terms only once it has an entry of the new term.
+func (s *Store) allowVoteIfComplete() bool {
 	if s.transport.MayVote() {
 		return true
 	}
@@ -161,16 +160,16 @@ func (s *Store) complete() bool {
 	return true
 }
 
-// Unfounded reports whether this node holds nothing but, at most, the entry that every
-// initial member begins with: as far as it knows, there is no cluster yet.
+// Unfounded reports whether, as far as this node knows, no cluster exists yet: its log holds at most the bootstrap
+// entry that every initial member writes.
 func (s *Store) Unfounded() bool { return s.raft.LastIndex() <= 1 }
 
-// Called is which member of a cluster last sent this node's Raft a request, while it was of none, and for how
-// long there was no such request.
+// Called returns the cluster member that last sent this node a Raft request while this node belonged to no cluster,
+// and how long there has been no such request.
 func (s *Store) Called() (by *raftnet.Caller, ago time.Duration) { return s.transport.Called() }
 
-// Found lets this node take part in the first election of a new cluster. The caller knows
-// from every other initial member that it holds nothing either.
+// Found lets this node take part in the first election of a new cluster. The caller must have confirmed with every
+// other initial member that it has no state either.
 func (s *Store) Found() error {
 	if !s.Unfounded() {
 		return nil

@@ -13,20 +13,21 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// Each start has a name. The newest one is that of an empty file beside the metastore directory,
-// and raft.db knows it. So a directory that is put back as it was at an earlier start is known for
-// that, whichever way it came back. It is the name that counts, and not what the file holds: one
-// that is copied to where a later start has left its own is one file too many.
-const startsSuffix = ".starts" // of the directory with that file
+// Each start gets a unique name. An empty file next to the metastore directory carries the newest name, and raft.db
+// records it. A metastore directory that was restored to its state at an earlier start is therefore detected, however
+// it was restored. The name is the file's name and not its content, so copying an old file to where a later start has
+// left its own gives two files and overwrites nothing.
+const startsSuffix = ".starts" // suffix of the directory that holds that file
 
-// keyStarts is what raft.db knows the file as: by the name of its last start, and by those before,
-// for a crash before the file is renamed.
+// keyStarts is the key under which raft.db stores the name of its last start. The previous names are stored with it,
+// in case of a crash before the file is renamed.
 var keyStarts = []byte("NaradStarts")
 
-// unnamed is the file before the first start.
+// unnamed is the file's name before the first start.
 const unnamed = "unnamed"
 
-// starts are the names beside the metastore directory; newest, whether raft.db knows them all.
+// starts returns the start names found next to the metastore directory. newest reports whether raft.db knows them
+// all.
 func (rd raftDisk) starts(o Options) (names []string, newest bool, err error) {
 	dir := o.Dir + startsSuffix
 	if err := disk.MkdirDurable(volume, dir); err != nil {
@@ -57,7 +58,7 @@ func (rd raftDisk) starts(o Options) (names []string, newest bool, err error) {
 	return names, !slices.ContainsFunc(names, func(name string) bool { return !slices.Contains(has, name) }), err
 }
 
-// nameStart names this start, before Raft acknowledges anything.
+// nameStart gives this start a new name. It must run before Raft acknowledges anything.
 func (rd raftDisk) nameStart(o Options, names []string) error {
 	name, dir := model.NewID().String(), o.Dir+startsSuffix
 	if err := rd.logs.Set(keyStarts, []byte(strings.Join(append(names, name), " "))); err != nil {

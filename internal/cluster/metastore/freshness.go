@@ -11,38 +11,37 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// currentPoll is how often a node that never was current asks itself whether it is.
+// currentPoll is how often a node checks whether it has caught up, until it first has.
 const currentPoll = 50 * time.Millisecond
 
-// applyWaitMax is how long a question to the leader waits for this replica to apply what it was told of.
+// applyWaitMax is how long a confirmation waits for this replica to apply the entries known to be committed.
 const applyWaitMax = time.Second
 
-// quietScanMax bounds the log entries AppliedCaughtUp looks at in one call. What it
-// has looked at is remembered, so a longer run is passed in several calls.
+// quietScanMax limits the log entries that AppliedCaughtUp scans in one call. Progress is remembered, so a longer run
+// is covered by several calls.
 const quietScanMax = 4096
 
-// ErrNotCurrent: this replica is not known to be current.
+// ErrNotCurrent means that this replica is not known to be current.
 var ErrNotCurrent = fmt.Errorf("%w: this replica is not known to be current", model.ErrUnavailable)
 
-// LeaderReader reads the leader's state behind its barrier. leader is the Raft
-// server id. Any error means that the leader could not be asked.
+// LeaderReader reads the leader's state after a barrier. leader is the Raft server id. Any error means that the
+// leader could not be asked.
 type LeaderReader interface {
-	// Topic is the leader's LeaderTopic.
+	// Topic calls LeaderTopic on the leader.
 	Topic(ctx context.Context, leader, name string) (t model.Topic, exists bool, err error)
 }
 
-// AppliedCaughtUp is nil when this node has a leader, has heard from it in the last
-// 5 s, and its state machine holds everything the node knows to be committed. It
-// does not make a new leader's state an authority: only Barrier does.
+// AppliedCaughtUp returns nil if this node has a leader, has heard from it in the last 5 s, and has applied
+// everything that it knows to be committed. It does not make a new leader's state authoritative; only Barrier does.
 func (s *Store) AppliedCaughtUp() error {
 	committed, err := s.knownCommitted()
 	if err != nil {
 		return err
 	}
-	return s.holds(committed)
+	return s.checkApplied(committed)
 }
 
-// knownCommitted is the newest index that a leader has lately told this node of.
+// knownCommitted returns the newest commit index that a leader has recently reported to this node.
 func (s *Store) knownCommitted() (uint64, error) {
 	if err := s.Err(); err != nil {
 		return 0, err
@@ -66,8 +65,8 @@ func (s *Store) knownCommitted() (uint64, error) {
 	return committed, nil
 }
 
-// becomeCurrent is AppliedCaughtUp as of the call, with a moment to apply what has just arrived: while
-// the metadata changes, a sound follower is an entry behind much of the time.
+// becomeCurrent is AppliedCaughtUp with a short wait for entries that have just arrived. While the metadata is
+// changing, a healthy follower is often one entry behind.
 func (s *Store) becomeCurrent(ctx context.Context) error {
 	committed, err := s.knownCommitted()
 	if err != nil {
@@ -78,18 +77,18 @@ func (s *Store) becomeCurrent(ctx context.Context) error {
 	if s.ReachTold(ctx) == nil {
 		return nil
 	}
-	return s.holds(committed)
+	return s.checkApplied(committed)
 }
 
-// holds is nil when the state machine has the effects of every entry up to a committed index:
-// no command lies between what it has stored and the index.
-func (s *Store) holds(index uint64) error {
+// checkApplied returns nil if the state machine reflects every entry up to a committed index, that is, if no command
+// lies between its applied index and that index.
+func (s *Store) checkApplied(index uint64) error {
 	applied := s.machine.Applied()
-	if max(applied, s.quiet.Load()) >= index {
+	if max(applied, s.appliedThrough.Load()) >= index {
 		return nil
 	}
-	// Entries up to Raft's own commit index are the committed ones; beyond it the
-	// log may still hold what a dead leader left.
+	// Only entries up to Raft's local commit index are known to be committed. Beyond it, the log may still hold
+	// entries left by a dead leader.
 	if local := s.raft.CommitIndex(); local < index {
 		return fmt.Errorf("%w: committed up to %d here, the leader up to %d", ErrNotCurrent, local, index)
 	}
@@ -97,9 +96,9 @@ func (s *Store) holds(index uint64) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrNotCurrent, err)
 	}
-	// What is no longer in the log is in a snapshot that was taken of this database
-	// or restored over it, so only its commands past applied count.
-	from := max(applied+1, s.quiet.Load()+1)
+	// Entries that are no longer in the log are in a snapshot that was taken of this database or restored over it, so
+	// only the commands in the log after applied matter.
+	from := max(applied+1, s.appliedThrough.Load()+1)
 	if first == 0 {
 		from = max(from, s.snapshotIndex()+1)
 	} else {
@@ -115,17 +114,16 @@ func (s *Store) holds(index uint64) error {
 		}
 		if l.Type == raft.LogCommand {
 			if i <= s.machine.Applied() {
-				continue // applied since
+				continue // applied in the meantime
 			}
 			return fmt.Errorf("%w: index %d of %d is not applied yet", ErrNotCurrent, i, index)
 		}
-		s.quiet.Store(i)
+		s.appliedThrough.Store(i)
 	}
 	return nil
 }
 
-// snapshotIndex is Raft's newest snapshot, a figure it publishes in its statistics
-// only.
+// snapshotIndex returns the index of Raft's newest snapshot, which Raft exposes only through Stats.
 func (s *Store) snapshotIndex() uint64 {
 	n, err := strconv.ParseUint(s.raft.Stats()["last_snapshot_index"], 10, 64)
 	if err != nil {
@@ -134,19 +132,19 @@ func (s *Store) snapshotIndex() uint64 {
 	return n
 }
 
-// awaitCurrent waits until the replica is current for the first time since the start, and
-// opens the ownership reads for good.
+// awaitCurrent waits until the replica is current for the first time since startup, and then permanently enables
+// reads of partition assignments.
 func (s *Store) awaitCurrent() {
 	timer := s.clock.NewTimer(currentPoll)
 	defer timer.Stop()
 	for {
-		// In this order: one that has just been elected must not pass for a follower.
+		// The order matters: a node that was just elected must not be mistaken for a follower.
 		if s.AppliedCaughtUp() == nil && !s.IsLeader() && s.CheckOwnVolume() == nil &&
-			s.complete() && !s.Cluster().IsZero() && s.checkCluster() == nil {
+			s.allowVoteIfComplete() && !s.Cluster().IsZero() && s.checkCluster() == nil {
 			s.caughtUpOnce.Do(func() { close(s.caughtUp) })
 		}
 		select {
-		case <-s.caughtUp: // by the line above, or by a barrier as the leader
+		case <-s.caughtUp: // closed above, or by prepareToLead
 			return
 		case <-timer.C():
 			timer.Reset(currentPoll)
@@ -158,8 +156,8 @@ func (s *Store) awaitCurrent() {
 	}
 }
 
-// Assignment is where a partition is, as this replica knows it. ErrUnavailable
-// until the replica was current once since the start: a restored one shows the past.
+// Assignment returns a partition's assignment from the local replica. It returns model.ErrUnavailable until the
+// replica has been current once since startup, because a restored replica shows old state.
 func (s *Store) Assignment(topic string, p int) (model.Assignment, error) {
 	if !s.CaughtUp() {
 		return model.Assignment{}, fmt.Errorf("%w: replica has not caught up with the leader since start", model.ErrUnavailable)
@@ -181,11 +179,11 @@ func (s *Store) Assignment(topic string, p int) (model.Assignment, error) {
 // Confirmation is the leader's answer on whether something still exists.
 type Confirmation uint8
 
-// The answers of ConfirmGone and ConfirmLink. Only Gone allows anything to be destroyed.
+// The results of ConfirmGone and ConfirmLink. Only Gone allows data to be destroyed.
 const (
-	Unknown Confirmation = iota // could not be had; keep the data
-	Live                        // it exists, and is the same
-	Gone                        // it does not, or is another one of that name
+	Unknown Confirmation = iota // no answer could be obtained; keep the data
+	Live                        // it exists and is the same incarnation
+	Gone                        // it does not exist, or the name now belongs to another incarnation
 )
 
 func (c Confirmation) String() string {
@@ -198,31 +196,29 @@ func (c Confirmation) String() string {
 	return "unknown"
 }
 
-// ConfirmGone asks the leader whether the incarnation id of a topic is gone for good.
-// Whatever fails on the way is Unknown, with the reason. With id unknown only the absence
-// of the name is Gone.
+// ConfirmGone asks the leader whether incarnation id of a topic is permanently gone. Any failure gives Unknown and an
+// error. If id is unknown, the result is Gone only if no topic has the name.
 func (s *Store) ConfirmGone(ctx context.Context, name string, id model.Incarnation) (Confirmation, error) {
 	return s.confirm(ctx, name, func(now model.Topic, exists bool) bool { return exists && !id.Differs(now.ID) })
 }
 
-// ConfirmLink asks the leader whether child is attached to parent by this epoch. Live allows
-// a cursor of that epoch to begin, Gone allows its file to be removed. An empty epoch stands
-// for any.
+// ConfirmLink asks the leader whether child is attached to parent with this epoch. Live allows a cursor of that epoch
+// to start, and Gone allows its file to be removed. An empty epoch matches any epoch.
 func (s *Store) ConfirmLink(ctx context.Context, parent, child, epoch string) (Confirmation, error) {
 	return s.confirm(ctx, child, func(now model.Topic, exists bool) bool {
 		return exists && now.Parent == parent && (epoch == "" || epoch == now.AttachEpoch)
 	})
 }
 
-// confirm compares a topic as the leader has it. A replica that is not current does not ask;
-// a follower asks the leader; the leader passes a barrier and reads its state after it.
+// confirm applies same to the leader's version of a topic. A follower asks the leader, but only if its own replica is
+// current. The leader passes a barrier and then reads its own state.
 func (s *Store) confirm(ctx context.Context, name string, same func(now model.Topic, exists bool) bool) (Confirmation, error) {
 	if !s.IsLeader() {
 		if err := s.becomeCurrent(ctx); err != nil {
 			return Unknown, err
 		}
 	}
-	if !s.CaughtUp() { // until then it may be the metadata of another cluster
+	if !s.CaughtUp() { // until then the metadata may belong to another cluster
 		return Unknown, fmt.Errorf("%w: not since the start", ErrNotCurrent)
 	}
 	now, exists, err := s.askLeader(ctx, name)
@@ -235,7 +231,7 @@ func (s *Store) confirm(ctx context.Context, name string, same func(now model.To
 	return Gone, nil
 }
 
-// askLeader reads a topic as the leader has it.
+// askLeader reads a topic from the leader.
 func (s *Store) askLeader(ctx context.Context, name string) (t model.Topic, exists bool, err error) {
 	if s.IsLeader() {
 		return s.LeaderTopic(ctx, name)
@@ -250,8 +246,7 @@ func (s *Store) askLeader(ctx context.Context, name string) (t model.Topic, exis
 	return s.self.Reader.Topic(ctx, leader, name)
 }
 
-// LeaderTopic reads a topic behind a barrier, for a peer or for this node. Only the leader
-// can answer.
+// LeaderTopic reads a topic after a barrier, for a peer or for this node. It fails unless this node is the leader.
 func (s *Store) LeaderTopic(ctx context.Context, name string) (t model.Topic, exists bool, err error) {
 	if err := s.Barrier(ctx); err != nil {
 		return t, false, err
@@ -263,8 +258,7 @@ func (s *Store) LeaderTopic(ctx context.Context, name string) (t model.Topic, ex
 	return v.Topic, true, nil
 }
 
-// LeaderAssignment reads a partition's assignment behind a barrier. Only the leader
-// can answer.
+// LeaderAssignment reads a partition's assignment after a barrier. It fails unless this node is the leader.
 func (s *Store) LeaderAssignment(ctx context.Context, topic string, p int) (model.Assignment, error) {
 	if err := s.Barrier(ctx); err != nil {
 		return model.Assignment{}, err
@@ -272,8 +266,8 @@ func (s *Store) LeaderAssignment(ctx context.Context, topic string, p int) (mode
 	return s.Assignment(topic, p)
 }
 
-// Barrier returns once this node, as the leader, has applied every entry committed
-// before the call; at most 5 s.
+// Barrier returns once this node, as the leader, has applied every entry committed before the call. It waits at most
+// 5 s.
 func (s *Store) Barrier(ctx context.Context) error {
 	if err := s.Err(); err != nil {
 		return err

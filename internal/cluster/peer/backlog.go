@@ -7,14 +7,14 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// BacklogBudget is for a look through a node's WAL.
+// BacklogBudget is the timeout for a scan of a node's WAL.
 const BacklogBudget = 5 * time.Second
 
 // CountBacklog asks a node how many records of a topic it has accepted that may not be committed yet.
 func (c *Client) CountBacklog(ctx context.Context, addr, topic string) (n int64, err error) {
 	var e noderpc.Encoder
 	e.AppendStr(topic)
-	err = c.ask(ctx, addr, noderpc.OpCountBacklog, BacklogBudget, e, &n)
+	err = c.callJSON(ctx, addr, noderpc.OpCountBacklog, BacklogBudget, e, &n)
 	return n, err
 }
 

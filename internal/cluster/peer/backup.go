@@ -9,20 +9,20 @@ import (
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
-// BackupBytesMax bounds the records or frames of one answer to a backup; the first always goes.
+// BackupBytesMax limits the records or frames in one backup response. The first one is always sent.
 const BackupBytesMax = 2 << 20
 
-// BackupCallMax is how long a backup waits for one answer of a BackupSource.
+// BackupCallMax is how long a backup waits for one response from a BackupSource.
 const BackupCallMax = replayBudget
 
-// BackupSource is what a backup reads of one node. The node remembers nothing between two calls.
+// BackupSource is what a backup reads from one node. The node keeps no state between calls.
 type BackupSource interface {
-	// Backlog reads what the node has accepted and not yet committed, from a seq of its WAL on;
-	// from 0 is the beginning.
+	// Backlog reads the records that the node has accepted and not yet committed, starting at a WAL
+	// sequence number. Zero starts at the checkpoint.
 	Backlog(ctx context.Context, from uint64) (Backlog, error)
 	// Extent describes a partition that the node leads.
 	Extent(ctx context.Context, r LogRange) (Extent, error)
-	// Frames reads the beginning of a range, which ends where an Extent did.
+	// Frames reads the first part of a range. The range ends at the End of an earlier Extent.
 	Frames(ctx context.Context, r LogRange) (Frames, error)
 }
 
@@ -30,13 +30,14 @@ type BackupSource interface {
 type Backlog struct {
 	Records [][]byte
 	Next    uint64   // where the next page begins
-	End     uint64   // of the WAL, now
-	Anew    bool     // the page begins at the checkpoint: what was before may have been appended again, up to End
-	Index   uint64   // how far the node's metadata is
-	Volume  model.ID // whose WAL it is: another gives the same seqs out again
+	End     uint64   // the current end of the WAL
+	Anew    bool     // the page starts at the checkpoint; earlier records may have been appended again, up to End
+	Index   uint64   // the node's metadata index
+	Volume  model.ID // the WAL's data directory; a different directory reuses sequence numbers
 }
 
-// LogRange names a partition of one life of a topic, and for Frames the offsets from From to before Until.
+// LogRange names a partition of one topic incarnation. For Frames, it also gives the offset range
+// [From, Until).
 type LogRange struct {
 	Topic       string
 	Incarnation model.Incarnation
@@ -44,14 +45,15 @@ type LogRange struct {
 	From, Until int64
 }
 
-// History says which log of a partition an answer is of: one that took the place of another gives
-// the same offsets out again. Archives do not hold it.
+// History identifies which log of a partition a response was read from. A log that replaced another
+// one reuses its offsets. Archives do not store the History.
 type History struct {
-	Recovered uint64       // of the partition's record
-	Volume    model.Volume // where there is no record; else zero
+	Recovered uint64       // the epoch of the replica set's last recovery
+	Volume    model.Volume // set only if the partition has no replica set
 }
 
-// Extent is which offsets of a partition are committed, and how far its readers were just before.
+// Extent is the range of a partition's committed offsets, with its readers' positions from just
+// before the range was read.
 type Extent struct {
 	Oldest, End int64
 	Files       []CopyFile
@@ -61,7 +63,7 @@ type Extent struct {
 // Frames is a part of a partition's log.
 type Frames struct {
 	Chunk   commitlog.Chunk
-	Expired bool // the chunk is empty, and retention has taken all before its Next
+	Expired bool // the chunk is empty, and retention has deleted everything before its Next
 	History History
 }
 
@@ -130,7 +132,7 @@ func decodeFramesAnswer(d *noderpc.Decoder) (Frames, error) {
 	return f, err
 }
 
-// Encode is the extent as archives hold it, and nodes send it behind its history.
+// Encode returns the extent in the form that archives store. Nodes send it after the History.
 func (x Extent) Encode() (e noderpc.Encoder) {
 	e.AppendI64(x.Oldest)
 	e.AppendI64(x.End)
@@ -147,7 +149,8 @@ func DecodeExtent(d *noderpc.Decoder) (x Extent, err error) {
 	return x, d.Done()
 }
 
-// Encode is the frames as archives hold them, copies lend them, and leaders send them behind their history.
+// Encode returns the frames in the form that archives store and ReadCopy returns. Partition leaders
+// send it after the History.
 func (f Frames) Encode() (e noderpc.Encoder) {
 	e.AppendBool(f.Expired)
 	e.AppendI64(f.Chunk.Next)
@@ -164,7 +167,7 @@ func DecodeFrames(d *noderpc.Decoder) (f Frames, err error) {
 	return f, d.Done()
 }
 
-// BackupSource is the node at addr.
+// BackupSource returns the BackupSource of the node at addr.
 func (c *Client) BackupSource(addr string) BackupSource { return backupSource{c, addr} }
 
 type backupSource struct {
@@ -172,7 +175,7 @@ type backupSource struct {
 	addr string
 }
 
-func askSource[A any](ctx context.Context, s backupSource, op noderpc.Op, body []byte, decode func(*noderpc.Decoder) (A, error)) (a A, err error) {
+func callSource[A any](ctx context.Context, s backupSource, op noderpc.Op, body []byte, decode func(*noderpc.Decoder) (A, error)) (a A, err error) {
 	res, err := s.c.call(ctx, s.addr, op, BackupCallMax, body)
 	if err != nil {
 		return a, err
@@ -184,17 +187,17 @@ func askSource[A any](ctx context.Context, s backupSource, op noderpc.Op, body [
 func (s backupSource) Backlog(ctx context.Context, from uint64) (Backlog, error) {
 	var e noderpc.Encoder
 	e.AppendU64(from)
-	return askSource(ctx, s, noderpc.OpReadBacklog, e, decodeBacklog)
+	return callSource(ctx, s, noderpc.OpReadBacklog, e, decodeBacklog)
 }
 
 // Extent implements BackupSource.
 func (s backupSource) Extent(ctx context.Context, r LogRange) (Extent, error) {
-	return askSource(ctx, s, noderpc.OpReadExtent, r.encode(), decodeExtentAnswer)
+	return callSource(ctx, s, noderpc.OpReadExtent, r.encode(), decodeExtentAnswer)
 }
 
 // Frames implements BackupSource.
 func (s backupSource) Frames(ctx context.Context, r LogRange) (Frames, error) {
-	return askSource(ctx, s, noderpc.OpReadFrames, r.encode(), decodeFramesAnswer)
+	return callSource(ctx, s, noderpc.OpReadFrames, r.encode(), decodeFramesAnswer)
 }
 
 // ServeBackups serves ops 52 to 54.
@@ -206,7 +209,7 @@ func (s Server) ServeBackups(src BackupSource) {
 	})
 	handle(s, noderpc.OpReadExtent, nil, decodeLogRange, func(ctx context.Context, r LogRange) (any, error) {
 		if noderpc.Behind(ctx) {
-			return nil, errBehind // it may lead no more
+			return nil, errBehind // this node may no longer lead the partition
 		}
 		x, err := src.Extent(ctx, r)
 		return x.answer(), err

@@ -12,17 +12,18 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// Change is a metadata write on its way to the leader, as its client sent it.
+// Change is a metadata write that is forwarded to the Raft leader as the client sent it.
 type Change struct {
-	// Topic is the topic, the parent of a link, the user or the member; "" where the JSON names it.
+	// Topic names the topic, the parent of a link, the user or the member. It is empty if the JSON
+	// contains the name.
 	Topic  string
-	Child  string          // of a link that exists
-	Caller access.Identity // who asks; the leader checks it again
+	Child  string          // the child of an existing link
+	Caller access.Identity // the leader authorizes the caller again
 	JSON   []byte          // nil where the operation has none
-	Force  bool            // of a delete or a detach that ends a remote child
+	Force  bool            // for a delete or detach that ends a remote child
 }
 
-// Answer is what the leader answers the client, passed on as it is.
+// Answer is the Raft leader's HTTP response, which is relayed to the client unchanged.
 type Answer struct {
 	Status      int
 	ContentType string
@@ -30,20 +31,20 @@ type Answer struct {
 	Header      []noderpc.Header
 }
 
-// Changes carries metadata writes out on the leader. Elsewhere it answers 421.
+// Changes executes metadata writes on the Raft leader. Any other node responds with 421.
 type Changes interface {
 	Change(ctx context.Context, op noderpc.Op, ch Change) Answer
 }
 
-// fields are the parts of a Change an operation has, in the order topic, child, JSON,
-// caller, name.
+// fields is the set of Change fields that an operation carries. The wire order is topic, child,
+// JSON, caller, then force or name.
 type fields uint8
 
 const (
 	hasTopic fields = 1 << iota
 	hasChild
 	hasJSON
-	hasName  // the topic, optional and last: the user's name, where the JSON does not tell it
+	hasName  // Change.Topic as an optional last field: the username, if the JSON lacks it
 	hasForce // optional and last
 )
 
@@ -112,7 +113,7 @@ func identity(d *noderpc.Decoder) access.Identity {
 	return access.Identity{Username: d.Str(), Stamp: access.Stamp(d.U64())}
 }
 
-// decodeChange reads a change; its JSON belongs to the request's body.
+// decodeChange reads a change. Its JSON aliases the request body.
 func decodeChange(d *noderpc.Decoder, has fields) (ch Change, err error) {
 	if has&hasTopic != 0 {
 		ch.Topic = d.Str()
@@ -140,10 +141,10 @@ func decodeChange(d *noderpc.Decoder, has fields) (ch Change, err error) {
 		bounded("caller", ch.Caller.Username, callerBytesMax))
 }
 
-// Change has the leader carry out a metadata write: the operations of changeOps. It
-// follows one 421 to the leader it names; whatever comes of that is the answer. An error
-// means that there was none: with ErrUnreached nothing was delivered and the write may be
-// sent again, after any other its outcome is unknown.
+// Change asks the Raft leader to execute a metadata write; op is one of changeOps. It follows one
+// 421 redirect and returns the response, whatever its status. An error means that no response
+// arrived. After ErrUnreached nothing was delivered and the write can be retried; after any other
+// error the outcome is unknown.
 func (c *Client) Change(ctx context.Context, addr string, op noderpc.Op, ch Change) (Answer, error) {
 	has, err := fieldsOf(op)
 	if err != nil {
@@ -156,7 +157,7 @@ func (c *Client) Change(ctx context.Context, addr string, op noderpc.Op, ch Chan
 	if err := ch.encode(&e, has); err != nil {
 		return Answer{}, err
 	}
-	res, err := c.atLeader(ctx, addr, op, changeBudget, e)
+	res, err := c.sendToLeader(ctx, addr, op, changeBudget, e)
 	switch {
 	case err != nil:
 		return Answer{}, err
@@ -166,18 +167,19 @@ func (c *Client) Change(ctx context.Context, addr string, op noderpc.Op, ch Chan
 	return Answer{Status: res.Status, ContentType: res.ContentType, Body: res.Body, Header: res.Header}, nil
 }
 
-// tooOld is the answer to a change that the leader's release does not know.
+// tooOld is the response body for a change that the leader's release does not support.
 const tooOld = `{"error":"the leader runs a release that does not know this change; upgrade it first","code":"not_implemented"}` + "\n"
 
-// atLeader sends a request, and once more to the leader that a 421 names.
-func (c *Client) atLeader(ctx context.Context, addr string, op noderpc.Op, budget time.Duration, body []byte) (noderpc.Response, error) {
+// sendToLeader sends a request and, after a 421, sends it once more to the leader that the 421
+// names.
+func (c *Client) sendToLeader(ctx context.Context, addr string, op noderpc.Op, budget time.Duration, body []byte) (noderpc.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, budget)
 	defer cancel()
 	res, err := c.send(ctx, addr, op, body)
 	if err != nil || res.Status != http.StatusMisdirectedRequest {
 		return res, err
 	}
-	hint := refusalOf(res).LeaderAddr
+	hint := decodeStatusError(res).LeaderAddr
 	if hint == addr || address("leader", hint) != nil {
 		return res, nil
 	}
@@ -191,8 +193,8 @@ func (s Server) ServeChanges(c Changes) {
 		handle(s, o.op, nil, decode, func(ctx context.Context, ch Change) (any, error) {
 			a := c.Change(ctx, o.op, ch)
 			res := noderpc.Response{Status: a.Status, ContentType: a.ContentType, Body: a.Body, Header: a.Header}
-			if res.Status == http.StatusMisdirectedRequest && refusalOf(res).LeaderAddr == "" {
-				return nil, model.ErrNotLeader // with the leader, where it is known
+			if res.Status == http.StatusMisdirectedRequest && decodeStatusError(res).LeaderAddr == "" {
+				return nil, model.ErrNotLeader // the error response adds the leader's address, if known
 			}
 			return res, nil
 		})
@@ -230,16 +232,16 @@ type forgetAnswer struct {
 	Voter bool   `json:"voter"`
 }
 
-// textCannotForget is FG-8.
+// textCannotForget is the error text that FG-8 specifies.
 const textCannotForget = "the leader runs a release that cannot forget a Raft server; upgrade it first"
 
-// Forget has the leader forget a Raft server, on behalf of caller, and reports whether it
-// had a vote. It follows one 421. A leader of an older release is a *StatusError with
-// status 501.
+// Forget asks the Raft leader to remove a Raft server on behalf of caller, and reports whether the
+// server was a voter. It follows one 421 redirect. If the leader runs an older release, the error
+// is a *StatusError with status 501.
 func (c *Client) Forget(ctx context.Context, addr, id string, caller access.Identity) (voter bool, err error) {
 	var e noderpc.Encoder
 	(&forgetRequest{id, caller}).encode(&e)
-	res, err := c.atLeader(ctx, addr, noderpc.OpForgetServer, changeBudget, e)
+	res, err := c.sendToLeader(ctx, addr, noderpc.OpForgetServer, changeBudget, e)
 	if err == nil && unsupported(res) {
 		return false, &StatusError{Status: http.StatusNotImplemented, Code: "not_implemented", Text: textCannotForget}
 	}

@@ -13,44 +13,45 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// Caller carries a request to a node and its answer back: a *noderpc.Client.
+// Caller sends a request to a node and returns the response. *noderpc.Client implements it.
 type Caller interface {
 	Call(ctx context.Context, addr string, op noderpc.Op, body []byte) (noderpc.Response, error)
 }
 
-// Options is what a Client is made of.
+// Options configures a Client.
 type Options struct {
 	RPC    Caller
-	Level  model.ReleaseLevel // to act as; the zero value is the newest
+	Level  model.ReleaseLevel // the release to behave as; the zero value is the newest
 	Self   string             // member id of this node
 	Clock  clock.Clock
 	Logger *slog.Logger
 }
 
-// Client asks other nodes. Every address is a peer's API address, host:port. Each call has
-// its time budget (limits.go), or what ctx leaves of it. A refusal is a *StatusError; see
-// ErrUnreached for the rest. A Client starts no goroutine and is safe for concurrent use.
+// Client sends requests to other nodes. Every address is a peer's API address, host:port. Each call
+// has a timeout (limits.go), which ctx can shorten. An error response is returned as a
+// *StatusError; see ErrUnreached for other errors. A Client starts no goroutines and is safe for
+// concurrent use.
 type Client struct {
-	rpc     Caller
-	level   model.ReleaseLevel
-	self    string
-	clock   clock.Clock
-	log     *slog.Logger
-	older   older
-	slots   slots
-	buffers sync.Pool // of *noderpc.Encoder
+	rpc         Caller
+	level       model.ReleaseLevel
+	self        string
+	clock       clock.Clock
+	log         *slog.Logger
+	unsupported unsupportedCache
+	slots       slots
+	buffers     sync.Pool // of *noderpc.Encoder
 }
 
 // NewClient makes a client.
 func NewClient(o Options) *Client {
 	return &Client{
 		rpc: o.RPC, level: o.Level, self: o.Self, clock: o.Clock, log: o.Logger,
-		older: older{clock: o.Clock, until: map[olderKey]time.Time{}},
-		slots: slots{most: settleSlots(), owners: map[string]*owner{}},
+		unsupported: unsupportedCache{clock: o.Clock, until: map[unsupportedKey]time.Time{}},
+		slots:       slots{limit: settleSlots(), owners: map[string]*nodeSlots{}},
 	}
 }
 
-// bufferKeepMax is the capacity up to which a request's buffer is kept for the next.
+// bufferKeepMax is the capacity of the largest request buffer that is reused.
 const bufferKeepMax = 1 << 20
 
 func (c *Client) encoder() *noderpc.Encoder {
@@ -67,8 +68,9 @@ func (c *Client) recycle(e *noderpc.Encoder) {
 	}
 }
 
-// send is one request and its answer, whatever its status. Nothing leaves when the time
-// is up: what went before was refused or never left either.
+// send sends one request and returns the response, whatever its status. If ctx has already ended,
+// it sends nothing and returns ErrUnreached. That also holds for a retry, because the earlier
+// attempt was rejected or never sent.
 func (c *Client) send(ctx context.Context, addr string, op noderpc.Op, body []byte) (noderpc.Response, error) {
 	if err := ctx.Err(); err != nil {
 		return noderpc.Response{}, fmt.Errorf("%w: %s to %s: %w", ErrUnreached, op, addr, err)
@@ -76,23 +78,24 @@ func (c *Client) send(ctx context.Context, addr string, op noderpc.Op, body []by
 	return c.rpc.Call(ctx, addr, op, body)
 }
 
-// call is send for an operation every release has, within a budget; a refusal is an error.
+// call sends a request that has only one shape, with a timeout. It returns an error response as an
+// error.
 func (c *Client) call(ctx context.Context, addr string, op noderpc.Op, budget time.Duration, body []byte) (noderpc.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, budget)
 	defer cancel()
 	return accepted(c.send(ctx, addr, op, body))
 }
 
-// accepted turns a refusal into its error.
+// accepted converts an error response into a *StatusError.
 func accepted(res noderpc.Response, err error) (noderpc.Response, error) {
 	if err == nil && (res.Status < 200 || res.Status > 299) {
-		return noderpc.Response{}, refusalOf(res)
+		return noderpc.Response{}, decodeStatusError(res)
 	}
 	return res, err
 }
 
-// ask is call for an operation answered with JSON, read into out.
-func (c *Client) ask(ctx context.Context, addr string, op noderpc.Op, budget time.Duration, body []byte, out any) error {
+// callJSON is like call, but decodes the JSON response into out.
+func (c *Client) callJSON(ctx context.Context, addr string, op noderpc.Op, budget time.Duration, body []byte, out any) error {
 	res, err := c.call(ctx, addr, op, budget, body)
 	if err != nil {
 		return err

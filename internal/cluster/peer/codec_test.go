@@ -361,7 +361,7 @@ func TestTrailingDataComesFirst(t *testing.T) {
 	if _, err := decodeCommit(noderpc.NewDecoder(e), model.LevelNewest); !errors.Is(err, noderpc.ErrTrailing) {
 		t.Errorf("commit: %v", err)
 	}
-	if r := refuse(noderpc.OpCommitProduceBatch, fmt.Errorf("x: %w", noderpc.ErrTrailing)); r.Status != 400 || !strings.Contains(r.Text, "trailing data") {
+	if r := toStatusError(noderpc.OpCommitProduceBatch, fmt.Errorf("x: %w", noderpc.ErrTrailing)); r.Status != 400 || !strings.Contains(r.Text, "trailing data") {
 		t.Errorf("refused with %d %s", r.Status, r.Text)
 	}
 	for name, m := range map[string]string{"settle": "\x00\x00\x00\x00\x00\x00\x00\x00!", "join": strings.Repeat("\x00", 13+4+3*16) + "!"} {

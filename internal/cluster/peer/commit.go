@@ -9,15 +9,15 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// Committer stores records in the partitions this node owns; see broker.Broker.Commit. It
-// keeps the keys and payloads, for the log caches what it wrote.
+// Committer stores records in the partitions that this node leads; see broker.Broker.Commit. It
+// retains the keys and payloads, because the log caches what it wrote.
 type Committer interface {
 	Commit(ctx context.Context, topic string, partition int, recs []model.Record) (first int64, err error)
 	Find(ctx context.Context, topic string, partition int, sources []model.Source, since int64) (offsets []int64, err error)
 }
 
-// recordBytesMin is what a record takes besides key and payload: a byte for the key, its
-// time, and the payload's length; lengthBytes precedes a key that is there.
+// recordBytesMin is the encoded size of a record without key and payload: the key's presence byte,
+// the time and the payload length. A key that is present adds lengthBytes.
 const (
 	recordBytesMin = 1 + 8 + 4
 	lengthBytes    = 4
@@ -26,8 +26,8 @@ const (
 	sourceBytes    = 8 + 8
 )
 
-// CommitSize is what a record takes of CommitBytesMax at most, its share of the runs of
-// incarnations included.
+// CommitSize returns the most that a record counts against CommitBytesMax, including its share of
+// the incarnation runs.
 func CommitSize(r *model.Record) int {
 	n := recordBytesMin + len(r.Payload) + runBytesMax + sourceBytes
 	if r.Key != nil {
@@ -52,8 +52,8 @@ type commitRequest struct {
 	recs      []model.Record
 }
 
-// encode appends the request, and answers the shapes that releases read. Runs are left out when
-// no record names its topic's incarnation or its source, sources when none names that.
+// encode appends the request and returns its shapes, newest first. The runs are omitted if no
+// record has an incarnation or a source (dedup id). The sources are omitted if no record has one.
 func (r *commitRequest) encode(e *noderpc.Encoder) (fits []shape, err error) {
 	e.AppendStr(r.topic)
 	if err := e.AppendPartition(r.partition); err != nil {
@@ -83,12 +83,12 @@ func (r *commitRequest) encode(e *noderpc.Encoder) (fits []shape, err error) {
 	}
 	slices.Reverse(fits)
 	if keyed {
-		fits = fits[:1] // a release that reads no sources would store a repeat
+		fits = fits[:1] // a release that does not read sources would store a duplicate
 	}
 	return fits, nil
 }
 
-// appendRuns appends the incarnations of recs as runs of equal ones.
+// appendRuns appends the incarnations of recs, run-length encoded.
 func appendRuns(e *noderpc.Encoder, recs []model.Record) {
 	count := 0
 	for i := range recs {
@@ -108,7 +108,7 @@ func appendRuns(e *noderpc.Encoder, recs []model.Record) {
 	}
 }
 
-// decodeCommit reads op 11. Keys and payloads belong to the request's body.
+// decodeCommit reads op 11. Keys and payloads alias the request body.
 func decodeCommit(d *noderpc.Decoder, level model.ReleaseLevel) (r commitRequest, err error) {
 	r.topic, r.partition = d.Str(), int(d.I32())
 	n := d.Count(recordBytesMin)
@@ -120,10 +120,10 @@ func decodeCommit(d *noderpc.Decoder, level model.ReleaseLevel) (r commitRequest
 		r.recs[i] = model.Record{Key: d.OptBytes(), AcceptedAt: d.I64(), Payload: d.Bytes()}
 	}
 	bad := error(nil)
-	if knows(level, featureRuns) && d.More() {
+	if supports(level, featureRuns) && d.More() {
 		bad = decodeRuns(d, r.recs)
 	}
-	if knows(level, featureSources) && d.More() {
+	if supports(level, featureSources) && d.More() {
 		for i := range r.recs {
 			r.recs[i].Source = readSource(d)
 		}
@@ -137,7 +137,7 @@ func decodeCommit(d *noderpc.Decoder, level model.ReleaseLevel) (r commitRequest
 	return r, r.check()
 }
 
-// decodeRuns reads the runs of incarnations into recs: one for each record, no more.
+// decodeRuns reads the incarnation runs into recs. The runs must cover each record exactly once.
 func decodeRuns(d *noderpc.Decoder, recs []model.Record) error {
 	var bad error
 	at := 0
@@ -150,7 +150,7 @@ func decodeRuns(d *noderpc.Decoder, recs []model.Record) error {
 			bad = fmt.Errorf("%w: a run of %d records, %d left", model.ErrInvalid, n, len(recs)-at)
 			continue
 		}
-		incarnation, err := parseLife(string(id))
+		incarnation, err := parseIncarnation(string(id))
 		if err != nil {
 			bad = err
 			continue
@@ -166,8 +166,8 @@ func decodeRuns(d *noderpc.Decoder, recs []model.Record) error {
 	return bad
 }
 
-// parseLife reads an incarnation, "" being unknown.
-func parseLife(s string) (model.Incarnation, error) {
+// parseIncarnation parses an incarnation. The empty string means unknown.
+func parseIncarnation(s string) (model.Incarnation, error) {
 	if s == "" {
 		return "", nil
 	}
@@ -178,7 +178,8 @@ func parseLife(s string) (model.Incarnation, error) {
 	return id, nil
 }
 
-// commitRecordsMax bounds the records of one commit; they take memory beyond their bytes.
+// commitRecordsMax limits the records in one commit, because each uses memory beyond its encoded
+// size.
 const commitRecordsMax = 65_536
 
 func (r *commitRequest) check() error {
@@ -191,11 +192,11 @@ func (r *commitRequest) check() error {
 	return nil
 }
 
-// Commit has the owner store recs and answers the offset of the first. The records are at
-// most CommitBytesMax by CommitSize, or one; more are refused unsent with ErrTooLarge. An
-// owner of a release without incarnations gets them without and commits by name (NET-3).
-// The errors are those of Committer; after one that is neither a *StatusError nor
-// ErrUnreached the records may be stored.
+// Commit asks the partition leader to store recs and returns the offset of the first record. Unless
+// there is only one record, their CommitSize must total at most CommitBytesMax; a larger batch
+// fails with ErrTooLarge and is not sent. A leader whose release predates incarnations receives the
+// records without them and commits by topic name (NET-3). The errors are those of Committer. After
+// an error that is neither a *StatusError nor ErrUnreached, the records may have been stored.
 func (c *Client) Commit(ctx context.Context, addr, topic string, partition int, recs []model.Record) (first int64, err error) {
 	if n := commitSize(recs); n > CommitBytesMax && len(recs) > 1 {
 		return 0, fmt.Errorf("%w: commit of %d records, %d bytes, at most %d", model.ErrTooLarge, len(recs), n, CommitBytesMax)
@@ -224,27 +225,27 @@ func (c *Client) Commit(ctx context.Context, addr, topic string, partition int, 
 	return first, nil
 }
 
-// ServeCommits serves ops 10 and 11.
+// ServeCommits serves ops 10, 11 and 42.
 func (s Server) ServeCommits(c Committer) {
 	commit := func(ctx context.Context, r commitRequest) (any, error) {
-		own(r.recs)
+		cloneRecordData(r.recs)
 		first, err := c.Commit(ctx, r.topic, r.partition, r.recs)
 		var e noderpc.Encoder
 		e.AppendI64(first)
 		return e, err
 	}
 	gate := always(noderpc.GateCommit)
-	handle(s, noderpc.OpCommitProduceBatch, gate, at(s.Level, decodeCommit), commit)
-	handle(s, noderpc.OpCommitProduce, gate, at(s.Level, decodeCommitOne), commit)
+	handle(s, noderpc.OpCommitProduceBatch, gate, atLevel(s.Level, decodeCommit), commit)
+	handle(s, noderpc.OpCommitProduce, gate, atLevel(s.Level, decodeCommitOne), commit)
 	handle(s, noderpc.OpFind, gate, decodeFind, func(ctx context.Context, r findRequest) (any, error) {
 		offsets, err := c.Find(ctx, r.topic, r.partition, r.sources, r.since)
 		return encodeOffsets(offsets), err
 	})
 }
 
-// own gives records keys and payloads of their own, in one piece of memory: the request's
-// body is used again for another one while the log's cache still serves these.
-func own(recs []model.Record) {
+// cloneRecordData copies the keys and payloads of recs into one new allocation. The request buffer
+// is reused while the log's cache still serves these records.
+func cloneRecordData(recs []model.Record) {
 	size := 0
 	for i := range recs {
 		size += len(recs[i].Key) + len(recs[i].Payload)
@@ -268,13 +269,13 @@ func decodeCommitOne(d *noderpc.Decoder, level model.ReleaseLevel) (r commitRequ
 	r.topic, r.partition = d.Str(), int(d.I32())
 	rec := model.Record{Key: d.OptBytes(), AcceptedAt: d.I64(), Payload: d.Bytes()}
 	var id string
-	if knows(level, featureRuns) && d.More() {
+	if supports(level, featureRuns) && d.More() {
 		id = d.Str()
 	}
 	if err := d.Done(); err != nil {
 		return r, err
 	}
-	if rec.Incarnation, err = parseLife(id); err != nil {
+	if rec.Incarnation, err = parseIncarnation(id); err != nil {
 		return r, err
 	}
 	r.recs = []model.Record{rec}

@@ -15,42 +15,42 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// ErrUnsupported: the peer's release does not know the operation.
+// ErrUnsupported means that the peer's release does not know the operation.
 var ErrUnsupported = errors.New("unsupported rpc operation")
 
 // feature is something a release added to the messages between nodes.
 type feature uint8
 
 const (
-	featureReport    feature = iota + 1 // build and newest entry type of a heartbeat or join
-	featureRuns                         // incarnations of a commit
-	featureAckBatch                     // AckBatch
-	featureClaim                        // the claim flag of a consume
-	featureMax                          // the number of records a consume takes
-	featureClaimer                      // who claims
-	featureStatus                       // NodeStatus
-	featureForget                       // ForgetServer
-	featureTail                         // the exact end of one life of a partition
-	featurePurgeLife                    // the incarnation a purge is of
-	featureIdentity                     // which node it is that goes by an id
-	featureRelease                      // Release
-	featureZone                         // the zone of a heartbeat
-	featureSources                      // where the records of a commit come from, and Find
-	featureStepOrder                    // the order of steps towards a copy
-	featureSecured                      // whether the member of a heartbeat has security on
+	featureReport           feature = iota + 1 // build and newest entry type of a heartbeat or join
+	featureRuns                                // incarnations of a commit
+	featureAckBatch                            // AckBatch
+	featureClaim                               // the claim flag of a consume
+	featureMax                                 // the maximum number of records in a consume
+	featureClaimer                             // the id of the claiming node
+	featureStatus                              // NodeStatus
+	featureForget                              // ForgetServer
+	featureTail                                // the exact high watermark of a partition of one incarnation
+	featurePurgeIncarnation                    // the incarnation in a purge
+	featureIdentity                            // the Identity in a heartbeat or join
+	featureRelease                             // Release
+	featureZone                                // the zone of a heartbeat
+	featureSources                             // the dedup ids in a commit, and Find
+	featureStepOrder                           // the sequence numbers of replication requests
+	featureSecured                             // whether the sender of a heartbeat has security enabled
 )
 
-// since is the release that added each feature.
-var since = [...]model.ReleaseLevel{
+// featureSince is the release that added each feature.
+var featureSince = [...]model.ReleaseLevel{
 	featureReport: model.Level31, featureRuns: model.Level31, featureAckBatch: model.Level31,
 	featureClaim: model.Level31, featureMax: model.Level31, featureClaimer: model.Level32,
 	featureStatus: model.Level31, featureForget: model.Level31, featureTail: model.Level32,
-	featurePurgeLife: model.Level30,
-	featureIdentity:  math.MaxUint8, featureRelease: math.MaxUint8, featureZone: math.MaxUint8, featureSources: math.MaxUint8, // none of these
+	featurePurgeIncarnation: model.Level30,
+	featureIdentity:         math.MaxUint8, featureRelease: math.MaxUint8, featureZone: math.MaxUint8, featureSources: math.MaxUint8, // in none of the older releases
 	featureStepOrder: math.MaxUint8, featureSecured: math.MaxUint8,
 }
 
-// featureOf is what a release needs to have an operation, 0 where every release has it.
+// featureOf returns the feature that an operation requires, or 0 if it requires none.
 func featureOf(op noderpc.Op) feature {
 	switch op {
 	case noderpc.OpAckBatch:
@@ -67,40 +67,40 @@ func featureOf(op noderpc.Op) feature {
 	return 0
 }
 
-// knows reports whether a release has a feature; see model.ReleaseLevel.
-func knows(level model.ReleaseLevel, f feature) bool {
-	return level == model.LevelNewest || level >= since[f]
+// supports reports whether a release has a feature; see model.ReleaseLevel.
+func supports(level model.ReleaseLevel, f feature) bool {
+	return level == model.LevelNewest || level >= featureSince[f]
 }
 
-// shape is one way to send a request: the bytes of its body that make it, and the feature
-// a peer needs to read them. Fields are only ever appended to a request, so that an older
-// shape is the start of the newer one (NET-3). A request offers no shape that cuts off something
-// a user sent: it fails instead (FMT-26).
+// shape is one version of a request: a prefix of the encoded body, and the feature that a peer
+// needs to read that prefix. Fields are only ever appended to a request, so an older shape is a
+// prefix of a newer one (NET-3). A request never offers a shape that drops something a user sent;
+// it fails instead (FMT-26).
 type shape struct {
 	needs feature // 0 = every release reads it
 	end   int
 }
 
-// older remembers for a while which peers refused which feature.
-type older struct {
+// unsupportedCache remembers for a while which peers rejected which features.
+type unsupportedCache struct {
 	clock clock.Clock
 
 	mu    sync.Mutex // guards until
-	until map[olderKey]time.Time
+	until map[unsupportedKey]time.Time
 }
 
-type olderKey struct {
+type unsupportedKey struct {
 	addr string
 	f    feature
 }
 
-func (o *older) refuses(addr string, f feature) bool {
+func (o *unsupportedCache) rejects(addr string, f feature) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if len(o.until) == 0 {
 		return false
 	}
-	k := olderKey{addr, f}
+	k := unsupportedKey{addr, f}
 	until, ok := o.until[k]
 	if ok && !o.clock.Now().Before(until) {
 		delete(o.until, k)
@@ -109,48 +109,49 @@ func (o *older) refuses(addr string, f feature) bool {
 	return ok
 }
 
-func (o *older) remember(addr string, f feature) {
+func (o *unsupportedCache) remember(addr string, f feature) {
 	now := o.clock.Now()
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.until) >= olderMax {
-		o.forget(now)
+	if len(o.until) >= unsupportedCacheMax {
+		o.evict(now)
 	}
-	o.until[olderKey{addr, f}] = now.Add(olderFor)
+	o.until[unsupportedKey{addr, f}] = now.Add(unsupportedTTL)
 }
 
-// forget makes room: what has passed, or else anything. Caller holds mu.
-func (o *older) forget(now time.Time) {
+// evict makes room by removing expired entries, then arbitrary ones if needed. The caller holds mu.
+func (o *unsupportedCache) evict(now time.Time) {
 	for k, until := range o.until {
 		if !now.Before(until) {
 			delete(o.until, k)
 		}
 	}
 	for k := range o.until {
-		if len(o.until) < olderMax {
+		if len(o.until) < unsupportedCacheMax {
 			return
 		}
 		delete(o.until, k)
 	}
 }
 
-// may reports whether to use a feature with a peer.
-func (c *Client) may(addr string, f feature) bool {
-	return f == 0 || knows(c.level, f) && !c.older.refuses(addr, f)
+// canUse reports whether a feature can be used with a peer.
+func (c *Client) canUse(addr string, f feature) bool {
+	return f == 0 || supports(c.level, f) && !c.unsupported.rejects(addr, f)
 }
 
-// sendCompatible sends a request in the first shape the peer may read, and at once in the next
-// when it refuses that, all within ctx. shapes go from the newest to the oldest, which
-// needs nothing. Heartbeats and joins remember nothing: the next may go to an upgraded leader.
+// sendCompatible sends a request in the newest shape that the peer may support. If the peer rejects
+// that shape, it retries immediately with the next, all within ctx. shapes is ordered from newest
+// to oldest. Rejections of heartbeats and joins are not remembered, because the next one may reach
+// an upgraded leader.
 func (c *Client) sendCompatible(ctx context.Context, addr string, op noderpc.Op, body []byte, shapes []shape) (noderpc.Response, error) {
 	for _, s := range shapes {
-		if !c.may(addr, s.needs) {
+		if !c.canUse(addr, s.needs) {
 			continue
 		}
 		res, err := c.send(ctx, addr, op, body[:s.end])
-		if err == nil && s.needs != 0 && refusedTrailing(res) {
+		if err == nil && s.needs != 0 && rejectedTrailing(res) {
 			if op != noderpc.OpRegisterMember && op != noderpc.OpJoinCluster {
-				c.older.remember(addr, s.needs)
+				c.unsupported.remember(addr, s.needs)
 			}
 			c.log.Debug("peer of an older release: sending it less", "peer", addr, "op", op.String())
 			continue
@@ -160,12 +161,12 @@ func (c *Client) sendCompatible(ctx context.Context, addr string, op noderpc.Op,
 	return noderpc.Response{}, fmt.Errorf("%s: %w: no shape is left to send", op, model.ErrTrailingData)
 }
 
-// refusedTrailing reports whether a peer met fields it does not know.
-func refusedTrailing(res noderpc.Response) bool {
-	return res.Status == http.StatusBadRequest && strings.Contains(refusalOf(res).Text, model.ErrTrailingData.Error())
+// rejectedTrailing reports whether the peer rejected the request for fields that it does not know.
+func rejectedTrailing(res noderpc.Response) bool {
+	return res.Status == http.StatusBadRequest && strings.Contains(decodeStatusError(res).Text, model.ErrTrailingData.Error())
 }
 
 // unsupported reports whether a peer does not know the operation.
 func unsupported(res noderpc.Response) bool {
-	return res.Status == http.StatusBadRequest && strings.Contains(refusalOf(res).Text, ErrUnsupported.Error())
+	return res.Status == http.StatusBadRequest && strings.Contains(decodeStatusError(res).Text, ErrUnsupported.Error())
 }

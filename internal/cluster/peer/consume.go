@@ -11,25 +11,25 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// AnyPartition takes from whatever partition of the topic the owner has records in.
+// AnyPartition consumes from whichever of the node's partitions of the topic has records.
 const AnyPartition = -1
 
-// ConsumeRequest asks an owner for records with a lease each.
+// ConsumeRequest asks a partition leader to lease records.
 type ConsumeRequest struct {
 	Topic     string
-	Partition int           // AnyPartition = any the owner has
+	Partition int           // or AnyPartition
 	Max       int           // 1 to 100
-	Wait      time.Duration // whole milliseconds, at most MaxWait; 0 = not at all
-	Claim     bool          // answers a token's notification: ends the hold it left
-	Claimer   string        // member id of who claims; "" = a release that does not tell. The client sets it
+	Wait      time.Duration // whole milliseconds, at most MaxWait; 0 = do not wait
+	Claim     bool          // follows a token notification, and ends the hold that the notification placed
+	Claimer   string        // member id of the claiming node, set by Client; "" from an older release
 }
 
 // MaxWait is the longest wait a request can carry.
 const MaxWait = math.MaxUint32 * time.Millisecond
 
-// Queue is this node's part of the queues: it never asks another node. Consume answers
-// nothing, and no error, when nothing came within the wait. Release puts back records that
-// reached nobody. Backlogged is how many of this node's partitions of a topic have a backlog.
+// Queue is this node's part of the queues; it never calls another node. Consume returns no records
+// and no error if none arrived within the wait. Release returns records that reached no consumer to
+// the queue. Backlogged returns how many of this node's partitions of a topic have a backlog.
 type Queue interface {
 	Backlogged(topic string) int
 	Consume(ctx context.Context, req ConsumeRequest) ([]model.Delivery, error)
@@ -73,13 +73,13 @@ func (m *consumeMessage) encode(e *noderpc.Encoder) ([]shape, error) {
 func decodeConsume(d *noderpc.Decoder, level model.ReleaseLevel) (m consumeMessage, err error) {
 	m.Topic, m.Partition, m.offset = d.Str(), int(d.I32()), d.I64()
 	m.Wait, m.Max = time.Duration(d.U32())*time.Millisecond, 1
-	if knows(level, featureClaim) && d.More() {
+	if supports(level, featureClaim) && d.More() {
 		m.Claim = d.Bool()
 	}
-	if knows(level, featureMax) && d.More() {
+	if supports(level, featureMax) && d.More() {
 		m.Max = int(d.I32())
 	}
-	if knows(level, featureClaimer) && d.More() {
+	if supports(level, featureClaimer) && d.More() {
 		m.Claimer = d.Str()
 	}
 	if !m.Claim {
@@ -104,7 +104,7 @@ func (m *consumeMessage) check() error {
 	return topicName(m.Topic)
 }
 
-// consumeGate: what may wait holds no slot (NET-5).
+// consumeGate picks the gate for a consume. A request that may wait holds no slot (NET-5).
 func consumeGate(body []byte) noderpc.Gate {
 	d := noderpc.NewDecoder(body)
 	d.Bytes()
@@ -116,17 +116,17 @@ func consumeGate(body []byte) noderpc.Gate {
 	return noderpc.GateConsume
 }
 
-// Consume takes records from the queue an owner has, at most r.Max; nothing and no error
-// when none came within the wait. Records of a call that failed may be leased: they come
-// back when their visibility times out, or at once where the owner learned of it. The
-// records belong to the caller.
+// Consume leases at most r.Max records from a partition leader. It returns no records and no error
+// if none arrived within the wait. A failed call may still have leased records. They become
+// available again when their visibility timeout expires, or immediately if the leader noticed the
+// failure. The caller owns the returned records.
 func (c *Client) Consume(ctx context.Context, addr string, r ConsumeRequest) ([]model.Delivery, error) {
 	got, _, err := c.Take(ctx, addr, r)
 	return got, err
 }
 
-// BacklogUnknown is the backlog of a response without one: it has no records, is for a single
-// partition, or comes from an older release.
+// BacklogUnknown is returned if a response has no backlog count: the response has no records, is
+// for a single partition, or comes from an older release.
 const BacklogUnknown = -1
 
 // Take is Consume, and also returns how many of the leader's partitions of the topic have a backlog.
@@ -145,7 +145,7 @@ func (c *Client) Take(ctx context.Context, addr string, r ConsumeRequest) (got [
 	return got, backlogged, err
 }
 
-// Read is a replay read of one record; false when the offset is not written yet.
+// Read replays one record. It returns false if the offset has not been written yet.
 func (c *Client) Read(ctx context.Context, addr, topic string, partition int, offset int64) (model.Message, bool, error) {
 	if offset < 0 {
 		return model.Message{}, false, fmt.Errorf("%w: offset %d", model.ErrInvalid, offset)
@@ -187,12 +187,12 @@ func (c *Client) consume(ctx context.Context, addr string, budget time.Duration,
 	return out, decodeBacklogged(d), nil
 }
 
-// deliveryBytesMin is what a record takes besides key and payload: partition, offset,
-// time, nonce, count, a byte for the key, the payload's length.
+// deliveryBytesMin is the encoded size of a delivery without key and payload: partition, offset,
+// time, nonce, count, the key's presence byte and the payload length.
 const deliveryBytesMin = 4 + 8 + 8 + 8 + 4 + 1 + 4
 
-// appendDeliveries appends as many of ds as an answer may carry and returns their number:
-// all, or what fits replyBytesMax and at least one.
+// appendDeliveries appends as many of ds as fit in replyBytesMax, but at least one, and returns how
+// many it appended.
 func appendDeliveries(e *noderpc.Encoder, ds []model.Delivery) int {
 	n, size := 0, 0
 	for n < min(len(ds), repliesMax) {
@@ -216,7 +216,7 @@ func appendDeliveries(e *noderpc.Encoder, ds []model.Delivery) int {
 	return n
 }
 
-// decodeDeliveries reads an answer to op 2. A replayed record has neither nonce nor count.
+// decodeDeliveries reads a response to op 2. A replayed record has nonce and count 0.
 func decodeDeliveries(d *noderpc.Decoder, topic string) ([]model.Delivery, error) {
 	n := d.Count(deliveryBytesMin)
 	if n > repliesMax {
@@ -238,7 +238,7 @@ func decodeDeliveries(d *noderpc.Decoder, topic string) ([]model.Delivery, error
 // backloggedBytes is the size of the optional field after the deliveries. Older releases ignore it.
 const backloggedBytes = 4
 
-// decodeBacklogged reads that field.
+// decodeBacklogged reads the optional backlog count after the deliveries.
 func decodeBacklogged(d *noderpc.Decoder) int {
 	if !d.More() {
 		return BacklogUnknown
@@ -249,10 +249,10 @@ func decodeBacklogged(d *noderpc.Decoder) int {
 	return BacklogUnknown // it is only a hint, and the records are leased already
 }
 
-// ServeQueue serves ops 2, 3, 18, 19, 32 and 37. A record that was reserved for a caller who is
-// gone, or that does not fit the answer, is released at once (SET-3).
+// ServeQueue serves ops 2, 3, 18, 19, 32 and 37. A leased record is released immediately if its
+// caller has gone or it does not fit in the response (SET-3).
 func (s Server) ServeQueue(q Queue) {
-	handle(s, noderpc.OpConsume, consumeGate, at(s.Level, decodeConsume), func(ctx context.Context, m consumeMessage) (any, error) {
+	handle(s, noderpc.OpConsume, consumeGate, atLevel(s.Level, decodeConsume), func(ctx context.Context, m consumeMessage) (any, error) {
 		if m.offset != queueOffset {
 			return serveRead(ctx, q, m)
 		}
@@ -294,7 +294,7 @@ func serveConsume(ctx context.Context, q Queue, r ConsumeRequest) (noderpc.Respo
 	return res, nil
 }
 
-// deliver encodes the answer and returns how many of ds it carries.
+// deliver encodes the response and returns how many of ds it carries.
 func deliver(ds []model.Delivery) (noderpc.Response, int) {
 	size := lengthBytes + backloggedBytes
 	for i := range ds {

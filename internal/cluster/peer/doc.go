@@ -1,8 +1,12 @@
-// Package peer is what nodes say to each other: one message type per operation, a Client
-// that sends them and turns answers back into the errors of package model, and functions
-// that serve them from the parts of a node. Package noderpc carries the bytes.
+// Package peer defines the requests that nodes send to each other. It has one message type per
+// operation, a Client that sends the messages and converts error responses back into the errors of
+// package model, and a Server that dispatches them to the components of a node. Package noderpc is
+// the transport.
 //
-// A refusal crosses as the status, code and text that a client of the HTTP API would have
-// read from the owner itself; see StatusError. Peers of older releases get requests in the shape they know; see shape.
-// The fields of every message are in DESIGN.md; the rules are NET-1 to NET-8.
+// An error travels as the status, code and text that an HTTP client would have received from the
+// responding node itself; see StatusError. A peer that runs an older release receives each request
+// in a version that it can read; see shape.
+//
+// In exported names, a "copy" is a partition replica, and an "owner" is a partition leader.
+// DESIGN.md lists the fields of every message. The rules are NET-1 to NET-8.
 package peer

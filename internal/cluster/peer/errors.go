@@ -12,25 +12,26 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// ErrUnreached: nothing of the request can have been delivered. After any other error of
-// a call that is not a *StatusError its outcome is unknown.
+// ErrUnreached means that no part of the request was executed. After any other error that is not a
+// *StatusError, the outcome of the call is unknown.
 var ErrUnreached = noderpc.ErrUnreached
 
-// ErrTakesNone: the node said that it takes no requests now. It comes with ErrUnreached.
+// ErrTakesNone means that the node said it accepts no requests now. The error also matches
+// ErrUnreached.
 var ErrTakesNone = noderpc.ErrTakesNone
 
-// StatusError is a peer's refusal. It matches the sentinel of package model that it stands
-// for, and errors.As finds the *model.AgedOutError and the model.Forbidden it carries.
+// StatusError is a peer's error response. errors.Is matches the corresponding sentinel of package
+// model, and errors.As extracts a *model.AgedOutError or a model.Forbidden.
 type StatusError struct {
 	Status               int
 	Text, Code           string
-	LeaderID, LeaderAddr string // of a 421 not_leader; either may be empty
-	received             bool   // another node sent it; false = made here
+	LeaderID, LeaderAddr string // set in a 421 not_leader; either may be empty
+	received             bool   // received from another node, not created locally
 }
 
 func (e *StatusError) Error() string { return e.Text }
 
-// Is makes the error match what it stands for.
+// Is reports whether target is the sentinel that the response corresponds to.
 func (e *StatusError) Is(target error) bool {
 	if target == ErrUnsupported {
 		return e.Status == http.StatusBadRequest && strings.Contains(e.Text, ErrUnsupported.Error())
@@ -46,7 +47,7 @@ func (e *StatusError) As(target any) bool {
 			return false
 		}
 		var aged model.AgedOutError
-		// Its text is the form it crosses in, so that clients read the same everywhere.
+		// The error travels as its text, so that clients see the same text from every node.
 		if n, _ := fmt.Sscanf(e.Text, agedOutFormat, &aged.Offset, &aged.Oldest); n == 2 {
 			*t = &aged
 			return true
@@ -63,13 +64,13 @@ func (e *StatusError) As(target any) bool {
 // agedOutFormat is the text of a model.AgedOutError.
 const agedOutFormat = "offset %d aged out of retention (oldest retained: %d)"
 
-// codeNotLeader is the code of the refusal that may name the leader.
+// codeNotLeader is the code of the error response that may name the Raft leader.
 const codeNotLeader = "not_leader"
 
-// refuse turns an error of a handler into a refusal. A *StatusError it made itself is one;
-// one that came from a third node says nothing about this one. op names the operation in
-// the text of a 500, which says no more; the cause is for the log.
-func refuse(op noderpc.Op, err error) *StatusError {
+// toStatusError converts a handler's error into an error response. A *StatusError created on this
+// node is used as it is. One received from a third node says nothing about this node, so it becomes
+// ErrUnavailable. The text of a 500 only names op; the cause goes to the log.
+func toStatusError(op noderpc.Op, err error) *StatusError {
 	var made *StatusError
 	switch {
 	case errors.As(err, &made) && !made.received:
@@ -91,7 +92,7 @@ func refuse(op noderpc.Op, err error) *StatusError {
 	return &StatusError{Status: r.Status, Code: r.Code, Text: r.Text}
 }
 
-// opText is how the API names an operation.
+// opText returns the name of an operation in the API's error texts.
 func opText(op noderpc.Op) string {
 	switch op {
 	case noderpc.OpAck, noderpc.OpExtendAck, noderpc.OpNack, noderpc.OpAckBatch:
@@ -100,29 +101,30 @@ func opText(op noderpc.Op) string {
 	return op.String()
 }
 
-// wireRefusal is the JSON of a refusal.
-type wireRefusal struct {
+// errorBody is the JSON of an error response.
+type errorBody struct {
 	Error string `json:"error"`
 	Code  string `json:"code,omitempty"`
-	// Both are there in a 421 not_leader, and in no other.
+	// Both fields are present in a 421 not_leader and absent otherwise.
 	LeaderID   *string `json:"leader_id,omitempty"`
 	LeaderAddr *string `json:"leader_addr,omitempty"`
 }
 
-// response encodes the refusal.
+// response encodes the error as a response.
 func (e *StatusError) response() noderpc.Response {
-	w := wireRefusal{Error: e.Text, Code: e.Code}
+	w := errorBody{Error: e.Text, Code: e.Code}
 	if e.Code == codeNotLeader {
 		w.LeaderID, w.LeaderAddr = &e.LeaderID, &e.LeaderAddr
 	}
 	return jsonResponse(e.Status, w)
 }
 
-// refusalOf decodes a refusal. Bytes that are not its JSON are its text.
-func refusalOf(res noderpc.Response) *StatusError {
+// decodeStatusError decodes an error response. A body that is not the expected JSON becomes the
+// text.
+func decodeStatusError(res noderpc.Response) *StatusError {
 	e := &StatusError{Status: res.Status, received: true}
-	var w wireRefusal
-	if len(res.Body) <= refusalBytesMax && json.Unmarshal(res.Body, &w) == nil {
+	var w errorBody
+	if len(res.Body) <= errorBytesMax && json.Unmarshal(res.Body, &w) == nil {
 		e.Text, e.Code = w.Error, w.Code
 		if w.LeaderID != nil && len(*w.LeaderID) <= nameBytesMax {
 			e.LeaderID = *w.LeaderID
@@ -132,7 +134,7 @@ func refusalOf(res noderpc.Response) *StatusError {
 		}
 	}
 	if e.Text == "" {
-		e.Text = strings.TrimSpace(string(res.Body[:min(len(res.Body), refusalTextMax)]))
+		e.Text = strings.TrimSpace(string(res.Body[:min(len(res.Body), errorTextMax)]))
 	}
 	if e.Text == "" {
 		e.Text = fmt.Sprintf("status %d", res.Status)

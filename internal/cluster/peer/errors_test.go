@@ -133,7 +133,7 @@ func TestErrorsCrossWhole(t *testing.T) {
 	if !errors.As(err, &refused) || refused.Status != 418 || refused.Code != "teapot" || refused.Text != "short" {
 		t.Errorf("a refusal of the handler's own: %v", err)
 	}
-	third := refusalOf(noderpc.Response{Status: 421, Body: []byte(`{"error":"not the metastore leader","leader_addr":"a:1"}`)})
+	third := decodeStatusError(noderpc.Response{Status: 421, Body: []byte(`{"error":"not the metastore leader","leader_addr":"a:1"}`)})
 	answers(t, n, fmt.Errorf("ask the leader: %w", third))
 	_, err = c.Commit(t.Context(), n.Addr(), "t", 0, one())
 	if !errors.Is(err, model.ErrUnavailable) || errors.Is(err, model.ErrNotLeader) {
@@ -180,7 +180,7 @@ func TestRefusalsWithoutCode(t *testing.T) {
 		{400, `{"error":"trailing data after the last field"}`, model.ErrTrailingData, model.ErrInvalid},
 		{400, `{"error":"unsupported rpc operation"}`, ErrUnsupported, model.ErrTrailingData},
 	} {
-		e := refusalOf(noderpc.Response{Status: x.status, Body: []byte(x.body)})
+		e := decodeStatusError(noderpc.Response{Status: x.status, Body: []byte(x.body)})
 		if !errors.Is(e, x.is) || errors.Is(e, x.not) {
 			t.Errorf("%d %s: is %v: %v, is %v: %v", x.status, x.body, x.is, errors.Is(e, x.is), x.not, errors.Is(e, x.not))
 		}
@@ -192,12 +192,12 @@ func TestRefusalsWithoutCode(t *testing.T) {
 
 // A text is kept short, and a hint within its bounds, whatever a peer sends.
 func TestRefusalsAreBounded(t *testing.T) {
-	long := strings.Repeat("x", refusalBytesMax)
-	e := refusalOf(noderpc.Response{Status: 400, Body: []byte(long + "x")})
-	if len(e.Text) != refusalTextMax {
+	long := strings.Repeat("x", errorBytesMax)
+	e := decodeStatusError(noderpc.Response{Status: 400, Body: []byte(long + "x")})
+	if len(e.Text) != errorTextMax {
 		t.Errorf("a text of %d bytes", len(e.Text))
 	}
-	e = refusalOf(noderpc.Response{Status: 421, Body: []byte(`{"error":"x","leader_addr":"` + strings.Repeat("a", addrBytesMax+1) + `"}`)})
+	e = decodeStatusError(noderpc.Response{Status: 421, Body: []byte(`{"error":"x","leader_addr":"` + strings.Repeat("a", addrBytesMax+1) + `"}`)})
 	if e.LeaderAddr != "" {
 		t.Errorf("a hint of %d bytes", len(e.LeaderAddr))
 	}

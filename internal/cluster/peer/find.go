@@ -80,8 +80,9 @@ func decodeOffsets(d *noderpc.Decoder, want int) ([]int64, error) {
 	return offsets, d.Err()
 }
 
-// Find asks the owner of a partition where it has the records from sources: -1 for each that it
-// does not have. An owner of a release that does not know says so of all.
+// Find asks a partition's leader for the offsets of the records with the given sources (dedup ids).
+// The offset is -1 for a record that the leader does not have, and for every record if the leader's
+// release does not support Find.
 func (c *Client) Find(ctx context.Context, addr, topic string, partition int, sources []model.Source, since int64) ([]int64, error) {
 	r := findRequest{topic: topic, partition: partition, since: since, sources: sources}
 	e := c.encoder()

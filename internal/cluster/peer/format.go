@@ -12,7 +12,7 @@ import (
 // RaiseFormat asks the Raft leader to raise the cluster's data format, and follows one redirect. The
 // error matches model.ErrHeldBack while a member is too old, and ErrUnsupported if the leader is.
 func (c *Client) RaiseFormat(ctx context.Context, addr string, f model.DataFormat) error {
-	_, err := accepted(c.atLeader(ctx, addr, noderpc.OpRaiseFormat, changeBudget, []byte{byte(f)}))
+	_, err := accepted(c.sendToLeader(ctx, addr, noderpc.OpRaiseFormat, changeBudget, []byte{byte(f)}))
 	return err
 }
 

@@ -138,7 +138,7 @@ func FuzzRequests(f *testing.F) {
 					if !errors.Is(err, model.ErrInvalid) && !errors.Is(err, noderpc.ErrTruncated) && !errors.Is(err, noderpc.ErrTrailing) && !errors.Is(err, model.ErrBadHandle) {
 						t.Fatalf("decoder %d: %v", i, err)
 					}
-					if e := refuse(noderpc.OpConsume, err); e.Status != 400 {
+					if e := toStatusError(noderpc.OpConsume, err); e.Status != 400 {
 						t.Fatalf("decoder %d: refused with %d %s", i, e.Status, e.Text)
 					}
 				case again != nil && r.level == model.LevelNewest:
@@ -183,7 +183,7 @@ func FuzzAnswers(f *testing.F) {
 				t.Fatalf("%d results for %d", len(errs), want)
 			}
 		}
-		e := refusalOf(noderpc.Response{Status: int(status), Body: b})
+		e := decodeStatusError(noderpc.Response{Status: int(status), Body: b})
 		if e.Text == "" || len(e.LeaderAddr) > addrBytesMax || len(e.LeaderID) > nameBytesMax {
 			t.Fatalf("refusal %+v", e)
 		}

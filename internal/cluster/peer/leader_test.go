@@ -289,7 +289,7 @@ func TestChangeFollowsOneHint(t *testing.T) {
 		t.Errorf("by one hint: %+v", a)
 	}
 	sent(t, c, noderpc.OpDeleteTopic, 2)
-	if a := change(second.Addr()); a.Status != 421 || refusalOf(noderpc.Response{Status: 421, Body: a.Body}).LeaderAddr != lead.Addr() {
+	if a := change(second.Addr()); a.Status != 421 || decodeStatusError(noderpc.Response{Status: 421, Body: a.Body}).LeaderAddr != lead.Addr() {
 		t.Errorf("by two hints: %+v", a)
 	}
 	sent(t, c, noderpc.OpDeleteTopic, 2)

@@ -32,7 +32,7 @@ func forReleases(t *testing.T, f func(t *testing.T, client, server model.Release
 
 // both reports whether two releases can use a feature with each other.
 func both(client, server model.ReleaseLevel, f feature) bool {
-	return knows(client, f) && knows(server, f)
+	return supports(client, f) && supports(server, f)
 }
 
 // tries is how often an operation is sent the first time: once, and once more for each
@@ -40,7 +40,7 @@ func both(client, server model.ReleaseLevel, f feature) bool {
 func tries(client, server model.ReleaseLevel, fs ...feature) int {
 	n := 1
 	for _, f := range fs {
-		if knows(client, f) && !knows(server, f) {
+		if supports(client, f) && !supports(server, f) {
 			n++
 		}
 	}
@@ -78,7 +78,7 @@ func TestLevelsCommit(t *testing.T) {
 				t.Errorf("committed %+v, want %+v", got[2*i:], want)
 			}
 		}
-		c.clock.Advance(olderFor - time.Nanosecond)
+		c.clock.Advance(unsupportedTTL - time.Nanosecond)
 		if _, err := c.Commit(t.Context(), n.Addr(), "t", 0, recs); err != nil {
 			t.Fatal(err)
 		}
@@ -229,7 +229,7 @@ func TestClaimShrinksInOrder(t *testing.T) {
 	n.Handle(noderpc.OpConsume, func(_ context.Context, body []byte) noderpc.Response {
 		lengths <- len(body)
 		if len(body) > 21 {
-			return refuse(noderpc.OpConsume, noderpc.ErrTrailing).response()
+			return toStatusError(noderpc.OpConsume, noderpc.ErrTrailing).response()
 		}
 		return empty()
 	}, nil)
@@ -317,7 +317,7 @@ func TestLevelsPurge(t *testing.T) {
 		d := noderpc.NewDecoder(body)
 		name := d.Str()
 		if err := d.Done(); err != nil {
-			return refuse(noderpc.OpPurgeTopic, err).response()
+			return toStatusError(noderpc.OpPurgeTopic, err).response()
 		}
 		purged <- name
 		return empty()
@@ -356,20 +356,20 @@ func TestLevelsTail(t *testing.T) {
 // What is remembered about older peers is bounded, and what has passed goes first.
 func TestOlderMax(t *testing.T) {
 	c := newCaller(t, model.LevelNewest)
-	for i := range olderMax {
-		c.older.remember("a"+strings.Repeat("x", i%7)+string(rune('a'+i%26))+time.Duration(i).String(), featureRuns)
+	for i := range unsupportedCacheMax {
+		c.unsupported.remember("a"+strings.Repeat("x", i%7)+string(rune('a'+i%26))+time.Duration(i).String(), featureRuns)
 	}
-	if len(c.older.until) != olderMax {
-		t.Fatalf("%d remembered", len(c.older.until))
+	if len(c.unsupported.until) != unsupportedCacheMax {
+		t.Fatalf("%d remembered", len(c.unsupported.until))
 	}
-	c.older.remember("one more", featureRuns)
-	if len(c.older.until) != olderMax || !c.older.refuses("one more", featureRuns) {
-		t.Errorf("%d remembered", len(c.older.until))
+	c.unsupported.remember("one more", featureRuns)
+	if len(c.unsupported.until) != unsupportedCacheMax || !c.unsupported.rejects("one more", featureRuns) {
+		t.Errorf("%d remembered", len(c.unsupported.until))
 	}
-	c.clock.Advance(olderFor)
-	c.older.remember("later", featureRuns)
-	if len(c.older.until) != 1 || !c.older.refuses("later", featureRuns) || c.older.refuses("later", featureMax) || c.older.refuses("one more", featureRuns) {
-		t.Errorf("%d remembered", len(c.older.until))
+	c.clock.Advance(unsupportedTTL)
+	c.unsupported.remember("later", featureRuns)
+	if len(c.unsupported.until) != 1 || !c.unsupported.rejects("later", featureRuns) || c.unsupported.rejects("later", featureMax) || c.unsupported.rejects("one more", featureRuns) {
+		t.Errorf("%d remembered", len(c.unsupported.until))
 	}
 }
 
@@ -382,7 +382,7 @@ func TestOtherRefusalsAreNotOlderPeers(t *testing.T) {
 		t.Errorf("commit: %v", err)
 	}
 	sent(t, c, noderpc.OpCommitProduceBatch, 1)
-	if c.older.refuses(n.Addr(), featureRuns) {
+	if c.unsupported.rejects(n.Addr(), featureRuns) {
 		t.Error("remembered as older")
 	}
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// Identity tells which node it is that goes by an id. Each part is zero while it is not
-// known, or not told by an older release.
+// Identity distinguishes nodes that use the same member id. A field is zero if it is not known yet
+// or the sender runs an older release.
 type Identity struct {
-	Cluster  model.ID // that its data directory is of
-	Instance model.ID // the data directory: a copy has the same
+	Cluster  model.ID // the cluster that the data directory belongs to
+	Instance model.ID // the data directory; a copy of the directory has the same id
 	Process  model.ID // made at every start, and kept in memory only
 }
 
@@ -29,37 +29,38 @@ func decodeIdentity(d *noderpc.Decoder) Identity {
 	return Identity{Cluster: d.ID(), Instance: d.ID(), Process: d.ID()}
 }
 
-// MemberReport is a heartbeat: what a member says of itself.
+// MemberReport is the heartbeat in which a member describes itself.
 type MemberReport struct {
 	ID, APIAddr, RaftAddr string
 	Build                 string // release; "" = not reported
 	EntryTypes            int    // newest Raft entry type it applies; 0 = not reported
 	Identity
-	Zone    string // "" = not said
+	Zone    string // "" = not reported
 	Secured bool   // it runs with security on
 }
 
 // JoinRequest asks to be admitted, or to be made a voter.
 type JoinRequest struct {
 	ID, RaftAddr string
-	Empty        bool   // its volume holds no metastore: a new node
+	Empty        bool   // the data directory holds no metastore, so the node is new
 	EntryTypes   int    // newest Raft entry type it applies; 0 = not reported
 	APIAddr      string // "" = not reported
 	Identity
 }
 
-// JoinAnswer is what a node says to a join.
+// JoinAnswer is a node's response to a JoinRequest.
 type JoinAnswer struct {
 	Status               int    // 200, 400, 409, 412, 421 or 503
-	Admission            string // of a 200: staged, deferred, promoted, voter, or joined by an older leader
-	Reason               string // why a 200 is deferred; of any other status the text
-	Code                 string // of a refusal
-	LeaderID, LeaderAddr string // of a 421; either may be empty
+	Admission            string // in a 200: staged, deferred, promoted or voter; joined from an older leader
+	Reason               string // in a 200, why the join is deferred; otherwise the error text
+	Code                 string // the error code
+	LeaderID, LeaderAddr string // set in a 421; either may be empty
 	Body                 string // as received; a server leaves it empty
 }
 
-// Members admits nodes and takes their heartbeats: on the leader. Elsewhere Register fails
-// with model.ErrNotLeader, and Join answers 421, or 412 on a node no cluster has admitted.
+// Members admits nodes and receives their heartbeats on the Raft leader. On any other node,
+// Register fails with model.ErrNotLeader and Join responds with 421, or with 412 if no cluster has
+// admitted that node.
 type Members interface {
 	Register(ctx context.Context, m MemberReport) error
 	Join(ctx context.Context, j JoinRequest) JoinAnswer
@@ -95,19 +96,19 @@ func (m *MemberReport) encode(e *noderpc.Encoder) []shape {
 func decodeReport(d *noderpc.Decoder, level model.ReleaseLevel) (m MemberReport, err error) {
 	m.ID, m.APIAddr, m.RaftAddr = d.Str(), d.Str(), d.Str()
 	var types uint32
-	if knows(level, featureReport) && d.More() {
+	if supports(level, featureReport) && d.More() {
 		m.Build = d.Str()
 		if d.More() {
 			types = d.U32()
 		}
 	}
-	if knows(level, featureIdentity) && d.More() {
+	if supports(level, featureIdentity) && d.More() {
 		m.Identity = decodeIdentity(d)
 	}
-	if knows(level, featureZone) && d.More() {
+	if supports(level, featureZone) && d.More() {
 		m.Zone = d.Str()
 	}
-	if knows(level, featureSecured) && d.More() {
+	if supports(level, featureSecured) && d.More() {
 		m.Secured = d.Bool()
 	}
 	if err := d.Done(); err != nil {
@@ -142,10 +143,10 @@ func (j *JoinRequest) encode(e *noderpc.Encoder) []shape {
 func decodeJoin(d *noderpc.Decoder, level model.ReleaseLevel) (j JoinRequest, err error) {
 	j.ID, j.RaftAddr, j.Empty = d.Str(), d.Str(), d.Bool()
 	var types uint32
-	if knows(level, featureReport) && d.More() {
+	if supports(level, featureReport) && d.More() {
 		types = d.U32()
 	}
-	if knows(level, featureIdentity) && d.More() {
+	if supports(level, featureIdentity) && d.More() {
 		j.APIAddr = d.Str()
 		j.Identity = decodeIdentity(d)
 	}
@@ -178,8 +179,8 @@ func memberID(id string) error {
 	return bounded("member id", id, nameBytesMax)
 }
 
-// Register is a heartbeat to the leader. ErrMemberRemoved when the id was decommissioned,
-// ErrNotLeader with a hint from any other node.
+// Register sends a heartbeat to the Raft leader. It returns ErrMemberRemoved if the id was
+// decommissioned. Any other node returns ErrNotLeader with a leader hint.
 func (c *Client) Register(ctx context.Context, addr string, m MemberReport) error {
 	ctx, cancel := context.WithTimeout(ctx, registerBudget)
 	defer cancel()
@@ -195,8 +196,8 @@ type joinAnswer struct {
 	Reason string `json:"reason,omitempty"`
 }
 
-// Join asks a node to be admitted. A status is not an error: only what is lost on the way
-// is.
+// Join asks a node to admit this one. An error status is returned in the JoinAnswer; the error is
+// only for a call that got no readable response.
 func (c *Client) Join(ctx context.Context, addr string, j JoinRequest) (JoinAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, joinBudget)
 	defer cancel()
@@ -206,7 +207,7 @@ func (c *Client) Join(ctx context.Context, addr string, j JoinRequest) (JoinAnsw
 	if err != nil {
 		return JoinAnswer{}, err
 	}
-	if len(res.Body) > refusalBytesMax {
+	if len(res.Body) > errorBytesMax {
 		res.Body = nil
 	}
 	a := JoinAnswer{Status: res.Status, Body: string(res.Body)}
@@ -218,12 +219,12 @@ func (c *Client) Join(ctx context.Context, addr string, j JoinRequest) (JoinAnsw
 		a.Admission, a.Reason = ok.Status, ok.Reason
 		return a, nil
 	}
-	r := refusalOf(res)
+	r := decodeStatusError(res)
 	a.Reason, a.Code, a.LeaderID, a.LeaderAddr = r.Text, r.Code, r.LeaderID, r.LeaderAddr
 	return a, nil
 }
 
-// response encodes the answer.
+// response encodes a.
 func (a *JoinAnswer) response(leader func() (id, addr string)) noderpc.Response {
 	if a.Status == http.StatusOK {
 		return jsonResponse(a.Status, joinAnswer{a.Admission, a.Reason})
@@ -255,10 +256,10 @@ func joinText(status int) string {
 
 // ServeMembers serves ops 9 and 21.
 func (s Server) ServeMembers(m Members) {
-	handle(s, noderpc.OpRegisterMember, nil, at(s.Level, decodeReport), func(ctx context.Context, r MemberReport) (any, error) {
+	handle(s, noderpc.OpRegisterMember, nil, atLevel(s.Level, decodeReport), func(ctx context.Context, r MemberReport) (any, error) {
 		return nil, m.Register(ctx, r)
 	})
-	handle(s, noderpc.OpJoinCluster, nil, at(s.Level, decodeJoin), func(ctx context.Context, j JoinRequest) (any, error) {
+	handle(s, noderpc.OpJoinCluster, nil, atLevel(s.Level, decodeJoin), func(ctx context.Context, j JoinRequest) (any, error) {
 		a := m.Join(ctx, j)
 		return a.response(s.Leader), nil
 	})

@@ -10,16 +10,17 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// Metadata is what the leader's replica shows, read behind its barrier. On any other node
-// the error is model.ErrNotLeader.
+// Metadata reads the Raft leader's metadata after a barrier. On any other node the error is
+// model.ErrNotLeader.
 type Metadata interface {
 	LeaderTopic(ctx context.Context, name string) (t model.Topic, exists bool, err error)
 	LeaderAssignment(ctx context.Context, topic string, partition int) (model.Assignment, error)
-	// StandsStill reports whether this node's replica does not show what a leader told it.
+	// StandsStill reports whether this node's metadata has stalled: it lacks entries that a leader
+	// announced as committed.
 	StandsStill() bool
 }
 
-// topicRequest is op 20, and the start of op 28.
+// decodeTopic reads a request that holds only a topic name: ops 20 and 59.
 func decodeTopic(d *noderpc.Decoder) (string, error) {
 	name := d.Str()
 	if err := d.Done(); err != nil {
@@ -41,12 +42,12 @@ func decodeAssignment(d *noderpc.Decoder) (k model.PartitionKey, err error) {
 
 func decodeNothing(d *noderpc.Decoder) (struct{}, error) { return struct{}{}, d.Done() }
 
-// Topic reads a topic at the leader. Only its 404, exists false without an error, says that
-// there is none; everything else leaves that open.
+// Topic reads a topic from the Raft leader. Only a 404, returned as exists == false with a nil
+// error, proves that the topic does not exist. After any error the topic may exist.
 func (c *Client) Topic(ctx context.Context, addr, name string) (t model.Topic, exists bool, err error) {
 	var e noderpc.Encoder
 	e.AppendStr(name)
-	err = c.ask(ctx, addr, noderpc.OpGetTopic, confirmBudget, e, &t)
+	err = c.callJSON(ctx, addr, noderpc.OpGetTopic, confirmBudget, e, &t)
 	var refused *StatusError
 	switch {
 	case errors.As(err, &refused) && refused.Status == http.StatusNotFound:
@@ -68,8 +69,8 @@ type assignmentAnswer struct {
 	Set *model.ReplicaSet `json:"set,omitempty"`
 }
 
-// Assignment reads a placement at the leader. An answer that does not say it was read
-// behind the barrier is an ErrUnavailable.
+// Assignment reads a partition's assignment from the Raft leader. It returns ErrUnavailable unless
+// the response says that it was read after the barrier.
 func (c *Client) Assignment(ctx context.Context, addr, topic string, partition int) (model.Assignment, error) {
 	var e noderpc.Encoder
 	e.AppendStr(topic)
@@ -77,7 +78,7 @@ func (c *Client) Assignment(ctx context.Context, addr, topic string, partition i
 		return model.Assignment{}, err
 	}
 	var a assignmentAnswer
-	if err := c.ask(ctx, addr, noderpc.OpGetAssignment, confirmBudget, e, &a); err != nil {
+	if err := c.callJSON(ctx, addr, noderpc.OpGetAssignment, confirmBudget, e, &a); err != nil {
 		return model.Assignment{}, err
 	}
 	if !a.LeaderRead {
@@ -86,9 +87,11 @@ func (c *Client) Assignment(ctx context.Context, addr, topic string, partition i
 	return model.Assignment{Topic: topic, Partition: partition, Owner: a.Owner, Target: a.Target, Set: a.Set}, nil
 }
 
-// CatchUp returns nil once the node at addr shows every change that this node's replica does, and all that
-// its leader told it, and this node what that one's does; model.ErrBehind when that one answered and this one stays
-// behind. It asks for nothing: every request and answer waits for that. It asks twice where the connection turns out to be one to an earlier process.
+// CatchUp synchronizes metadata with the node at addr. It returns nil once that node has applied
+// every change that this node has and every change its leader announced, and this node has applied
+// every change that the other has. It returns model.ErrBehind if the other node responded but this
+// one is still behind. The request is empty, because noderpc does this waiting for every request
+// and response. CatchUp retries once, in case the connection was to an earlier process.
 func (c *Client) CatchUp(ctx context.Context, addr string) error {
 	ctx, cancel := context.WithTimeout(ctx, catchUpBudget)
 	defer cancel()
@@ -125,16 +128,16 @@ func (s Server) ServeMetadata(m Metadata) {
 	})
 }
 
-// Purger removes the data of one deleted life of a topic on this node; see
-// reclaim.Reclaimer. An empty id comes from a release that names none.
+// Purger removes this node's data of a deleted topic incarnation; see reclaim.Reclaimer. The id is
+// empty if the sender's release does not send incarnations.
 type Purger interface {
 	Purge(ctx context.Context, topic string, id model.Incarnation) error
 }
 
 // purgeRequest is op 7.
 type purgeRequest struct {
-	topic string
-	life  model.Incarnation
+	topic       string
+	incarnation model.Incarnation
 }
 
 func decodePurge(d *noderpc.Decoder) (r purgeRequest, err error) {
@@ -146,21 +149,22 @@ func decodePurge(d *noderpc.Decoder) (r purgeRequest, err error) {
 	if err := d.Done(); err != nil {
 		return r, err
 	}
-	if r.life, err = parseLife(life); err != nil {
+	if r.incarnation, err = parseIncarnation(life); err != nil {
 		return r, err
 	}
 	return r, topicName(r.topic)
 }
 
-// Purge tells a member that a life of a topic was deleted; one of a release that knows no
-// lives is told the name. ErrPurgeDeferred while its replica still shows that life.
+// Purge tells a member that a topic incarnation was deleted. A member whose release predates
+// incarnations gets only the name. The error is ErrPurgeDeferred while the member's metadata still
+// contains the incarnation.
 func (c *Client) Purge(ctx context.Context, addr, topic string, id model.Incarnation) error {
 	var e noderpc.Encoder
 	e.AppendStr(topic)
 	shapes := []shape{{0, len(e)}}
 	if id != "" {
 		e.AppendStr(string(id))
-		shapes = []shape{{featurePurgeLife, len(e)}, shapes[0]}
+		shapes = []shape{{featurePurgeIncarnation, len(e)}, shapes[0]}
 	}
 	ctx, cancel := context.WithTimeout(ctx, purgeBudget)
 	defer cancel()
@@ -171,6 +175,6 @@ func (c *Client) Purge(ctx context.Context, addr, topic string, id model.Incarna
 // ServePurge serves op 7.
 func (s Server) ServePurge(p Purger) {
 	handle(s, noderpc.OpPurgeTopic, nil, decodePurge, func(ctx context.Context, r purgeRequest) (any, error) {
-		return nil, p.Purge(ctx, r.topic, r.life)
+		return nil, p.Purge(ctx, r.topic, r.incarnation)
 	})
 }

@@ -13,7 +13,7 @@ const pendingBudget = 500 * time.Millisecond
 
 // Pending asks a node how many messages it has accepted that are not visible yet, by topic id.
 func (c *Client) Pending(ctx context.Context, addr string) (counts map[model.Incarnation]int64, err error) {
-	err = c.ask(ctx, addr, noderpc.OpPending, pendingBudget, nil, &counts)
+	err = c.callJSON(ctx, addr, noderpc.OpPending, pendingBudget, nil, &counts)
 	return counts, err
 }
 

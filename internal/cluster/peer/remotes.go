@@ -7,8 +7,8 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// RemoteQuestion is op 36. It has a node check a topic of a remote as the target of a source, which may
-// be "". The zero value asks how the node has its remotes.
+// RemoteQuestion is op 36. It asks a node to check that Topic on Remote is a valid target for
+// Source, which may be empty. The zero value asks for the state of the node's remotes.
 type RemoteQuestion struct{ Remote, Topic, Source string }
 
 func (q RemoteQuestion) encode() (e noderpc.Encoder) {
@@ -23,14 +23,14 @@ func decodeRemoteQuestion(d *noderpc.Decoder) (RemoteQuestion, error) {
 	return q, errors.Join(d.Done(), bounded("remote", q.Remote, nameBytesMax), bounded("topic", q.Topic, nameBytesMax), bounded("source", q.Source, nameBytesMax))
 }
 
-// AskOfRemotes reads a node's answer, which is JSON of package remote. ErrUnsupported from a node of an
-// older release.
+// AskOfRemotes sends q and decodes the response, a JSON type of package remote, into answer. A node
+// that runs an older release returns ErrUnsupported.
 func (c *Client) AskOfRemotes(ctx context.Context, addr string, q RemoteQuestion, answer any) error {
 	budget := targetBudget
 	if q.Remote == "" {
 		budget = statusBudget
 	}
-	return c.ask(ctx, addr, noderpc.OpRemoteCheck, budget, q.encode(), answer)
+	return c.callJSON(ctx, addr, noderpc.OpRemoteCheck, budget, q.encode(), answer)
 }
 
 // ServeRemotes serves op 36.

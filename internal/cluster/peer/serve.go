@@ -12,18 +12,18 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// Mux takes the handlers of operations: a *noderpc.Server.
+// Mux registers the handlers of operations. *noderpc.Server implements it.
 type Mux interface {
 	Handle(op noderpc.Op, h noderpc.Handler, gate func(body []byte) noderpc.Gate)
-	// Logger gets why an operation failed in a way its caller is not told.
+	// Logger returns the logger for failures whose cause is not sent to the caller.
 	Logger() *slog.Logger
 }
 
-// Server serves other nodes from the parts of this one.
+// Server dispatches other nodes' requests to the components of this node.
 type Server struct {
 	RPC    Mux
-	Level  model.ReleaseLevel       // to act as; the zero value is the newest
-	Leader func() (id, addr string) // its member id and API address, for a 421; either "" when not known; nil = never known
+	Level  model.ReleaseLevel       // the release to behave as; the zero value is the newest
+	Leader func() (id, addr string) // the Raft leader's member id and API address, for a 421; "" if unknown; may be nil
 }
 
 const (
@@ -31,11 +31,11 @@ const (
 	typeBinary = "application/octet-stream"
 )
 
-// handle serves an operation: do answers what decode reads. An answer is a noderpc.Response, nothing,
-// an encoded message, or else a value that is sent as JSON. Errors become refusals; those that say
-// nothing to the caller are logged here, where the cause is.
+// handle registers an operation: decode parses the request and do executes it. The result of do is
+// a noderpc.Response, nil, an encoded message, or any other value, which is sent as JSON. Errors
+// become error responses. An error whose cause is hidden from the caller is logged on this node.
 func handle[R any](s Server, op noderpc.Op, gate func(body []byte) noderpc.Gate, decode func(*noderpc.Decoder) (R, error), do func(context.Context, R) (any, error)) {
-	if !knows(s.Level, featureOf(op)) {
+	if !supports(s.Level, featureOf(op)) {
 		s.RPC.Handle(op, func(context.Context, []byte) noderpc.Response {
 			return (&StatusError{Status: http.StatusBadRequest, Text: ErrUnsupported.Error()}).response()
 		}, nil)
@@ -48,14 +48,14 @@ func handle[R any](s Server, op noderpc.Op, gate func(body []byte) noderpc.Gate,
 			answer, err = do(ctx, r)
 		}
 		if err != nil {
-			return s.refuse(ctx, op, err)
+			return s.errorResponse(ctx, op, err)
 		}
 		return respond(answer)
 	}, gate)
 }
 
-// at has a message read as a release does.
-func at[R any](level model.ReleaseLevel, decode func(*noderpc.Decoder, model.ReleaseLevel) (R, error)) func(*noderpc.Decoder) (R, error) {
+// atLevel returns a decoder that reads a message as the given release does.
+func atLevel[R any](level model.ReleaseLevel, decode func(*noderpc.Decoder, model.ReleaseLevel) (R, error)) func(*noderpc.Decoder) (R, error) {
 	return func(d *noderpc.Decoder) (R, error) { return decode(d, level) }
 }
 
@@ -71,9 +71,9 @@ func respond(answer any) noderpc.Response {
 	return jsonResponse(http.StatusOK, answer)
 }
 
-func (s Server) refuse(ctx context.Context, op noderpc.Op, err error) noderpc.Response {
-	err = withheld(ctx, err)
-	e := refuse(op, err)
+func (s Server) errorResponse(ctx context.Context, op noderpc.Op, err error) noderpc.Response {
+	err = unavailableIfBehind(ctx, err)
+	e := toStatusError(op, err)
 	if e.Status == http.StatusInternalServerError {
 		s.RPC.Logger().Error("peer request failed", slog.String("op", op.String()), slog.Any("err", err))
 	}
@@ -83,12 +83,12 @@ func (s Server) refuse(ctx context.Context, op noderpc.Op, err error) noderpc.Re
 	return e.response()
 }
 
-// errBehind: what this node's replica does not show may well exist.
+// errBehind means that something missing from this node's metadata may still exist.
 var errBehind = fmt.Errorf("%w: this replica is behind the requester's", model.ErrUnavailable)
 
-// withheld turns a refusal into an ErrUnavailable where the requester knows more than this
-// node's replica, and so may have asked for something that exists.
-func withheld(ctx context.Context, err error) error {
+// unavailableIfBehind replaces an error with ErrUnavailable if the requester's metadata is newer
+// than this node's, because the request may refer to something that this node has not seen yet.
+func unavailableIfBehind(ctx context.Context, err error) error {
 	if !noderpc.Behind(ctx) {
 		return err
 	}
@@ -106,7 +106,7 @@ func always(g noderpc.Gate) func([]byte) noderpc.Gate {
 
 func empty() noderpc.Response { return noderpc.Response{Status: http.StatusNoContent} }
 
-// jsonResponse encodes v, which always encodes: it is made of strings, numbers and lists.
+// jsonResponse encodes v, which cannot fail: v consists of strings, numbers and lists.
 func jsonResponse(status int, v any) noderpc.Response {
 	b, err := json.Marshal(v)
 	if err != nil {
@@ -115,7 +115,7 @@ func jsonResponse(status int, v any) noderpc.Response {
 	return noderpc.Response{Status: status, ContentType: typeJSON, Body: append(b, '\n')}
 }
 
-// bounded refuses a string longer than a field may be.
+// bounded rejects a string that is longer than its field allows.
 func bounded(field, s string, most int) error {
 	if len(s) > most {
 		return fmt.Errorf("%w: %s of %d bytes, at most %d", model.ErrInvalid, field, len(s), most)
@@ -123,7 +123,7 @@ func bounded(field, s string, most int) error {
 	return nil
 }
 
-// topicName checks a topic's name as any stored one may be.
+// topicName checks that name is not empty and no longer than a stored topic name can be.
 func topicName(name string) error {
 	if name == "" {
 		return fmt.Errorf("%w: no topic", model.ErrInvalid)

@@ -9,21 +9,21 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// settleOps are the operations of one settlement, by model.SettleOp; in an AckBatch its
-// kind is one more.
+// settleOps maps a model.SettleOp to its single-settlement operation. In an AckBatch, the kind is
+// the SettleOp plus one.
 var settleOps = [...]noderpc.Op{model.Ack: noderpc.OpAck, model.Extend: noderpc.OpExtendAck, model.Nack: noderpc.OpNack}
 
-// settlement is one entry of an AckBatch, and the whole of a single op.
+// settlement is an ack, extend or nack, sent alone or as an entry of an AckBatch.
 type settlement struct {
 	op     model.SettleOp
 	topic  string
 	handle model.Handle
 }
 
-// settlementBytesMin is what an entry takes at least: kind and the lengths of two strings.
+// settlementBytesMin is the minimum size of an entry: the kind and two string lengths.
 const settlementBytesMin = 1 + 4 + 4
 
-// appendTarget appends what a single op says: topic and handle.
+// appendTarget appends the fields of a single settlement: topic and handle.
 func (s *settlement) appendTarget(e *noderpc.Encoder) {
 	e.AppendStr(s.topic)
 	var text [model.HandleTextMax]byte
@@ -52,20 +52,20 @@ func decodeSettle(d *noderpc.Decoder, op model.SettleOp) (s settlement, err erro
 	return s, err
 }
 
-// entry is a decoded entry of an AckBatch: a settlement, or why it is none.
+// entry is a decoded entry of an AckBatch: a settlement, or the reason why it is invalid.
 type entry struct {
 	settlement
 	err error
 }
 
-// decodeSettlements reads op 32. An entry that names no settlement fails alone.
+// decodeSettlements reads op 32. An invalid entry fails without affecting the others.
 func decodeSettlements(d *noderpc.Decoder) ([]entry, error) {
 	n := d.Count(settlementBytesMin)
 	list := make([]entry, 0, min(n, repliesMax))
 	for range n {
 		kind, topic, handle := d.U8(), d.Bytes(), d.Bytes()
 		if len(list) == repliesMax || d.Err() != nil {
-			continue // to the end: trailing data comes before the rest
+			continue // read to the end: trailing data is reported before any other error
 		}
 		list = append(list, newEntry(kind, string(topic), string(handle)))
 	}
@@ -89,7 +89,7 @@ func newEntry(kind uint8, topic, handle string) (e entry) {
 	return e
 }
 
-// resultBytesMin is what a result takes at least: status and the length of its message.
+// resultBytesMin is the minimum size of a result: the status and the message length.
 const resultBytesMin = 2 + 4
 
 func appendResults(e *noderpc.Encoder, errs []error) {
@@ -100,13 +100,13 @@ func appendResults(e *noderpc.Encoder, errs []error) {
 			e.AppendStr("")
 			continue
 		}
-		r := refuse(noderpc.OpAckBatch, err)
+		r := toStatusError(noderpc.OpAckBatch, err)
 		e.AppendU16(uint16(r.Status))
-		e.AppendStr(r.Text[:min(len(r.Text), refusalTextMax)])
+		e.AppendStr(r.Text[:min(len(r.Text), errorTextMax)])
 	}
 }
 
-// decodeResults reads the answer to op 32 into one error, or nil, for each settlement.
+// decodeResults reads the response to op 32 into an error or nil for each settlement.
 func decodeResults(d *noderpc.Decoder, want int) ([]error, error) {
 	n := d.Count(resultBytesMin)
 	if d.Err() == nil && n != want {
@@ -116,22 +116,22 @@ func decodeResults(d *noderpc.Decoder, want int) ([]error, error) {
 	for i := range errs {
 		status, text := int(d.U16()), d.Bytes()
 		if status < 200 || status > 299 {
-			e := &StatusError{Status: status, Text: string(text[:min(len(text), refusalTextMax)]), received: true}
+			e := &StatusError{Status: status, Text: string(text[:min(len(text), errorTextMax)]), received: true}
 			r, _ := model.RefuseNode(e)
-			e.Code = r.Code // its text tells which
+			e.Code = r.Code // derived from the text
 			errs[i] = e
 		}
 	}
 	return errs, d.Err()
 }
 
-// releaseMessage is op 37: leases of one topic whose messages reached nobody.
+// releaseMessage is op 37: leases of one topic whose messages reached no consumer.
 type releaseMessage struct {
 	topic   string
 	handles []model.Handle
 }
 
-// handleBytesMin is what a handle takes at least: the length of its text.
+// handleBytesMin is the minimum size of a handle: the length of its text.
 const handleBytesMin = 4
 
 func (m *releaseMessage) encode(e *noderpc.Encoder) {
@@ -149,7 +149,7 @@ func decodeRelease(d *noderpc.Decoder) (m releaseMessage, err error) {
 	for range n {
 		text := d.Bytes()
 		if err != nil || d.Err() != nil || len(m.handles) == repliesMax {
-			continue // to the end: trailing data comes before the rest
+			continue // read to the end: trailing data is reported before any other error
 		}
 		var h model.Handle
 		h, err = model.ParseHandle(string(text))
@@ -167,12 +167,13 @@ func decodeRelease(d *noderpc.Decoder) (m releaseMessage, err error) {
 	return m, err
 }
 
-// Release gives up to 100 deliveries that reached nobody back to their owner: they are handed
-// out again as if nobody had taken them. An owner of an older release gets nacks.
+// Release returns up to 100 deliveries that reached no consumer to the partition leader, which
+// delivers them again as if they had never been leased. A leader that runs an older release gets
+// nacks instead.
 func (c *Client) Release(ctx context.Context, addr, topic string, hs []model.Handle) error {
 	ctx, cancel := context.WithTimeout(ctx, releaseBudget)
 	defer cancel()
-	if c.may(addr, featureRelease) {
+	if c.canUse(addr, featureRelease) {
 		e := c.encoder()
 		defer c.recycle(e)
 		(&releaseMessage{topic, hs}).encode(e)
@@ -181,7 +182,7 @@ func (c *Client) Release(ctx context.Context, addr, topic string, hs []model.Han
 			_, err = accepted(res, err)
 			return err
 		}
-		c.older.remember(addr, featureRelease)
+		c.unsupported.remember(addr, featureRelease)
 	}
 	_, err := c.SettleMany(ctx, addr, topic, hs, model.Nack)
 	return err
@@ -206,7 +207,7 @@ func (s Server) serveSettles(q Queue) {
 		errs := make([]error, len(list))
 		for i := range list {
 			if errs[i] = list[i].err; errs[i] == nil {
-				errs[i] = withheld(ctx, q.Settle(ctx, list[i].topic, list[i].handle, list[i].op))
+				errs[i] = unavailableIfBehind(ctx, q.Settle(ctx, list[i].topic, list[i].handle, list[i].op))
 			}
 		}
 		e := make(noderpc.Encoder, 0, lengthBytes+len(errs)*resultBytesMin)

@@ -169,14 +169,14 @@ func full(t *testing.T, c *caller, addr string, goOn chan struct{}) *sync.WaitGr
 	}
 	c.wire.mu.Unlock()
 	var wg sync.WaitGroup
-	for i := range c.slots.most {
+	for i := range c.slots.limit {
 		wg.Go(func() {
 			if err := c.Settle(t.Context(), addr, "t", handleOf(4*i), model.Ack); err != nil {
 				t.Errorf("settle %d: %v", i, err)
 			}
 		})
 	}
-	testutil.Eventually(t, 5*time.Second, func() bool { return c.wire.count(noderpc.OpAck) == c.slots.most }, "all slots are taken")
+	testutil.Eventually(t, 5*time.Second, func() bool { return c.wire.count(noderpc.OpAck) == c.slots.limit }, "all slots are taken")
 	return &wg
 }
 
@@ -190,15 +190,15 @@ func (c *caller) queued(addr string) int {
 	return 0
 }
 
-func few(c *caller, most int) { c.slots.most = most }
+func few(c *caller, most int) { c.slots.limit = most }
 
 // Past the slots settlements wait and leave together, at most 64 of them, each with its
 // own answer (SET-2).
 func TestSettlementsCoalesce(t *testing.T) {
 	n, c := newNode(t), newCaller(t, model.LevelNewest)
 	Server{RPC: n}.ServeQueue(&queue{settle: verdict})
-	if c.slots.most < 128 {
-		t.Fatalf("%d slots", c.slots.most)
+	if c.slots.limit < 128 {
+		t.Fatalf("%d slots", c.slots.limit)
 	}
 	few(c, 4)
 	goOn := make(chan struct{})
@@ -284,20 +284,20 @@ func TestSettlementsLeaveTheQueue(t *testing.T) {
 
 // The queue of an owner is bounded, and says so at once.
 func TestSettleQueueMax(t *testing.T) {
-	s := slots{most: 1, owners: map[string]*owner{}}
+	s := slots{limit: 1, owners: map[string]*nodeSlots{}}
 	list := make([]settlement, 64)
-	if w, err := s.take("a", list, time.Time{}); w != nil || err != nil {
+	if w, err := s.acquire("a", list, time.Time{}); w != nil || err != nil {
 		t.Fatalf("the first: %v, %v", w, err)
 	}
 	for i := 0; i < settleQueueMax; i += len(list) {
-		if w, err := s.take("a", list, time.Time{}); w == nil || err != nil {
+		if w, err := s.acquire("a", list, time.Time{}); w == nil || err != nil {
 			t.Fatalf("%d wait: %v, %v", i, w, err)
 		}
 	}
-	if _, err := s.take("a", list[:1], time.Time{}); !errors.Is(err, ErrUnreached) {
+	if _, err := s.acquire("a", list[:1], time.Time{}); !errors.Is(err, ErrUnreached) {
 		t.Errorf("past the bound: %v", err)
 	}
-	if w, err := s.take("b", list[:1], time.Time{}); w != nil || err != nil {
+	if w, err := s.acquire("b", list[:1], time.Time{}); w != nil || err != nil {
 		t.Errorf("another owner: %v, %v", w, err)
 	}
 }
@@ -386,7 +386,7 @@ func TestSettlementsCoalesceAtOlderPeers(t *testing.T) {
 	close(goOn)
 	first.Wait()
 	wg.Wait()
-	if got := c.wire.count(noderpc.OpAckBatch); got == 0 || got > c.slots.most {
+	if got := c.wire.count(noderpc.OpAckBatch); got == 0 || got > c.slots.limit {
 		t.Errorf("%d batches were tried", got)
 	}
 }

@@ -11,65 +11,65 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// slots bounds the settle requests in flight to each owner and merges what waits for one
-// (SET-2).
+// slots limits the settle requests in flight to each node and batches the settlements that wait for
+// a slot (SET-2).
 type slots struct {
-	most int // in flight to one owner
+	limit int // maximum in flight to one node
 
-	mu     sync.Mutex // guards owners and all that hangs on them
-	owners map[string]*owner
+	mu     sync.Mutex // guards owners and everything reachable from it
+	owners map[string]*nodeSlots
 }
 
-// owner is what is under way to one; it exists while something is.
-type owner struct {
+// nodeSlots is the state for one node. It exists only while requests to that node are in flight.
+type nodeSlots struct {
 	inFlight int
 	queue    []*settler // arrival order
-	queued   int        // settlements of queue
+	queued   int        // number of settlements in queue
 }
 
-// settler is a caller that waits for a slot with its settlements. It leaves the queue in
-// one of three ways: it takes itself out, a slot's giver makes it run a batch, or it
-// becomes part of the batch another one runs.
+// settler is a caller that waits for a slot. It leaves the queue in one of three ways: it removes
+// itself, it is chosen to send a batch when a slot is released, or it joins a batch that another
+// settler sends.
 type settler struct {
 	list  []settlement
-	until time.Time // the end of its budget
+	until time.Time // the caller's deadline
 
-	taken bool       // guarded by slots.mu: it is in a batch
-	batch []*settler // set with taken on the one that runs it, itself included
-	turn  chan turn  // one slot: run is yours, or this came of it
+	taken bool        // guarded by slots.mu: it is in a batch
+	batch []*settler  // set together with taken on the settler that sends the batch; includes that settler
+	wake  chan wakeup // capacity 1
 }
 
-// turn is what a settler waits for.
-type turn struct {
+// wakeup tells a settler either to send the batch (run) or the result of its settlements.
+type wakeup struct {
 	run  bool
 	errs []error
 	err  error
 }
 
-// take takes a slot of addr and answers nil, or the settler that waits for one.
-func (s *slots) take(addr string, list []settlement, until time.Time) (*settler, error) {
+// acquire takes a slot for addr and returns nil. If none is free, it queues and returns a settler.
+func (s *slots) acquire(addr string, list []settlement, until time.Time) (*settler, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.owners[addr]
 	if o == nil {
-		o = &owner{}
+		o = &nodeSlots{}
 		s.owners[addr] = o
 	}
-	if o.inFlight < s.most {
+	if o.inFlight < s.limit {
 		o.inFlight++
 		return nil, nil
 	}
 	if o.queued+len(list) > settleQueueMax {
 		return nil, fmt.Errorf("%w: %d settlements wait for %s already", ErrUnreached, o.queued, addr)
 	}
-	w := &settler{list: list, until: until, turn: make(chan turn, 1)}
+	w := &settler{list: list, until: until, wake: make(chan wakeup, 1)}
 	o.queue = append(o.queue, w)
 	o.queued += len(list)
 	return w, nil
 }
 
-// leave takes w out of the queue; false when it is in a batch already.
-func (s *slots) leave(addr string, w *settler) bool {
+// dequeue removes w from the queue. It returns false if w is already in a batch.
+func (s *slots) dequeue(addr string, w *settler) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if w.taken {
@@ -86,10 +86,10 @@ func (s *slots) leave(addr string, w *settler) bool {
 	return true
 }
 
-// give gives a slot of addr back: to the oldest settlers of the queue, as many as one
-// request carries, or to nobody. The newest of them runs the batch, because it has the
-// most time left. together is false for an owner that takes them one by one.
-func (s *slots) give(addr string, together bool) {
+// release frees a slot for addr. If settlers are waiting, the slot passes to the oldest ones, as
+// many as fit in one request. The newest of those sends the batch, because it has the most time
+// left. together is false for a node that does not support AckBatch.
+func (s *slots) release(addr string, together bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	o := s.owners[addr]
@@ -117,12 +117,13 @@ func (s *slots) give(addr string, together bool) {
 	}
 	runner := batch[n-1]
 	runner.batch = batch
-	runner.turn <- turn{run: true}
+	runner.wake <- wakeup{run: true}
 }
 
-// Settle acks, extends or nacks a delivery at its owner. Under load it may travel with
-// others; its answer is its own. The errors are those of Queue.Settle; with ErrUnreached
-// nothing was applied, after any other error that is no *StatusError it may be.
+// Settle acks, extends or nacks a delivery on its partition's leader. Under load the request may be
+// batched with others, but each gets its own result. The errors are those of Queue.Settle. After
+// ErrUnreached nothing was applied; after any other error that is not a *StatusError, the outcome
+// is unknown.
 func (c *Client) Settle(ctx context.Context, addr, topic string, h model.Handle, op model.SettleOp) error {
 	one := settlement{op, topic, h}
 	errs, err := c.settle(ctx, addr, []settlement{one})
@@ -132,9 +133,9 @@ func (c *Client) Settle(ctx context.Context, addr, topic string, h model.Handle,
 	return errs[0]
 }
 
-// SettleMany settles up to 100 deliveries of one topic with one request, or one by one at
-// an owner of a release that needs it, and answers an error or nil for each. The error is
-// one of all of them; see Settle.
+// SettleMany settles up to 100 deliveries of one topic in one request, or one by one if the
+// leader's release requires that. It returns an error or nil for each delivery. The second result
+// is an error that applies to all of them; see Settle.
 func (c *Client) SettleMany(ctx context.Context, addr, topic string, hs []model.Handle, op model.SettleOp) ([]error, error) {
 	if len(hs) == 0 || len(hs) > repliesMax {
 		return nil, fmt.Errorf("%w: %d settlements, want 1 to %d", model.ErrInvalid, len(hs), repliesMax)
@@ -146,7 +147,7 @@ func (c *Client) SettleMany(ctx context.Context, addr, topic string, hs []model.
 	return c.settle(ctx, addr, list)
 }
 
-// settle sends settlements when there is a slot, alone or with others.
+// settle waits for a slot and sends the settlements, possibly batched with others.
 func (c *Client) settle(ctx context.Context, addr string, list []settlement) ([]error, error) {
 	if list[0].op >= model.SettleOp(len(settleOps)) {
 		return nil, fmt.Errorf("%w: %s", model.ErrInvalid, list[0].op)
@@ -156,40 +157,40 @@ func (c *Client) settle(ctx context.Context, addr string, list []settlement) ([]
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrUnreached, err)
 	}
-	w, err := c.slots.take(addr, list, c.clock.Now().Add(settleBudget))
+	w, err := c.slots.acquire(addr, list, c.clock.Now().Add(settleBudget))
 	if err != nil {
 		return nil, err
 	}
 	if w == nil {
-		defer c.giveSlot(addr)
+		defer c.releaseSlot(addr)
 		return c.settleList(ctx, addr, list)
 	}
 	select {
-	case t := <-w.turn:
-		return c.turn(ctx, addr, w, t)
+	case t := <-w.wake:
+		return c.handleWakeup(ctx, addr, w, t)
 	case <-ctx.Done():
 	}
-	if c.slots.leave(addr, w) {
+	if c.slots.dequeue(addr, w) {
 		return nil, fmt.Errorf("%w: no slot for a settlement at %s: %w", ErrUnreached, addr, ctx.Err())
 	}
-	if w.batch == nil { // another one runs it
+	if w.batch == nil { // another settler sends the batch
 		select {
-		case t := <-w.turn:
+		case t := <-w.wake:
 			return t.errs, t.err
 		default:
 			return nil, fmt.Errorf("settlement at %s, in a batch under way: %w", addr, ctx.Err())
 		}
 	}
-	return c.turn(ctx, addr, w, <-w.turn)
+	return c.handleWakeup(ctx, addr, w, <-w.wake)
 }
 
-// turn is what w does when it is its turn: run the batch, or take what came of it. A batch
-// is run even when its runner's caller has left, as far as the runner's budget goes.
-func (c *Client) turn(ctx context.Context, addr string, w *settler, t turn) ([]error, error) {
+// handleWakeup sends the batch if w was chosen to, and otherwise returns w's result. The batch is
+// sent even if w's caller has gone, within w's deadline.
+func (c *Client) handleWakeup(ctx context.Context, addr string, w *settler, t wakeup) ([]error, error) {
 	if !t.run {
 		return t.errs, t.err
 	}
-	defer c.giveSlot(addr)
+	defer c.releaseSlot(addr)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), w.until.Sub(c.clock.Now()))
 	defer cancel()
 	var list []settlement
@@ -198,27 +199,27 @@ func (c *Client) turn(ctx context.Context, addr string, w *settler, t turn) ([]e
 	}
 	errs, err := c.settleList(ctx, addr, list)
 	for _, m := range w.batch {
-		t = turn{err: err}
+		t = wakeup{err: err}
 		if err == nil {
 			t.errs, errs = errs[:len(m.list)], errs[len(m.list):]
 		}
 		if m != w {
-			m.turn <- t
+			m.wake <- t
 		}
 	}
-	return t.errs, t.err // of the last, which is w
+	return t.errs, t.err // the result of the last settler, which is w
 }
 
-func (c *Client) giveSlot(addr string) { c.slots.give(addr, c.may(addr, featureAckBatch)) }
+func (c *Client) releaseSlot(addr string) { c.slots.release(addr, c.canUse(addr, featureAckBatch)) }
 
-// settleList sends settlements with one request, or one by one where it must.
+// settleList sends settlements in one request, or one by one if the peer requires that.
 func (c *Client) settleList(ctx context.Context, addr string, list []settlement) ([]error, error) {
-	if len(list) > 1 && c.may(addr, featureAckBatch) {
+	if len(list) > 1 && c.canUse(addr, featureAckBatch) {
 		errs, err := c.settleTogether(ctx, addr, list)
 		if err == nil || !errors.Is(err, ErrUnsupported) {
 			return errs, err
 		}
-		c.older.remember(addr, featureAckBatch)
+		c.unsupported.remember(addr, featureAckBatch)
 		c.log.Debug("peer of an older release: settling one by one", "peer", addr)
 	}
 	errs := make([]error, len(list))

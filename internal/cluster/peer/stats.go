@@ -10,24 +10,23 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// Describer describes partitions this node owns: one, or all with AnyPartition. It opens
+// Describer describes the partitions that this node leads: one, or all with AnyPartition. It opens
 // no log.
 type Describer interface {
 	PartitionStats(ctx context.Context, topic string, partition int) ([]model.PartitionStats, error)
 }
 
-// Tailer tells the exact high watermark of a partition this node owns, for one life of its
-// topic: a broker.Broker. ErrTopicChanged for another life.
+// Tailer returns the exact high watermark of a partition that this node leads, for one topic
+// incarnation. It returns ErrTopicChanged for any other incarnation. broker.Broker implements it.
 type Tailer interface {
 	HighWatermark(topic string, id model.Incarnation, partition int) (int64, error)
 }
 
-// statsRequest is op 8. With life, only the high watermark of a partition is asked for,
-// and exact.
+// statsRequest is op 8. With an incarnation, it asks only for one partition's exact high watermark.
 type statsRequest struct {
-	topic     string
-	partition int
-	life      model.Incarnation
+	topic       string
+	partition   int
+	incarnation model.Incarnation
 }
 
 func (r *statsRequest) encode(e *noderpc.Encoder) error {
@@ -35,8 +34,8 @@ func (r *statsRequest) encode(e *noderpc.Encoder) error {
 	if err := e.AppendPartition(r.partition); err != nil {
 		return err
 	}
-	if r.life != "" {
-		e.AppendStr(string(r.life))
+	if r.incarnation != "" {
+		e.AppendStr(string(r.incarnation))
 	}
 	return nil
 }
@@ -44,36 +43,35 @@ func (r *statsRequest) encode(e *noderpc.Encoder) error {
 func decodeStats(d *noderpc.Decoder, level model.ReleaseLevel) (r statsRequest, err error) {
 	r.topic, r.partition = d.Str(), int(d.I32())
 	var life string
-	if knows(level, featureTail) && d.More() {
+	if supports(level, featureTail) && d.More() {
 		life = d.Str()
 	}
 	if err := d.Done(); err != nil {
 		return r, err
 	}
-	if r.life, err = parseLife(life); err != nil {
+	if r.incarnation, err = parseIncarnation(life); err != nil {
 		return r, err
 	}
-	if r.partition < AnyPartition || r.life != "" && r.partition < 0 {
+	if r.partition < AnyPartition || r.incarnation != "" && r.partition < 0 {
 		return r, fmt.Errorf("%w: partition %d", model.ErrInvalid, r.partition)
 	}
 	return r, topicName(r.topic)
 }
 
-// Stats describes the partitions of a topic that a node owns: one, or all with
-// AnyPartition.
+// Stats describes the partitions of a topic that a node leads: one, or all with AnyPartition.
 func (c *Client) Stats(ctx context.Context, addr, topic string, partition int) ([]model.PartitionStats, error) {
 	var e noderpc.Encoder
 	if err := (&statsRequest{topic: topic, partition: partition}).encode(&e); err != nil {
 		return nil, err
 	}
 	var out []model.PartitionStats
-	return out, c.ask(ctx, addr, noderpc.OpTopicPartitionStats, statsBudget, e, &out)
+	return out, c.callJSON(ctx, addr, noderpc.OpTopicPartitionStats, statsBudget, e, &out)
 }
 
-// HighWatermark is where one life of a partition ends at its owner, exactly.
-// ErrTopicChanged when the owner knows another life of the name. An owner of a release
-// that cannot be asked about a life is refused with ErrUnsupported: its answer could be
-// of another, or a lower bound.
+// HighWatermark returns the exact high watermark of a partition of one topic incarnation from the
+// partition's leader. It returns ErrTopicChanged if the leader has a different incarnation. It
+// returns ErrUnsupported if the leader's release cannot be asked about an incarnation, because that
+// release might return a lower bound or the value of another incarnation.
 func (c *Client) HighWatermark(ctx context.Context, addr, topic string, id model.Incarnation, partition int) (int64, error) {
 	if id == "" || partition < 0 {
 		return 0, fmt.Errorf("%w: high watermark of partition %d of %q, incarnation %q", model.ErrInvalid, partition, topic, id)
@@ -82,11 +80,11 @@ func (c *Client) HighWatermark(ctx context.Context, addr, topic string, id model
 	if err := (&statsRequest{topic, partition, id}).encode(&e); err != nil {
 		return 0, err
 	}
-	if !knows(c.level, featureTail) {
+	if !supports(c.level, featureTail) {
 		return 0, fmt.Errorf("%w: high watermark of one life", ErrUnsupported)
 	}
 	var out []model.PartitionStats
-	if err := c.ask(ctx, addr, noderpc.OpTopicPartitionStats, statsBudget, e, &out); err != nil {
+	if err := c.callJSON(ctx, addr, noderpc.OpTopicPartitionStats, statsBudget, e, &out); err != nil {
 		if errors.Is(err, model.ErrTrailingData) {
 			return 0, fmt.Errorf("%w: high watermark of one life: %w", ErrUnsupported, err)
 		}
@@ -100,17 +98,17 @@ func (c *Client) HighWatermark(ctx context.Context, addr, topic string, id model
 
 // ServeStats serves op 8.
 func (s Server) ServeStats(d Describer, t Tailer) {
-	handle(s, noderpc.OpTopicPartitionStats, nil, at(s.Level, decodeStats), func(ctx context.Context, r statsRequest) (any, error) {
-		if r.life != "" {
-			high, err := t.HighWatermark(r.topic, r.life, r.partition)
+	handle(s, noderpc.OpTopicPartitionStats, nil, atLevel(s.Level, decodeStats), func(ctx context.Context, r statsRequest) (any, error) {
+		if r.incarnation != "" {
+			high, err := t.HighWatermark(r.topic, r.incarnation, r.partition)
 			return []model.PartitionStats{{Index: r.partition, HighWatermark: high, NextOffset: high}}, err
 		}
 		out, err := d.PartitionStats(ctx, r.topic, r.partition)
-		return append([]model.PartitionStats{}, out...), err // [] where there is none
+		return append([]model.PartitionStats{}, out...), err // [] rather than null
 	})
 }
 
-// CursorLag is how far one cursor of a fan-out link has come.
+// CursorLag is the progress of one cursor of a fan-out link.
 type CursorLag struct {
 	Child         string `json:"child"`
 	Epoch         string `json:"epoch"`     // of the attach it belongs to
@@ -122,12 +120,13 @@ type CursorLag struct {
 	OldestPendingMS int64 `json:"oldest_pending_ms,omitempty"`
 
 	Remote *model.StreamReport `json:"remote,omitempty"` // of a remote child
-	// Inexact says that the offsets are the last that a failing cursor saw, if any.
+	// Inexact means that the cursor is failing, and the offsets are the last ones it saw, if any.
 	Inexact bool `json:"inexact,omitempty"`
 }
 
-// TotalLag is how many records the cursors are behind; a lower bound unless complete, which takes that
-// none is nil, inexact, or beyond its log: that was lost, or its new leader does not know its end yet.
+// TotalLag returns how many records the cursors are behind. The result is a lower bound unless
+// complete is true, which requires that no cursor is nil, inexact or past the end of its log. A
+// cursor is past the end if the log was lost or its new leader does not know the end yet.
 func TotalLag(cursors []*CursorLag) (lag int64, complete bool) {
 	for _, c := range cursors {
 		if c != nil {
@@ -166,19 +165,19 @@ func decodeCursors(d *noderpc.Decoder) (r cursorsRequest, err error) {
 	return r, topicName(r.parent)
 }
 
-// Cursors asks a node for the cursors of a parent that run there, of one child or of all
-// (""). One that does not report is not in the answer.
+// Cursors asks a node for the cursors of a parent that run there, for one child or for all (""). A
+// cursor that does not report is missing from the result.
 func (c *Client) Cursors(ctx context.Context, addr, parent, child string) ([]CursorLag, error) {
 	var e noderpc.Encoder
 	(&cursorsRequest{parent, child}).encode(&e)
 	var out []CursorLag
-	return out, c.ask(ctx, addr, noderpc.OpFanoutCursors, statsBudget, e, &out)
+	return out, c.callJSON(ctx, addr, noderpc.OpFanoutCursors, statsBudget, e, &out)
 }
 
 // ServeCursors serves op 17.
 func (s Server) ServeCursors(c Cursors) {
 	handle(s, noderpc.OpFanoutCursors, nil, decodeCursors, func(ctx context.Context, r cursorsRequest) (any, error) {
 		out, err := c.Cursors(ctx, r.parent, r.child)
-		return append([]CursorLag{}, out...), err // [] where there is none
+		return append([]CursorLag{}, out...), err // [] rather than null
 	})
 }

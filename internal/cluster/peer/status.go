@@ -8,13 +8,13 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// NodeStatus is what a node knows of itself alone.
+// NodeStatus is the state that only the node itself knows.
 type NodeStatus struct {
 	Node            string     `json:"node"`
 	Instance        model.ID   `json:"instance,omitzero"`         // its data directory
 	Process         model.ID   `json:"process,omitzero"`          // made at its start
-	Cluster         model.ID   `json:"cluster,omitzero"`          // that its metadata is of
-	FormerClusters  []model.ID `json:"former_clusters,omitempty"` // its ids before it was recovered
+	Cluster         model.ID   `json:"cluster,omitzero"`          // the cluster that its metadata belongs to
+	FormerClusters  []model.ID `json:"former_clusters,omitempty"` // the cluster's ids before recoveries
 	Time            time.Time  `json:"time,omitzero"`             // by its clock
 	SecurityEnabled bool       `json:"security_enabled,omitempty"`
 	RaftTLS         bool       `json:"raft_tls,omitempty"`
@@ -24,17 +24,17 @@ type NodeStatus struct {
 	Quarantine      Quarantine `json:"quarantine"`
 }
 
-// Quarantine is what a node has set aside and never serves.
+// Quarantine lists the data that a node has quarantined and never serves.
 type Quarantine struct {
 	Copies int              `json:"copies"`
 	Bytes  int64            `json:"bytes"`
 	List   []QuarantineCopy `json:"list"` // at most QuarantineListMax
 }
 
-// QuarantineListMax bounds the copies a status lists.
+// QuarantineListMax limits the directories listed in a status.
 const QuarantineListMax = 100
 
-// QuarantineCopy is one directory set aside.
+// QuarantineCopy is one quarantined directory.
 type QuarantineCopy struct {
 	Kind      string    `json:"kind"` // partition, staging, topic_incarnation
 	Topic     string    `json:"topic"`
@@ -44,10 +44,10 @@ type QuarantineCopy struct {
 	ModTime   time.Time `json:"mod_time"`
 }
 
-// NodeStatus asks a node about itself. ErrUnsupported from one of an older release.
+// NodeStatus asks a node for its status. A node that runs an older release returns ErrUnsupported.
 func (c *Client) NodeStatus(ctx context.Context, addr string) (NodeStatus, error) {
 	var s NodeStatus
-	err := c.ask(ctx, addr, noderpc.OpNodeStatus, statusBudget, nil, &s)
+	err := c.callJSON(ctx, addr, noderpc.OpNodeStatus, statusBudget, nil, &s)
 	return s, err
 }
 
@@ -63,7 +63,7 @@ func (s Server) ServeStatus(status func() NodeStatus) {
 // Unreachable asks the Raft leader which members do not respond to its heartbeats. A leader of an older release
 // returns ErrUnsupported.
 func (c *Client) Unreachable(ctx context.Context, addr string) (ids []string, err error) {
-	err = c.ask(ctx, addr, noderpc.OpUnreachable, unreachableBudget, nil, &ids)
+	err = c.callJSON(ctx, addr, noderpc.OpUnreachable, unreachableBudget, nil, &ids)
 	return ids, err
 }
 

@@ -13,16 +13,16 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// Token asks an owner to tell this node when a topic has a record for a consumer parked
-// here (WAIT-3).
+// Token asks a partition leader to notify this node when a topic has a record for a consumer that
+// is waiting here (WAIT-3).
 type Token struct {
 	Topic string
-	TTL   time.Duration // whole milliseconds from arrival, each side's own clock
-	Drop  bool          // forget the one there is
+	TTL   time.Duration // whole milliseconds from arrival, by each side's own clock
+	Drop  bool          // remove the existing token
 }
 
-// Tokens keeps tokens at an owner, and takes their notifications where they came from:
-// Notify reports whether a consumer will claim.
+// Tokens stores tokens on a partition leader, and receives notifications on the node that
+// registered them. Notify reports whether a consumer will claim the record.
 type Tokens interface {
 	RegisterTokens(node, callback string, tokens []Token)
 	Notify(topic, owner string) bool
@@ -34,7 +34,7 @@ type tokensMessage struct {
 	tokens         []Token
 }
 
-// tokenBytesMin is what a token takes besides its topic.
+// tokenBytesMin is the encoded size of a token without its topic name.
 const tokenBytesMin = 4 + 4 + 1
 
 func (m *tokensMessage) encode(e *noderpc.Encoder) {
@@ -85,8 +85,8 @@ func (m *tokensMessage) check(n int) error {
 	return nil
 }
 
-// Dialable reports whether an address somebody named is a host:port of at most 261 bytes, with a host
-// and a port from 1 to 65535.
+// Dialable reports whether addr is a host:port of at most 261 bytes, with a host and a port from 1
+// to 65535.
 func Dialable(addr string) bool {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil || host == "" || len(addr) > addrBytesMax {
@@ -96,7 +96,7 @@ func Dialable(addr string) bool {
 	return err == nil && n > 0
 }
 
-// address checks a host:port somebody will dial.
+// address checks a host:port that will be dialled.
 func address(field, s string) error {
 	if !Dialable(s) {
 		return fmt.Errorf("%w: %s %.*q is no host:port", model.ErrInvalid, field, addrBytesMax, s)
@@ -104,8 +104,8 @@ func address(field, s string) error {
 	return nil
 }
 
-// RegisterTokens leaves this node's tokens at an owner, each in place of the one there is;
-// notifications go to callback, this node's API address.
+// RegisterTokens registers this node's tokens with a partition leader, replacing any existing token
+// for the same topic. Notifications go to callback, this node's API address.
 func (c *Client) RegisterTokens(ctx context.Context, addr, callback string, tokens []Token) error {
 	ctx, cancel := context.WithTimeout(ctx, tokenBudget)
 	defer cancel()
@@ -139,8 +139,8 @@ func decodeNotify(d *noderpc.Decoder) (m notifyMessage, err error) {
 	return m, topicName(m.topic)
 }
 
-// NotifyToken tells the node a token came from that this one has a record for it, and
-// reports whether a consumer there will claim it.
+// NotifyToken tells the node that registered a token that this node has a record for it. It reports
+// whether a consumer there will claim the record.
 func (c *Client) NotifyToken(ctx context.Context, addr, topic string) (claim bool, err error) {
 	var e noderpc.Encoder
 	(&notifyMessage{topic, c.self}).encode(&e)

@@ -10,8 +10,9 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// QueueManager looks at and changes the queue of a partition as a whole, at its owner: a broker.Broker, or
-// what Client.QueueManager returns. Times are Unix milliseconds, model.TimeOldest or model.TimeNewest.
+// QueueManager inspects and changes a partition's queue as a whole, on the partition's leader. It
+// is a broker.Broker or the result of Client.QueueManager. Times are Unix milliseconds,
+// model.TimeOldest or model.TimeNewest.
 type QueueManager interface {
 	Peek(ctx context.Context, id model.PartitionID, q model.PeekRequest) (model.PeekPage, error)
 	OffsetAt(ctx context.Context, id model.PartitionID, at int64) (int64, error)
@@ -56,7 +57,7 @@ func serveManager[A, T any](s Server, op noderpc.Op, do func(context.Context, mo
 	})
 }
 
-// QueueManager is that of the node at addr.
+// QueueManager returns the QueueManager of the node at addr.
 func (c *Client) QueueManager(addr string) QueueManager { return managerAt{c, addr} }
 
 type managerAt struct {
@@ -65,25 +66,25 @@ type managerAt struct {
 }
 
 func (b managerAt) Peek(ctx context.Context, id model.PartitionID, q model.PeekRequest) (model.PeekPage, error) {
-	return askManager[model.PeekPage](ctx, b, noderpc.OpPeek, replayBudget, id, q)
+	return callManager[model.PeekPage](ctx, b, noderpc.OpPeek, replayBudget, id, q)
 }
 
 func (b managerAt) OffsetAt(ctx context.Context, id model.PartitionID, at int64) (int64, error) {
-	return askManager[int64](ctx, b, noderpc.OpOffsetAt, replayBudget, id, at)
+	return callManager[int64](ctx, b, noderpc.OpOffsetAt, replayBudget, id, at)
 }
 
 func (b managerAt) Purge(ctx context.Context, id model.PartitionID, q model.PurgeRequest) (model.Purged, error) {
-	return askManager[model.Purged](ctx, b, noderpc.OpPurgeQueue, changeBudget, id, q)
+	return callManager[model.Purged](ctx, b, noderpc.OpPurgeQueue, changeBudget, id, q)
 }
 
 func (b managerAt) Seek(ctx context.Context, id model.PartitionID, at int64) (int64, error) {
-	return askManager[int64](ctx, b, noderpc.OpSeek, changeBudget, id, at)
+	return callManager[int64](ctx, b, noderpc.OpSeek, changeBudget, id, at)
 }
 
-func askManager[T, A any](ctx context.Context, b managerAt, op noderpc.Op, budget time.Duration, id model.PartitionID, args A) (out T, err error) {
+func callManager[T, A any](ctx context.Context, b managerAt, op noderpc.Op, budget time.Duration, id model.PartitionID, args A) (out T, err error) {
 	e, err := manageRequest[A]{id, args}.encode()
 	if err == nil {
-		err = b.c.ask(ctx, b.addr, op, budget, e, &out)
+		err = b.c.callJSON(ctx, b.addr, op, budget, e, &out)
 	}
 	return out, err
 }

@@ -13,68 +13,72 @@ import (
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
-// Bounds of one request to copies.
+// Limits of one replication request.
 const (
 	CopyStepsMax = 256     // partitions
 	CopyBytesMax = 8 << 20 // of frames and files, unless a single step has more
-	copyFilesMax = 256     // small files of one step: a position, and a cursor for each child
-	copySegsMax  = 64      // segments that an answer lists
+	copyFilesMax = 256     // sidecar files per step: the consumer position and a cursor for each child
+	copySegsMax  = 64      // segments listed in one result
 	copyBudget   = 2 * time.Second
 )
 
-// CopyStep is what the leader of a partition asks of one copy. All of it depends on where the copy
-// is: at At, or nothing changes. Files do not move it, and it may come to a place twice, so Seq keeps steps in order.
-// Thus a step does no harm when it comes late, or twice.
+// CopyStep is a replication request from a partition's leader to one follower. It is conditional:
+// unless the follower's log ends at At, nothing changes. Writing sidecar files does not move the
+// log end, and a follower can reach the same position twice, so Seq orders the steps. A late or
+// duplicated step is therefore harmless.
+//
+// A position with End -1 is "nowhere": no log ends there.
 type CopyStep struct {
 	Topic       string
 	Incarnation model.Incarnation
 	Partition   int
-	Epoch       uint64   // of the record that the leader leads by
+	Epoch       uint64   // of the replica set under which the sender leads
 	Seq         uint64   // grows from step to step within an epoch; 0 from an older release
-	Recovered   uint64   // of that record: a copy from before it begins anew
-	Volume      model.ID // the data directory that is meant
+	Recovered   uint64   // epoch of that set's last recovery; a replica from before it starts over
+	Volume      model.ID // the data directory that the step is meant for
 
 	At    commitlog.Place
-	Cut   bool            // give up what is behind To, or if that is nowhere what is not committed; with an At that is nowhere, only tell whether there is any
-	To    commitlog.Place // with Cut; else, with an At that is nowhere: tell whether anything behind it is committed
-	Chunk commitlog.Chunk // append this; empty = nothing
+	Cut   bool            // truncate after To, or if To is nowhere, drop uncommitted records; if At is nowhere, only report whether there are any
+	To    commitlog.Place // the target of Cut; without Cut and if At is nowhere, report whether anything after To is committed
+	Chunk commitlog.Chunk // the frames to append, if any
 
-	Packed bool // on the way: the frames are compressed
+	Packed bool // the frames are compressed (in transit only)
 
 	Committed int64 // the leader's high watermark
 	Oldest    int64 // the leader's oldest offset
 	Files     []CopyFile
 }
 
-// CopyFile is a small file beside the log: a consumer position, a cursor, or what a hand-over leaves.
+// CopyFile is a sidecar file of the log: a consumer position, a fan-out cursor, or state left by a
+// leadership transfer.
 type CopyFile struct {
 	Name string
 	Data []byte
 }
 
-// CopyStatus is what became of a step.
+// CopyStatus is the outcome of a step.
 type CopyStatus uint8
 
 // The statuses.
 const (
 	CopyDone      CopyStatus = iota + 1
-	CopyElsewhere            // the copy is not at At; Segments says what it has
-	CopyDeposed              // it knows a newer epoch
-	CopyUnable               // its disk failed, or it is not the volume meant, or it does not know the topic yet
-	CopyLeaving              // its node is about to stop
-	CopyAlone                // its node hears nothing from the Raft leader: it cannot take a partition over
-	CopyAhead                // it has committed records behind To
+	CopyElsewhere            // the follower's log does not end at At; Segments lists what it has
+	CopyDeposed              // the follower knows a newer epoch
+	CopyUnable               // the follower's disk failed, it has a different data directory, or it does not know the topic yet
+	CopyLeaving              // the follower's node is about to stop
+	CopyAlone                // the follower's node does not hear from the Raft leader, so it cannot become partition leader
+	CopyAhead                // the follower has committed records after To
 )
 
-// CopyAnswer is the answer to one step.
+// CopyAnswer is the result of one step.
 type CopyAnswer struct {
 	Status   CopyStatus
-	Place    commitlog.Place // where the copy is now
+	Place    commitlog.Place // the follower's current log end
 	Segments []commitlog.SegmentID
 }
 
-// Copier takes what leaders of other nodes send to the copies that this node holds. It answers
-// one answer for each step, and may keep the frames.
+// Copier serves the requests that partition leaders on other nodes send to this node's replicas.
+// Copy returns one result per step and may retain the frames.
 type Copier interface {
 	Copy(ctx context.Context, steps []CopyStep) []CopyAnswer
 	ReadCopy(ctx context.Context, r CopyRead) (commitlog.Chunk, error)
@@ -132,7 +136,7 @@ func readFiles(d *noderpc.Decoder) (files []CopyFile, err error) {
 	return files, nil
 }
 
-// copyStepMin is what a step takes at least.
+// copyStepMin is the minimum encoded size of a step.
 const copyStepMin = 4 + 4 + 4 + 8 + 16 + 16 + 1 + 16 + len(commitlog.Chunk{}.Header) + 8 + 1 + 4 + 8 + 8 + 8 + 4
 
 func decodeCopySteps(d *noderpc.Decoder) ([]CopyStep, error) {
@@ -160,7 +164,7 @@ func decodeCopySteps(d *noderpc.Decoder) ([]CopyStep, error) {
 
 func (s *CopyStep) decode(d *noderpc.Decoder) error {
 	s.Topic = d.Str()
-	life, err := parseLife(d.Str())
+	life, err := parseIncarnation(d.Str())
 	s.Incarnation, s.Partition, s.Epoch, s.Volume = life, int(d.I32()), d.U64(), d.ID()
 	s.At, s.Cut, s.To = readPlace(d), d.Bool(), readPlace(d)
 	copy(s.Chunk.Header[:], d.Raw(len(s.Chunk.Header)))
@@ -223,14 +227,14 @@ func decodeCopyAnswers(d *noderpc.Decoder, want int) ([]CopyAnswer, error) {
 	return answers, d.Err()
 }
 
-// Copy sends steps to the copies that a node holds. An error leaves open which were made.
+// Copy sends steps to the replicas on a node. After an error, any of them may have been applied.
 func (c *Client) Copy(ctx context.Context, addr string, steps []CopyStep) ([]CopyAnswer, error) {
 	e, frames := c.encoder(), c.encoder()
 	defer c.recycle(e)
 	defer c.recycle(frames)
 	packed := slices.Clone(steps)
 	for i := range packed {
-		*frames = packed[i].pack(*frames)
+		*frames = packed[i].compress(*frames)
 	}
 	shapes := encodeCopySteps(e, packed)
 	ctx, cancel := context.WithTimeout(ctx, copyBudget)
@@ -250,7 +254,7 @@ func (c *Client) Copy(ctx context.Context, addr string, steps []CopyStep) ([]Cop
 func (s Server) ServeCopies(c Copier) {
 	handle(s, noderpc.OpCopy, always(noderpc.GateCopy), decodeCopySteps, func(ctx context.Context, steps []CopyStep) (any, error) {
 		for i := range steps {
-			if err := steps[i].unpack(); err != nil {
+			if err := steps[i].decompress(); err != nil {
 				return nil, err
 			}
 		}
@@ -262,8 +266,8 @@ func (s Server) ServeCopies(c Copier) {
 	})
 }
 
-// ChangeReplicas has the Raft leader change replica sets. What it answers is
-// metastore.Store.Propose's; after any other error the outcome is unknown.
+// ChangeReplicas asks the Raft leader to change replica sets. An error response is the result of
+// metastore.Store.Propose; after any other error the outcome is unknown.
 func (c *Client) ChangeReplicas(ctx context.Context, addr string, changes []catalog.ReplicaChange) error {
 	b, err := json.Marshal(changes)
 	if err != nil {
@@ -275,7 +279,8 @@ func (c *Client) ChangeReplicas(ctx context.Context, addr string, changes []cata
 	return err
 }
 
-// ServeReplicaChanges serves op 39; propose answers ErrNotLeader where this node does not lead.
+// ServeReplicaChanges serves op 39. propose returns ErrNotLeader if this node is not the Raft
+// leader.
 func (s Server) ServeReplicaChanges(propose func(context.Context, catalog.Command) error) {
 	decode := func(d *noderpc.Decoder) (c catalog.ChangeReplicas, err error) {
 		b := d.Bytes()

@@ -10,13 +10,14 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Frames travel compressed where that spares a fourth of them at least: sending a byte costs both nodes more
-// than S2 does.
-const packMin = 4 << 10 // bytes; fewer are a matter of packets
+// Frames are sent compressed if that saves at least a quarter of their size, because sending a byte
+// costs both nodes more than S2 does.
+const compressMin = 4 << 10 // bytes; below this, the cost is per packet
 
-// pack compresses the frames of a step, if that is worth it. They are then appended to buf, which it returns.
-func (s *CopyStep) pack(buf []byte) []byte {
-	if len(s.Chunk.Frames) < packMin {
+// compress compresses the frames of a step if that is worthwhile, appending the result to buf. It
+// returns buf.
+func (s *CopyStep) compress(buf []byte) []byte {
+	if len(s.Chunk.Frames) < compressMin {
 		return buf
 	}
 	buf = slices.Grow(buf, s2.MaxEncodedLen(len(s.Chunk.Frames)))
@@ -28,8 +29,8 @@ func (s *CopyStep) pack(buf []byte) []byte {
 	return buf[:len(buf)+len(packed)]
 }
 
-// unpack undoes it, and gives the step frames of its own: the request's memory is used again.
-func (s *CopyStep) unpack() error {
+// decompress reverses compress. It always copies the frames, because the request buffer is reused.
+func (s *CopyStep) decompress() error {
 	if !s.Packed {
 		s.Chunk.Frames = bytes.Clone(s.Chunk.Frames)
 		return nil

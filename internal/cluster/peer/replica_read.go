@@ -8,7 +8,8 @@ import (
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
-// CopyRead asks a copy for committed records that its leader cannot read from its own disk.
+// CopyRead asks a follower for committed records that the partition's leader cannot read from its
+// own disk.
 type CopyRead struct {
 	Epoch, Recovered uint64 // as in a CopyStep
 	Volume           model.ID
@@ -28,7 +29,7 @@ func decodeCopyRead(d *noderpc.Decoder) (r CopyRead, err error) {
 	return r, err
 }
 
-// ReadCopy is commitlog.Log.Lend of the copy that a node holds.
+// ReadCopy calls commitlog.Log.Lend on the replica that the node at addr holds.
 func (c *Client) ReadCopy(ctx context.Context, addr string, r CopyRead) (commitlog.Chunk, error) {
 	res, err := c.call(ctx, addr, noderpc.OpReadCopy, copyBudget, r.encode())
 	if err != nil {

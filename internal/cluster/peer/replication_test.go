@@ -92,16 +92,16 @@ func TestFramesArePacked(t *testing.T) {
 		"few": []byte("ff"), "alike": bytes.Repeat([]byte("frame "), 10_000), "noise": noise(100_000),
 	} {
 		s := CopyStep{Chunk: commitlog.Chunk{Frames: frames}}
-		buf = s.pack(buf)
+		buf = s.compress(buf)
 		if s.Packed != (name == "alike") {
 			t.Errorf("%s: packed %v", name, s.Packed)
 		}
-		if err := s.unpack(); err != nil || !bytes.Equal(s.Chunk.Frames, frames) {
+		if err := s.decompress(); err != nil || !bytes.Equal(s.Chunk.Frames, frames) {
 			t.Errorf("%s: %d bytes, %v", name, len(s.Chunk.Frames), err)
 		}
 	}
 	for _, frames := range [][]byte{nil, {5, 0xff}, binary.AppendUvarint(nil, CopyBytesMax+1), s2.Encode(nil, make([]byte, CopyBytesMax+1))} {
-		if err := (&CopyStep{Packed: true, Chunk: commitlog.Chunk{Frames: frames}}).unpack(); !errors.Is(err, model.ErrInvalid) {
+		if err := (&CopyStep{Packed: true, Chunk: commitlog.Chunk{Frames: frames}}).decompress(); !errors.Is(err, model.ErrInvalid) {
 			t.Errorf("%.20x: %v", frames, err)
 		}
 	}
@@ -111,7 +111,7 @@ func FuzzUnpack(f *testing.F) {
 	f.Add(s2.Encode(nil, bytes.Repeat([]byte("frame "), 1000)))
 	f.Fuzz(func(t *testing.T, frames []byte) {
 		s := CopyStep{Packed: true, Chunk: commitlog.Chunk{Frames: frames}}
-		if err := s.unpack(); err == nil && len(s.Chunk.Frames) > CopyBytesMax {
+		if err := s.decompress(); err == nil && len(s.Chunk.Frames) > CopyBytesMax {
 			t.Errorf("%d bytes", len(s.Chunk.Frames))
 		}
 	})

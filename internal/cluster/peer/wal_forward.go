@@ -8,7 +8,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// Heir takes on what another node accepted and cannot deliver; see ingress.Ingress.TakeOn.
+// Heir stores records that another node accepted and cannot deliver; see ingress.Ingress.TakeOn.
 type Heir interface {
 	TakeOn(ctx context.Context, records [][]byte) error
 }
@@ -32,8 +32,8 @@ func decodeRecords(d *noderpc.Decoder) ([][]byte, error) {
 	return records, d.Done()
 }
 
-// TakeOn has a node store records of this one's WAL in its own. After an error some may be there:
-// they are told apart by their sources.
+// TakeOn asks a node to store records from this node's WAL in its own WAL. After an error, some
+// records may have been stored; their sources (dedup ids) identify the duplicates.
 func (c *Client) TakeOn(ctx context.Context, addr string, records [][]byte) error {
 	for len(records) > 0 {
 		n, size := 0, 0

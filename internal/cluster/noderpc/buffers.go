@@ -2,8 +2,8 @@ package noderpc
 
 import "sync"
 
-// bufferSizes are the capacities of recycled buffers. Larger ones are left to the
-// collector: a pool of them would keep what one burst took.
+// bufferSizes are the capacities of pooled buffers. Larger buffers are left to the garbage
+// collector, because a pool would retain the memory of a single burst.
 var bufferSizes = [...]int{4 << 10, 64 << 10, 1 << 20}
 
 // buffers recycles the buffers of requests and replies.
@@ -11,8 +11,8 @@ type buffers struct {
 	pools [len(bufferSizes)]sync.Pool
 }
 
-// get returns an empty buffer that n bytes fit in, or none at all when it would be larger
-// than the pool keeps.
+// get returns an empty buffer with room for n bytes. If n exceeds the largest pooled size, the
+// buffer has no capacity.
 func (b *buffers) get(n int) *[]byte {
 	for i, size := range bufferSizes {
 		if n > size {
@@ -27,7 +27,7 @@ func (b *buffers) get(n int) *[]byte {
 	return new([]byte)
 }
 
-// put takes a buffer of get back. Nobody may hold a part of it any more.
+// put returns a buffer from get to the pool. No references to its contents may remain.
 func (b *buffers) put(buf *[]byte) {
 	for i, size := range bufferSizes {
 		if cap(*buf) == size {

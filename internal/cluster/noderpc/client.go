@@ -16,52 +16,53 @@ import (
 	"github.com/narad-mq/narad/internal/base/telemetry"
 )
 
-// Bounds of the calling side.
+// Limits of the client.
 const (
-	fallbackBudget = 5 * time.Second // of a caller without a deadline
-	peersMax       = 4096            // addresses a client keeps anything about
-	attemptsMax    = 2               // of a request of which nothing was written, as its connection had ended
+	fallbackBudget = 5 * time.Second // timeout for a caller without a deadline
+	peersMax       = 4096            // addresses that a client keeps state for
+	attemptsMax    = 2               // for a request whose connection ended before any byte was written
 )
 
-// ErrUnreached: nothing of a request can have been delivered, so it may be sent again
-// without a thought. After any other error of Call its outcome is unknown.
+// ErrUnreached means that no part of the request was executed, so it is safe to retry. After any
+// other error from Call, the outcome is unknown.
 var ErrUnreached = errors.New("node not reached")
 
-// ErrTakesNone: the node answered that it takes no requests, for it is stopping or has no
-// room. It comes with ErrUnreached.
+// ErrTakesNone means that the node said it accepts no requests, because it is stopping or at
+// capacity. The error also matches ErrUnreached.
 var ErrTakesNone = errors.New("the node takes no requests now")
 
-// Ends of a call. The first two come with ErrUnreached.
+// Errors of a call. The first two are wrapped with ErrUnreached.
 var (
 	errClosed   = errors.New("node RPC client is closed")
 	errTooMany  = errors.New("too many peer addresses")
 	errLostConn = errors.New("connection lost")
 )
 
-// ProtocolError is a peer's failure to make sense of a request, or of this end to make
-// sense of its answer. The outcome is unknown.
+// ProtocolError means that the peer could not parse the request, or this node could not parse the
+// response. The outcome is unknown.
 type ProtocolError struct{ Text string }
 
 func (e *ProtocolError) Error() string { return "cluster rpc: " + e.Text }
 
-// ClientOptions are those of a Client.
+// ClientOptions configures a Client.
 type ClientOptions struct {
-	// Name tells a node's clients apart in log lines: main, introduction.
+	// Name distinguishes a node's clients in log lines, such as main and introduction.
 	Name string
-	// Secret is the cluster secret; empty sends no proofs, which Secured refuses.
+	// Secret is the cluster secret. If it is empty, no proofs are sent, which is an error with
+	// Secured.
 	Secret  []byte
 	Secured bool
-	// AllowLegacy falls back to what releases before the proofs ask for.
+	// AllowLegacy allows falling back to the authentication of releases that predate proofs.
 	AllowLegacy bool
-	// Cluster is the one this node is of, zero while it knows none; nil = it never does.
-	// Peers of another one are refused.
+	// Cluster returns this node's cluster id, or zero while it is unknown; nil means always
+	// unknown. Peers of another cluster are rejected.
 	Cluster func() model.ID
 	// Members returns the member records, which say which node an address belongs to. It is called for
 	// every request; nil = any node may respond.
 	Members func() []model.Member
 	Clock   clock.Clock
 	Logger  *slog.Logger
-	// Metrics counts the calls; nil counts nowhere.
+	// Metrics counts the calls. It may be nil.
 	Metrics *Metrics
 	Replica Replica // nil = none
 }
@@ -76,7 +77,7 @@ type Client struct {
 	buffers  buffers
 	replica  Replica
 	members  func() []model.Member
-	warn     *telemetry.Limiter // by address
+	warn     *telemetry.Limiter // rate-limits warnings per address
 
 	ctx     context.Context // of dials and connections; ends with Close
 	cancel  context.CancelFunc
@@ -88,8 +89,8 @@ type Client struct {
 	closed    bool
 }
 
-// NewClient returns a client that has opened nothing yet. A secured node without a secret
-// is refused with ErrNoSecret.
+// NewClient returns a client without opening a socket. It returns ErrNoSecret for a secured node
+// without a secret.
 func NewClient(o ClientOptions) (*Client, error) {
 	sec, err := newSecurity(o.Secret, o.Secured, o.AllowLegacy, o.Cluster)
 	if err != nil {
@@ -108,10 +109,11 @@ func NewClient(o ClientOptions) (*Client, error) {
 	return c, nil
 }
 
-// Call sends op with its fields, body, to the node at addr, host:port, and waits for the
-// answer: until ctx ends, or for 5 s if it has no deadline; then for this node's replica to
-// show what that of the answering node does, or the answer is marked Ahead. It does not keep body; the answer belongs to
-// the caller. Any status is an answer, not an error.
+// Call sends op with the encoded fields in body to the node at addr (host:port). It waits for the
+// response until ctx ends, or for 5 s if ctx has no deadline. It then waits for this node's
+// metadata to catch up with the responder's, and sets Response.Ahead if that does not happen in
+// time. Call does not retain body, and the caller owns the response. An error status is returned as
+// a response, not as an error.
 func (c *Client) Call(ctx context.Context, addr string, op Op, body []byte) (Response, error) {
 	start := c.clk.Now()
 	if _, ok := ctx.Deadline(); !ok {
@@ -124,7 +126,7 @@ func (c *Client) Call(ctx context.Context, addr string, op Op, body []byte) (Res
 		err = fmt.Errorf("%s to %s: %w", op, addr, err)
 	}
 	c.metrics.observe(op, res, err, c.clk.Now().Sub(start))
-	if err != nil || op.alone() {
+	if err != nil || op.skipsCatchUp() {
 		return res, err
 	}
 	if res.index, err = acceptStamp(c.replica, res.index); err != nil {
@@ -156,8 +158,8 @@ func (c *Client) call(ctx context.Context, addr string, op Op, body []byte) (Res
 	}
 }
 
-// peer returns what is known about an address, making room for a new one by forgetting
-// those without a connection.
+// peer returns the state for an address. At peersMax, it makes room by dropping addresses that have
+// no connection.
 func (c *Client) peer(addr string) (*peer, error) {
 	c.mu.RLock()
 	p, closed := c.peers[addr], c.closed
@@ -205,8 +207,8 @@ func (c *Client) socket() (*quic.Transport, error) {
 	return c.transport, nil
 }
 
-// start runs f, which ends soon after the client's context, on a goroutine Close waits
-// for. It reports false once the client is closed.
+// start runs f on a goroutine that Close waits for, or returns false if the client is closed. f
+// must return soon after the client's context ends.
 func (c *Client) start(f func()) bool {
 	c.mu.RLock()
 	defer c.mu.RUnlock()

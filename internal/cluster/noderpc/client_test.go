@@ -424,7 +424,7 @@ func TestPingRate(t *testing.T) {
 	l := linkOf(t, c, s.Addr())
 	st := l.lanes[laneControl].slots[0].stream.Load()
 	pings := func() uint64 {
-		l.suspect(st)
+		l.probe(st)
 		testutil.Eventually(t, soon, func() bool { return !l.pinging.Load() }, "the ping ends")
 		st.mu.Lock()
 		defer st.mu.Unlock()

@@ -12,13 +12,13 @@ import (
 	"github.com/quic-go/quic-go"
 )
 
-// clientStream is an authenticated stream, shared by many requests, which find their
-// answers by id. One request's trouble never ends it.
+// clientStream is an authenticated stream shared by many requests. Responses are matched to
+// requests by id. A request that fails does not end the stream, unless it leaves half a frame.
 type clientStream struct {
 	link    *link
 	slot    *slot // set before the stream is used
-	proven  bool  // this end showed a proof on it, so the peer may have run what came on it
-	indexed bool  // requests and responses carry an index: no legacy bridge
+	proven  bool  // this end sent a proof, so the peer may have run the stream's requests
+	indexed bool  // frames carry a metadata index; false on the legacy bridge
 	stream  *quic.Stream
 	writer  *frameWriter
 	scratch [headerSize]byte
@@ -26,10 +26,10 @@ type clientStream struct {
 	mu      sync.Mutex // guards the rest
 	lastID  uint64
 	waiters map[uint64]*waiter
-	ended   error // why the stream ended; nil while it lives
+	ended   error // why the stream ended; nil while it is open
 }
 
-// waiter is one request that waits. The reader answers it at most once.
+// waiter is a request that waits for its response. The read loop delivers at most one result to it.
 type waiter struct{ answer chan answer }
 
 type answer struct {
@@ -44,8 +44,8 @@ func newClientStream(l *link, s *quic.Stream) *clientStream {
 	}
 }
 
-// wait registers a request. The error is errUnwritten: the stream has ended.
-func (st *clientStream) wait() (uint64, *waiter, error) {
+// addWaiter registers a request. It returns errUnwritten if the stream has ended.
+func (st *clientStream) addWaiter() (uint64, *waiter, error) {
 	w := &waiter{answer: make(chan answer, 1)}
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -57,8 +57,8 @@ func (st *clientStream) wait() (uint64, *waiter, error) {
 	return st.lastID, w, nil
 }
 
-// leave ends a wait, and reports whether no answer has come.
-func (st *clientStream) leave(id uint64) bool {
+// removeWaiter unregisters a request and reports whether it was still waiting.
+func (st *clientStream) removeWaiter(id uint64) bool {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	_, waits := st.waiters[id]
@@ -66,32 +66,32 @@ func (st *clientStream) leave(id uint64) bool {
 	return waits
 }
 
-// call sends a request and waits for its answer. An error that is not errUnwritten leaves
-// the outcome unknown.
+// call sends a request and waits for its response. After any error other than errUnwritten or
+// ErrUnreached, the outcome is unknown.
 func (st *clientStream) call(ctx context.Context, op Op, body []byte) (Response, error) {
-	id, w, err := st.wait()
+	id, w, err := st.addWaiter()
 	if err != nil {
 		return Response{}, err
 	}
 	if err := st.send(ctx, id, op, body); err != nil {
-		st.leave(id)
-		st.overdue(ctx)
+		st.removeWaiter(id)
+		st.probeIfTimedOut(ctx)
 		return Response{}, err
 	}
 	st.link.waiting.Add(1)
 	defer st.link.waiting.Add(-1)
-	st.link.guard()
+	st.link.startWatch()
 	select {
 	case a := <-w.answer:
 		return a.res, a.err
 	case <-ctx.Done():
 	}
-	if !st.leave(id) {
-		a := <-w.answer // it came at the same moment
+	if !st.removeWaiter(id) {
+		a := <-w.answer // the response arrived just as ctx ended
 		return a.res, a.err
 	}
 	st.sendCancel(id)
-	st.overdue(ctx)
+	st.probeIfTimedOut(ctx)
 	return Response{}, fmt.Errorf("waiting for the answer: %w", ctx.Err())
 }
 
@@ -111,26 +111,26 @@ func (st *clientStream) send(ctx context.Context, id uint64, op Op, body []byte)
 	return st.writer.write(ctx, *buf)
 }
 
-// sendCancel tells the peer that nobody waits any more. If the stream is too full to take
-// it at once, the request runs on.
+// sendCancel tells the peer that the caller has given up. If the stream cannot take the frame
+// immediately, the request keeps running.
 func (st *clientStream) sendCancel(id uint64) {
 	_, _ = st.writer.try(appendHead(make([]byte, 0, headerSize), frameHead{kind: frameCancel, id: id}))
 }
 
-// overdue looks after the connection of a request that ended on a deadline.
-func (st *clientStream) overdue(ctx context.Context) {
+// probeIfTimedOut checks the connection's liveness if the request hit its deadline.
+func (st *clientStream) probeIfTimedOut(ctx context.Context) {
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		st.link.suspect(st)
+		st.link.probe(st)
 	}
 }
 
 // ping sends a ping and waits for the pong.
 func (st *clientStream) ping(ctx context.Context) error {
-	id, w, err := st.wait()
+	id, w, err := st.addWaiter()
 	if err != nil {
-		return nil // the stream ended, which somebody noticed
+		return nil // the stream has ended, and its read loop has handled that
 	}
-	defer st.leave(id)
+	defer st.removeWaiter(id)
 	if err := st.writer.write(ctx, appendHead(nil, frameHead{kind: framePing, id: id})); err != nil {
 		return err
 	}
@@ -142,14 +142,14 @@ func (st *clientStream) ping(ctx context.Context) error {
 	}
 }
 
-// read hands out answers until the stream ends.
+// read delivers responses to their waiters until the stream ends.
 func (st *clientStream) read() {
 	r := bufio.NewReaderSize(countingReader{st.stream, &st.link.received}, readBufferSize)
 	var err error
 	for err == nil {
 		err = st.readFrame(r)
 	}
-	err = asTold(err)
+	err = explainClose(err)
 	st.slot.stream.CompareAndSwap(st, nil)
 	st.mu.Lock()
 	waiters := st.waiters
@@ -163,14 +163,14 @@ func (st *clientStream) read() {
 		w.answer <- answer{err: end}
 	}
 	if errors.Is(err, ErrTakesNone) {
-		st.writer.close() // behind the cancels, which the peer still wants to know
+		st.writer.close() // close gracefully, so that the peer still gets the queued cancels
 		return
 	}
 	st.stream.CancelRead(streamDone)
 	st.stream.CancelWrite(streamDone)
 }
 
-// ranNone reports whether the peer ran nothing of what the stream's end left unanswered.
+// ranNone reports whether end proves that the peer ran none of the requests that got no response.
 func (st *clientStream) ranNone(end error) bool {
 	return errors.Is(end, ErrTakesNone) || closedBy(end, closeRejected) && !st.proven
 }
@@ -189,7 +189,7 @@ func (st *clientStream) readFrame(r *bufio.Reader) error {
 	return err
 }
 
-// readRest reads the body of a frame and hands it to whom it answers.
+// readRest reads the body of a frame and delivers it to its waiter.
 func (st *clientStream) readRest(r *bufio.Reader, head frameHead) (err error) {
 	switch head.kind {
 	case frameResponse:
@@ -207,7 +207,7 @@ func (st *clientStream) readRest(r *bufio.Reader, head frameHead) (err error) {
 	st.mu.Lock()
 	_, waited := st.waiters[head.id]
 	st.mu.Unlock()
-	if !waited { // it gave up: nothing is allocated for it
+	if !waited { // the caller gave up, so allocate nothing
 		_, err := r.Discard(head.size)
 		return err
 	}
@@ -247,7 +247,7 @@ func decodeAnswer(kind frameType, body []byte) answer {
 	return answer{} // a pong
 }
 
-// countingReader counts the reads that brought something.
+// countingReader counts the reads that returned data.
 type countingReader struct {
 	r io.Reader
 	n *atomic.Uint64

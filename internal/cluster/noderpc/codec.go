@@ -9,20 +9,19 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Refusals of the codec.
+// Errors of the codec.
 var (
-	// ErrTruncated: a field reaches past the end of what was received.
+	// ErrTruncated means that a field extends past the end of the data.
 	ErrTruncated = errors.New("truncated data")
-	// ErrTrailing: bytes follow the last field known here, so the sender is of a newer
-	// release. The answer to a request is a 400 with this text, decided before anything
-	// else of it is looked at (NET-3).
+	// ErrTrailing means that bytes follow the last known field, so the sender runs a newer release.
+	// The request gets a 400 with this text, before its fields are validated (NET-3).
 	ErrTrailing = errors.New("trailing data")
-	// ErrPartition: a partition number that does not fit its field.
+	// ErrPartition means that a partition number does not fit its field.
 	ErrPartition = errors.New("partition number out of range")
 )
 
-// Encoder is the bytes encoded so far: the fields of an operation, big-endian, in order.
-// Its zero value is ready; to recycle a buffer convert it, Encoder(buf[:0]).
+// Encoder holds the encoded fields of an operation, big-endian and in order. The zero value is
+// ready to use. To reuse a buffer, convert it: Encoder(buf[:0]).
 type Encoder []byte
 
 // AppendU8 appends one byte.
@@ -55,8 +54,8 @@ func (e *Encoder) AppendI64(v int64) { e.AppendU64(uint64(v)) }
 // AppendID appends the 16 bytes of an id.
 func (e *Encoder) AppendID(id model.ID) { *e = append(*e, id[:]...) }
 
-// AppendPartition appends an i32 partition number, -1 meaning any, and refuses one out
-// of range with ErrPartition, having appended nothing.
+// AppendPartition appends an i32 partition number, where -1 means any. If p is out of range, it
+// appends nothing and returns ErrPartition.
 func (e *Encoder) AppendPartition(p int) error {
 	if p < -1 || p > math.MaxInt32 {
 		return fmt.Errorf("%w: %d", ErrPartition, p)
@@ -65,8 +64,8 @@ func (e *Encoder) AppendPartition(p int) error {
 	return nil
 }
 
-// AppendStr appends a length of four bytes and the string. What does not fit a frame is
-// refused when it is sent.
+// AppendStr appends a four-byte length and the string. A message that is too large for a frame is
+// rejected when it is sent.
 func (e *Encoder) AppendStr(s string) {
 	e.AppendU32(uint32(len(s)))
 	*e = append(*e, s...)
@@ -78,7 +77,7 @@ func (e *Encoder) AppendBytes(b []byte) {
 	*e = append(*e, b...)
 }
 
-// AppendOptBytes appends 0 for nil, or 1 and b, so that an empty b stays apart from none.
+// AppendOptBytes appends 0 for nil, or 1 and b, so that empty and nil remain distinct.
 func (e *Encoder) AppendOptBytes(b []byte) {
 	e.AppendBool(b != nil)
 	if b != nil {
@@ -86,9 +85,9 @@ func (e *Encoder) AppendOptBytes(b []byte) {
 	}
 }
 
-// Decoder reads what an Encoder wrote. The first failure sticks: later readers return
-// zero values, so a message is read in one go and Err or Done asked once. It never
-// allocates by a length or count it has not held against the bytes left.
+// Decoder reads what an Encoder wrote. Errors are sticky: after the first one, every read returns a
+// zero value, so a caller can read a whole message and check Err or Done once. A Decoder checks
+// every length and count against the remaining bytes before it allocates.
 type Decoder struct {
 	left []byte
 	err  error
@@ -110,7 +109,7 @@ func (d *Decoder) take(n int) []byte {
 	return b
 }
 
-// Raw reads n bytes; nil when fewer are left. They belong to the decoded message.
+// Raw reads n bytes, or returns nil if fewer remain. The result aliases the input.
 func (d *Decoder) Raw(n int) []byte { return d.take(n) }
 
 // U8 reads one byte.
@@ -164,9 +163,9 @@ func (d *Decoder) I32() int32 { return int32(d.U32()) }
 // I64 reads eight bytes.
 func (d *Decoder) I64() int64 { return int64(d.U64()) }
 
-// Count reads the number of items of a list whose items take at least min bytes each, at
-// least one, and fails when the bytes left cannot hold them: only then may the caller
-// allocate for them.
+// Count reads the length of a list whose items take at least min bytes each (one, if min is lower).
+// It fails if the remaining bytes cannot hold that many items, so the caller can safely allocate
+// for the result.
 func (d *Decoder) Count(min int) int {
 	n := uint64(d.U32())
 	if d.err == nil && n*uint64(max(min, 1)) > uint64(len(d.left)) {
@@ -178,15 +177,15 @@ func (d *Decoder) Count(min int) int {
 	return int(n)
 }
 
-// Bytes reads a length and that many bytes. They belong to the decoded message: copy what
-// outlives it.
+// Bytes reads a length and that many bytes. The result aliases the input; copy it to keep it
+// longer.
 func (d *Decoder) Bytes() []byte { return d.take(d.Count(1)) }
 
 // Str reads a length and a string of that many bytes.
 func (d *Decoder) Str() string { return string(d.Bytes()) }
 
-// OptBytes reads what AppendOptBytes wrote: nil for none, never nil for an empty one. The
-// bytes belong to the decoded message.
+// OptBytes reads what AppendOptBytes wrote. It returns nil for an absent value and a non-nil slice
+// for an empty one. The result aliases the input.
 func (d *Decoder) OptBytes() []byte {
 	if !d.Bool() {
 		return nil
@@ -197,12 +196,11 @@ func (d *Decoder) OptBytes() []byte {
 // More reports whether optional trailing fields follow.
 func (d *Decoder) More() bool { return d.err == nil && len(d.left) > 0 }
 
-// Err is the first failure, nil while there is none. It is what a reader of responses
-// asks, who ignores trailing bytes.
+// Err returns the first error, if any. Use it for responses, where trailing bytes are ignored.
 func (d *Decoder) Err() error { return d.err }
 
-// Done is what a reader of requests asks after the last field: the first failure, or
-// ErrTrailing when bytes are left.
+// Done returns the first error, or ErrTrailing if bytes remain. Call it after the last field of a
+// request.
 func (d *Decoder) Done() error {
 	if d.err == nil && len(d.left) > 0 {
 		return fmt.Errorf("%w: %d bytes after the last field", ErrTrailing, len(d.left))

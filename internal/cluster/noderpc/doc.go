@@ -1,8 +1,10 @@
-// Package noderpc carries requests between nodes, over QUIC: connections, the proof of
-// the cluster secret, frames, lanes, cancellation, and the bounds that keep one node's
-// trouble from another's memory. It knows the number of an operation and in which lane
-// its requests travel, not what they say; the fields of an operation are written and read
-// with Encoder and Decoder by the package that owns it.
+// Package noderpc is the QUIC transport for requests between nodes. It handles connections,
+// authentication with the cluster secret, framing, lanes (separate streams for each class of
+// traffic) and cancellation. Its limits keep a misbehaving node from exhausting another node's
+// memory.
 //
-// The format and its limits are in DESIGN.md.
+// The package knows the number and lane of each operation, but not its fields. Package peer writes
+// and reads those with Encoder and Decoder.
+//
+// DESIGN.md describes the wire format and the limits.
 package noderpc

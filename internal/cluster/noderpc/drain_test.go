@@ -35,7 +35,7 @@ func TestDrainFrames(t *testing.T) {
 	}
 	receive(t, b.entered, "the request runs")
 	done := drain(s)
-	receive(t, s.leaving.Done(), "the drain has begun")
+	receive(t, s.draining.Done(), "the drain has begun")
 	_ = stream.SetReadDeadline(time.Now().Add(soon))
 	// The stream learns of the drain a moment later: until then requests are taken.
 	refused := frameOf(frameRefused, 0, nil)
@@ -137,7 +137,7 @@ func TestDrainDroppedAnswer(t *testing.T) {
 		} else {
 			st.reply(t.Context(), 1, Response{Status: 204})
 		}
-		st.leave()
+		st.stopAccepting()
 		_ = theirs.SetReadDeadline(time.Now().Add(soon))
 		answer, err := io.ReadAll(theirs)
 		var reset *quic.StreamError

@@ -7,21 +7,21 @@ import (
 	"io"
 )
 
-// Bounds of a frame.
+// Limits and sizes of a frame.
 const (
 	frameMin     = 9        // of the length field: type and request id
 	frameMax     = 16 << 20 // of the length field, once the stream is authenticated
-	authFrameMax = 64       // of the length field before
+	authFrameMax = 64       // of the length field, before authentication
 	headerSize   = 13       // length, type, request id
 	indexSize    = 8        // of the index before the body of a request or response
 	bodyMax      = frameMax - frameMin - indexSize
-	bodyGrain    = 64 << 10             // a longer body is read into a buffer that grows as it comes
+	bodyGrain    = 64 << 10             // a longer body is read into a buffer that grows as data arrives
 	bodyGrowth   = 4                    // by this factor
 	joinMax      = 256 << 10            // larger bodies are written without a staging copy
 	headersMax   = 64                   // of a response
-	headerBytes  = 4 + 4                // least size of a header: two lengths
+	headerBytes  = 4 + 4                // minimum size of a header: two lengths
 	replyFixed   = 2 + 4 + 4            // of a response: status and two lengths
-	errorTextMax = authFrameMax - 9 - 4 // of an Error frame's message, so that it passes the cap before authentication
+	errorTextMax = authFrameMax - 9 - 4 // of an Error frame's message, so that it fits authFrameMax
 )
 
 // frameType is the fifth byte of a frame.
@@ -39,17 +39,17 @@ const (
 	frameRefused // the request was not run and will not be: the node is stopping
 )
 
-// errFrame: bytes that are no frame. The stream cannot go on, for the next frame's start
-// is unknown.
+// errFrame means that the bytes are not a valid frame. The stream cannot continue, because the
+// start of the next frame is unknown.
 var errFrame = errors.New("malformed frame")
 
-// ErrFrameTooLarge: a request that does not fit a frame. Nothing of it was sent.
+// ErrFrameTooLarge means that a request does not fit in a frame. Nothing was sent.
 var ErrFrameTooLarge = errors.New("request too large for a frame")
 
-// Header is a name and a value of a response, meant for the client of the HTTP API.
+// Header is a response header, meant for the client of the HTTP API.
 type Header struct{ Name, Value string }
 
-// Response is the answer to a request, in the vocabulary of HTTP.
+// Response is the response to a request, modelled on an HTTP response.
 type Response struct {
 	// Status is an HTTP status.
 	Status int
@@ -57,17 +57,17 @@ type Response struct {
 	// status without a body.
 	ContentType string
 	Body        []byte
-	// Header is at most 64 more headers.
+	// Header holds at most 64 additional headers.
 	Header []Header
-	// Undelivered is of use to the serving side alone: when not nil, it is called at most
-	// once if the answer may not have reached its requester, who gave up before, or
-	// within two seconds after it was written (SET-3).
+	// Undelivered is used only on the server. If it is not nil, it is called at most once when the
+	// response may not have reached the requester: it could not be written, or the requester gave
+	// up before it was written or within two seconds after (SET-3).
 	Undelivered func()
-	// Ahead is of use to the calling side alone: the node that answered shows more than this
-	// node's replica came to show in time. The answer is good all the same.
+	// Ahead is used only on the client. It means that this node's metadata did not catch up with
+	// the responder's in time. The response is still valid.
 	Ahead bool
 
-	index uint64 // of the replica of the node that answered; of use to the calling side alone
+	index uint64 // the responder's metadata index; used only on the client
 }
 
 // frameHead is what precedes a body.
@@ -75,8 +75,8 @@ type frameHead struct {
 	kind    frameType
 	id      uint64
 	size    int    // of the body
-	indexed bool   // index follows; of requests and responses, except on the legacy bridge
-	index   uint64 // of the sender's replica; see Replica
+	indexed bool   // an index follows: in requests and responses, except on the legacy bridge
+	index   uint64 // the sender's metadata index; see Replica
 }
 
 // appendHead appends what precedes a body of h.size bytes.
@@ -94,8 +94,8 @@ func appendHead(b []byte, h frameHead) []byte {
 	return b
 }
 
-// readHead reads the 13 bytes before a body into scratch, and holds the length to limit
-// before anything is allocated for what follows.
+// readHead reads the 13-byte header into scratch, and checks the length against limit before
+// anything is allocated for the body.
 func readHead(r io.Reader, scratch *[headerSize]byte, limit uint32) (frameHead, error) {
 	if _, err := io.ReadFull(r, scratch[:]); err != nil {
 		return frameHead{}, err
@@ -111,7 +111,7 @@ func readHead(r io.Reader, scratch *[headerSize]byte, limit uint32) (frameHead, 
 	}, nil
 }
 
-// readIndex reads the index between the 13 bytes and the body of a request or response.
+// readIndex reads the index between the header and the body of a request or response.
 func readIndex(r io.Reader, scratch *[headerSize]byte, h *frameHead) error {
 	if h.size < indexSize {
 		return fmt.Errorf("%w: %d bytes, no room for an index", errFrame, h.size)
@@ -124,8 +124,8 @@ func readIndex(r io.Reader, scratch *[headerSize]byte, h *frameHead) error {
 	return nil
 }
 
-// readBody reads n bytes into buf, if it is large enough, or into a new buffer that never
-// runs far ahead of what has arrived.
+// readBody reads n bytes into buf if it is large enough. Otherwise it uses a new buffer that grows
+// with the data received, so that a declared length alone cannot cause a large allocation.
 func readBody(r io.Reader, n int, buf []byte) ([]byte, error) {
 	if cap(buf) < min(n, bodyGrain) {
 		buf = make([]byte, min(n, bodyGrain))
@@ -160,8 +160,8 @@ func (r *Response) size() int {
 // fits reports whether the response may be sent.
 func (r *Response) fits() bool { return r.size() <= bodyMax && len(r.Header) <= headersMax }
 
-// encode appends the Response frame with the id and index of head to buf; of a large
-// r.Body only what goes before it, returning apart what goes after.
+// encode appends the Response frame to buf, with the id and index of head. A large r.Body is not
+// copied: before and after are then the bytes to write around it.
 func (r *Response) encode(buf []byte, head frameHead) (before, after []byte) {
 	head.kind, head.size = frameResponse, r.size()
 	e := Encoder(appendHead(buf, head))
@@ -189,8 +189,8 @@ func (r *Response) encodeHeader(e *Encoder) {
 	}
 }
 
-// decodeResponse reads the body of a Response frame; what it returns keeps body. Bytes it
-// does not know are ignored: they are a newer release's.
+// decodeResponse parses the body of a Response frame. The result aliases body. Trailing bytes come
+// from a newer release and are ignored.
 func decodeResponse(body []byte) (Response, error) {
 	d := NewDecoder(body)
 	r := Response{Status: int(d.U16()), ContentType: d.Str(), Body: d.Bytes()}

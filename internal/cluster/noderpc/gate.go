@@ -7,34 +7,35 @@ import (
 	"sync/atomic"
 )
 
-// Gate bounds how many requests of a kind run at once on a node (NET-5).
+// Gate names a semaphore that limits how many requests of one kind run concurrently on a node
+// (NET-5).
 type Gate uint8
 
-// The gates. Long polls, and operations that call peers themselves, pass none: they would
-// hold a slot while they wait, and two nodes could wait for each other.
+// The gates. Long polls and operations that call other nodes use GateNone: they would hold a slot
+// while they wait, and two nodes could deadlock.
 const (
 	GateNone    Gate = iota
-	GateCommit       // records a peer commits; those of a partition with copies wait for GateCopy elsewhere
-	GateCopy         // what a leader sends a copy: it needs this node's disk, and waits for no other node
-	GateConsume      // records that are leased without waiting; a sick disk may hold them up
-	GateSettle       // acks and their like: they need no disk, and wait for nothing that does
+	GateCommit       // commits; for a replicated partition they wait for GateCopy on other nodes
+	GateCopy         // replication from a leader; needs the local disk, but no other node
+	GateConsume      // consumes that do not wait; a failing disk may delay them
+	GateSettle       // acks, extends and nacks; never wait for a disk, even indirectly
 	gateCount
 )
 
-// Bounds of what a node holds for its peers.
+// Limits on the resources that a node spends on its peers.
 const (
-	gateMin    = 64        // slots of a gate, or
-	gatePerCPU = 4         // so many per processor
-	waitingMax = 256 << 20 // bytes of requests that wait for a gate, or for the replica
+	gateMin    = 64        // minimum slots of a gate
+	gatePerCPU = 4         // slots per processor, if that gives more
+	waitingMax = 256 << 20 // bytes of requests that wait for a gate or for metadata to catch up
 )
 
-// Ends of waiting for a gate.
+// Errors of waiting for a gate.
 var (
 	errBusy   = errors.New("node busy")
 	errGaveUp = errors.New("requester gave up")
 )
 
-// gates are those of one node.
+// gates holds the semaphores of one node.
 type gates struct {
 	slots   [gateCount]chan struct{} // GateNone has none
 	waiting atomic.Int64             // bytes of requests that wait
@@ -49,9 +50,8 @@ func newGates() *gates {
 	return g
 }
 
-// enter waits for a slot for a request of size bytes: not at all when the node holds as
-// many waiting bytes as it may (errBusy), and only while ctx lives (errGaveUp). Who
-// entered leaves.
+// enter waits for a slot for a request of size bytes. It returns errBusy instead of waiting if
+// waitingMax is reached, and errGaveUp if ctx ends. After success, the caller must call leave.
 func (g *gates) enter(ctx context.Context, gate Gate, size int) error {
 	slots := g.slots[gate]
 	if slots == nil {
@@ -72,8 +72,8 @@ func (g *gates) enter(ctx context.Context, gate Gate, size int) error {
 	})
 }
 
-// wait runs f while a request of size bytes waits, unless the node holds as many waiting bytes as
-// it may (errBusy).
+// wait runs f while counting size bytes as waiting. It returns errBusy if that would exceed
+// waitingMax.
 func (g *gates) wait(size int, f func() error) error {
 	defer g.waiting.Add(-int64(size))
 	if g.waiting.Add(int64(size)) > waitingMax {

@@ -3,19 +3,20 @@ package noderpc
 import "time"
 
 const (
-	cancelGrace = 2 * time.Second // in which a cancel may have crossed the reply
-	graceMax    = inFlightMax     // answers of a stream kept for it; the oldest go first
+	cancelGrace = 2 * time.Second // how long after a response a cancel may still arrive
+	graceMax    = inFlightMax     // undo functions kept per stream; the oldest are dropped first
 )
 
-// graceQueue holds what takes back the answers of the last moments, by request id. Adding
-// and taking cost O(1): what is overdue leaves from the front. Its owner guards it.
+// graceQueue holds the undo functions of recent responses, by request id, in case a cancel crosses
+// the response. add and take are O(1), because entries expire from the front. The owner does the
+// locking.
 type graceQueue struct {
 	undo  map[uint64]func()
-	order []graced // oldest first; those before head have left
+	order []graceEntry // oldest first; entries before head have been removed
 	head  int
 }
 
-type graced struct {
+type graceEntry struct {
 	id  uint64
 	due time.Time
 }
@@ -28,11 +29,10 @@ func (q *graceQueue) add(id uint64, undo func(), now time.Time) {
 		q.pop()
 	}
 	q.undo[id] = undo
-	q.order = append(q.order, graced{id, now.Add(cancelGrace)})
+	q.order = append(q.order, graceEntry{id, now.Add(cancelGrace)})
 }
 
-// take returns what takes back the answer to id, once; nil when there is none or it is
-// too late.
+// take removes and returns the undo function for id, or nil if there is none or it has expired.
 func (q *graceQueue) take(id uint64, now time.Time) func() {
 	q.expire(now)
 	undo := q.undo[id]
@@ -46,7 +46,7 @@ func (q *graceQueue) expire(now time.Time) {
 	}
 }
 
-// pop drops the oldest, and moves the rest to the front once half of the slice is behind.
+// pop drops the oldest entry, and compacts the slice once half of it is unused.
 func (q *graceQueue) pop() {
 	delete(q.undo, q.order[q.head].id)
 	q.head++

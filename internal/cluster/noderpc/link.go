@@ -14,7 +14,7 @@ import (
 
 // Liveness pings (NET-2).
 const (
-	pingInterval = time.Second // least time between two of a connection
+	pingInterval = time.Second // minimum time between two pings on a connection
 	pongWait     = time.Second
 )
 
@@ -27,33 +27,33 @@ type link struct {
 	responder string // the node id in the server's certificate
 	opened    time.Time
 
-	// received counts what any stream of the connection received: while it moves, the
-	// connection is not silent.
+	// received counts the successful reads on all streams. While it grows, the connection is alive.
 	received atomic.Uint64
 	pinging  atomic.Bool
-	waiting  atomic.Int64 // requests that wait for an answer
-	watched  atomic.Bool  // watch runs
+	waiting  atomic.Int64 // requests that wait for a response
+	watched  atomic.Bool  // the watch goroutine is running
 
 	mu       sync.Mutex // guards lastPing
 	lastPing time.Time
 }
 
-// laneSlots are the streams of a lane, used in turn.
+// laneSlots are the streams of a lane, used round-robin.
 type laneSlots struct {
 	next  atomic.Uint32
 	slots []slot
 }
 
-// slot is the place of a stream.
+// slot holds one stream of a lane.
 type slot struct {
-	stream atomic.Pointer[clientStream] // nil before the first use, and after its end
+	stream atomic.Pointer[clientStream] // nil before the first use and after the stream ends
 
-	mu      sync.Mutex // guards opening
-	opening *open      // the one that runs, for all who wait
+	mu      sync.Mutex   // guards opening
+	opening *openAttempt // the attempt in progress, shared by all waiters
 }
 
-// open is the opening of a stream all callers share; err is set before done is closed.
-type open struct {
+// openAttempt is an attempt to open a stream, shared by all callers. err is set before done is
+// closed.
+type openAttempt struct {
 	done   chan struct{}
 	stream *clientStream
 	err    error
@@ -69,11 +69,11 @@ func newLink(p *peer, conn *quic.Conn) *link {
 
 func (l *link) close(code quic.ApplicationErrorCode, why string) {
 	l.peer.link.CompareAndSwap(l, nil)
-	// Its only error is that it was closed already.
+	// The only possible error is that the connection was already closed.
 	_ = l.conn.CloseWithError(code, why)
 }
 
-// stream returns the next stream of a lane, opening it if it must.
+// stream returns the next stream of a lane, opening it if needed.
 func (l *link) stream(ctx context.Context, ln lane) (*clientStream, error) {
 	lane := &l.lanes[ln]
 	s := &lane.slots[int(lane.next.Add(1)-1)%len(lane.slots)]
@@ -87,7 +87,7 @@ func (l *link) stream(ctx context.Context, ln lane) (*clientStream, error) {
 	}
 	o := s.opening
 	if o == nil {
-		o = &open{done: make(chan struct{})}
+		o = &openAttempt{done: make(chan struct{})}
 		if !l.peer.client.start(func() { l.open(s, o) }) {
 			s.mu.Unlock()
 			return nil, errClosed
@@ -100,13 +100,13 @@ func (l *link) stream(ctx context.Context, ln lane) (*clientStream, error) {
 		return o.stream, o.err
 	case <-ctx.Done():
 		if st := l.anyStream(); st != nil {
-			st.overdue(ctx)
+			st.probeIfTimedOut(ctx)
 		}
 		return nil, fmt.Errorf("while opening a stream: %w", ctx.Err())
 	}
 }
 
-// anyStream is an open stream of the connection, nil while there is none.
+// anyStream returns an open stream of the connection, or nil if there is none.
 func (l *link) anyStream() *clientStream {
 	for i := range l.lanes {
 		for j := range l.lanes[i].slots {
@@ -120,7 +120,7 @@ func (l *link) anyStream() *clientStream {
 
 // open opens and authenticates the stream of a slot under the client's context, then
 // reads it until it ends.
-func (l *link) open(s *slot, o *open) {
+func (l *link) open(s *slot, o *openAttempt) {
 	o.stream, o.err = l.authenticated()
 	s.mu.Lock()
 	s.opening = nil
@@ -144,47 +144,47 @@ func (l *link) authenticated() (*clientStream, error) {
 	}
 	release := interrupt(ctx, stream.SetDeadline)
 	state := l.conn.ConnectionState().TLS
-	err = l.peer.client.security.show(stream, &state)
+	err = l.peer.client.security.initiate(stream, &state)
 	release()
 	if err != nil {
 		stream.CancelRead(streamDone)
 		stream.CancelWrite(streamDone)
 		return nil, l.openFailed(err)
 	}
-	l.peer.proved()
+	l.peer.resetBackoff()
 	return newClientStream(l, stream), nil
 }
 
-// openFailed ends a connection on which no stream can be opened. One that was merely
-// lost is dialled again at once, but not a peer that does not prove the secret: that
-// would go on in a loop.
+// openFailed closes a connection on which no stream can be opened. A connection that was merely
+// lost is redialled immediately. A peer that fails authentication gets a backoff, because
+// redialling would loop.
 func (l *link) openFailed(err error) error {
 	lost := context.Cause(l.conn.Context())
 	if lost == nil && errors.Is(err, net.ErrClosed) {
-		lost = err // the streams of a connection that ends are told before its context is done
+		lost = err // a closing connection fails its streams before its context is done
 	}
-	lost = asTold(lost)
+	lost = explainClose(lost)
 	l.close(closeDone, "no stream")
 	switch {
-	case refusesUs(lost):
+	case closedAsRejecting(lost):
 		return fmt.Errorf("%w: %w", err, lost)
 	case lost != nil:
 		return fmt.Errorf("%w: %w", errUnwritten, err)
 	}
-	l.peer.refused(err)
+	l.peer.backOff(err)
 	return err
 }
 
-// guard starts the watch of a connection on which a request waits, unless it runs.
-func (l *link) guard() {
+// startWatch starts the watch goroutine unless it is already running.
+func (l *link) startWatch() {
 	if l.watched.CompareAndSwap(false, true) && !l.peer.client.start(l.watch) {
 		l.watched.Store(false)
 	}
 }
 
-// watch suspects the connection after each second in which requests waited and nothing at
-// all came: a peer that died does not say so, and a commit would wait for 30 s. It ends
-// when nobody waits.
+// watch probes the connection after each second in which requests were waiting and nothing arrived.
+// A peer that died sends no notice, so a commit would otherwise wait for 30 s. watch returns when
+// no request is waiting.
 func (l *link) watch() {
 	timer := l.peer.client.clk.NewTimer(pingInterval)
 	defer timer.Stop()
@@ -193,28 +193,27 @@ func (l *link) watch() {
 		select {
 		case <-timer.C():
 		case <-l.conn.Context().Done():
-			return // whoever waits is told; the next request has another connection
+			return // the waiters get the error; the next request uses a new connection
 		case <-l.peer.client.ctx.Done():
 			return
 		}
 		if l.waiting.Load() == 0 {
 			l.watched.Store(false)
-			if l.waiting.Load() > 0 { // one began to wait in between
-				l.guard()
+			if l.waiting.Load() > 0 { // a request started waiting in the meantime
+				l.startWatch()
 			}
 			return
 		}
 		if st := l.anyStream(); st != nil && l.received.Load() == before {
-			l.suspect(st)
+			l.probe(st)
 		}
 		timer.Reset(pingInterval)
 	}
 }
 
-// suspect pings the peer, off the caller's path: a connection on which nothing at all
-// comes is closed, a slow one is left alone. It is called after a request ended on its
-// deadline, and by watch.
-func (l *link) suspect(st *clientStream) {
+// probe pings the peer in the background. The connection is closed if nothing at all arrives, and
+// kept if it is only slow. probe is called after a request timed out, and by watch.
+func (l *link) probe(st *clientStream) {
 	if !l.pinging.CompareAndSwap(false, true) {
 		return
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/telemetry"
 )
 
-// outcome is how a call ended, as the metric label says it.
+// outcome is how a call ended; it is the value of a metric label.
 type outcome uint8
 
 const (
@@ -26,15 +26,15 @@ const (
 
 var outcomeNames = [outcomeCount]string{"ok", "rejected", "failed", "timeout", "error"}
 
-// Metrics are the series of the calls a node makes, shared by its clients. The series of
-// an operation appear with its first call.
+// Metrics counts the calls that a node makes, and is shared by its clients. The series of an
+// operation appear with its first call.
 type Metrics struct {
 	requests *prometheus.CounterVec
 	seconds  *prometheus.HistogramVec
 	ops      [opCount]opMetrics // by operation; 0 is for unknown ones
 }
 
-// opMetrics are looked up once, so that a call costs no label lookup.
+// opMetrics caches the series of one operation, so that a call needs no label lookup.
 type opMetrics struct {
 	once     sync.Once
 	outcomes [outcomeCount]prometheus.Counter

@@ -2,8 +2,9 @@ package noderpc
 
 import "fmt"
 
-// Op is an operation of one node on another. The numbers are stable and only ever
-// appended to (NET-3); 1, 22 to 27, 35 and 36 are taken by operations that no node serves.
+// Op is an operation that one node requests of another. Numbers never change and are never reused
+// (NET-3); 1 and 22 to 27 are reserved for operations that no node serves. peer/DESIGN.md lists the
+// fields of each operation.
 type Op uint8
 
 // The operations.
@@ -97,10 +98,10 @@ func (o Op) String() string {
 	return opNames[o]
 }
 
-// alone reports whether an operation is served, and its answer taken, however far the
-// replicas of the two nodes are: it is how a node without a current one comes to have it, or
-// tells nothing that a replica shows.
-func (o Op) alone() bool {
+// skipsCatchUp reports whether an operation is served, and its response used, without waiting for
+// either node's metadata to catch up. These operations either are how a node obtains current
+// metadata, or do not depend on metadata.
+func (o Op) skipsCatchUp() bool {
 	switch o {
 	case OpRegisterMember, OpJoinCluster, OpNodeStatus, OpUnreachable:
 		return true
@@ -108,8 +109,8 @@ func (o Op) alone() bool {
 	return false
 }
 
-// lane is a group of streams of a connection. Requests of one lane never wait behind the
-// bytes of another's.
+// lane is a group of streams of a connection. A request never waits behind the bytes of a request
+// in another lane.
 type lane uint8
 
 const (

@@ -22,13 +22,13 @@ const (
 	backoffMax  = 2 * time.Second
 )
 
-// Ends of a dial.
+// Errors of a dial.
 var (
-	errBackoff  = errors.New("not dialled again yet") // one failed a moment ago
+	errBackoff  = errors.New("not dialled again yet") // a dial failed recently
 	errNoAnswer = errors.New("no answer to a handshake within 1s")
 )
 
-// peer is an address, and the connection to it while there is one.
+// peer is an address and its current connection, if any.
 type peer struct {
 	client *Client
 	addr   string
@@ -36,10 +36,10 @@ type peer struct {
 	link   atomic.Pointer[link]
 
 	mu      sync.Mutex // guards the rest
-	dialing *dial      // the one that runs, for all who wait
-	failed  error      // of the last dial; nil after one that succeeded
+	dialing *dial      // the dial in progress, shared by all waiters
+	failed  error      // why the last attempt failed; nil after a successful authentication
 	backoff time.Duration
-	retryAt time.Time // no dial before
+	retryAt time.Time // end of the backoff
 }
 
 // dial is an attempt all callers share; err is set before done is closed.
@@ -53,8 +53,8 @@ func newPeer(c *Client, addr string) *peer {
 	return &peer{client: c, addr: addr, tls: c.security.clientTLS()}
 }
 
-// idle reports whether nothing would be lost with p but its backoff. It never waits: the
-// caller holds the client's lock, which whoever holds p's may be waiting for.
+// idle reports whether dropping p would lose nothing but its backoff. It never blocks, because the
+// caller holds the client's lock, which a holder of p.mu may be waiting for.
 func (p *peer) idle() bool {
 	if !p.mu.TryLock() {
 		return false
@@ -69,8 +69,8 @@ func (p *peer) close() {
 	}
 }
 
-// stream returns the next stream for an operation, dialling and opening as it must. ctx bounds
-// only the caller's wait: what it waits for goes on for others.
+// stream returns the next stream for an operation, dialling and opening it if needed. ctx limits
+// only this caller's wait; the dial or open continues for other callers.
 func (p *peer) stream(ctx context.Context, op Op) (*clientStream, error) {
 	if l := p.link.Load(); l != nil {
 		l.dropIfWrong()
@@ -87,13 +87,13 @@ func (p *peer) stream(ctx context.Context, op Op) (*clientStream, error) {
 		}
 	}
 	// Joins, heartbeats and status requests go to whoever responds: they are how outdated records get corrected.
-	if err := l.checkResponder(); err != nil && !op.alone() {
+	if err := l.checkResponder(); err != nil && !op.skipsCatchUp() {
 		return nil, err
 	}
 	return l.stream(ctx, laneOf(op))
 }
 
-// connect waits for the connection, starting the dial if none runs.
+// connect waits for the connection, and starts a dial if none is in progress.
 func (p *peer) connect(ctx context.Context) (*link, error) {
 	p.mu.Lock()
 	if l := p.link.Load(); l != nil {
@@ -129,7 +129,7 @@ func (p *peer) dial(d *dial) {
 	if err == nil {
 		d.link = newLink(p, conn)
 		p.link.Store(d.link)
-		context.AfterFunc(conn.Context(), func() { p.lost(d.link) })
+		context.AfterFunc(conn.Context(), func() { p.connectionEnded(d.link) })
 	}
 	d.err = err
 	p.mu.Lock()
@@ -141,38 +141,41 @@ func (p *peer) dial(d *dial) {
 	close(d.done)
 }
 
-// fail arms the backoff, longer with each failure in a row. Caller holds mu.
+// fail starts the backoff, which doubles with each consecutive failure. The caller holds mu.
 func (p *peer) fail(err error) {
 	p.backoff = min(max(2*p.backoff, backoffMin), backoffMax)
 	p.failed, p.retryAt = err, p.client.clk.Now().Add(p.backoff)
 }
 
-// proved clears the backoff: the peer answered, and knows the secret.
-func (p *peer) proved() {
+// resetBackoff is called once the peer has responded and proved that it knows the secret.
+func (p *peer) resetBackoff() {
 	p.mu.Lock()
 	p.failed, p.backoff = nil, 0
 	p.mu.Unlock()
 }
 
-// lost forgets a connection that ended.
-func (p *peer) lost(l *link) {
-	if cause := asTold(context.Cause(l.conn.Context())); refusesUs(cause) {
-		p.refused(cause)
+// connectionEnded forgets a connection that has ended.
+func (p *peer) connectionEnded(l *link) {
+	if cause := explainClose(context.Cause(l.conn.Context())); closedAsRejecting(cause) {
+		p.backOff(cause)
 	}
 	p.link.CompareAndSwap(l, nil)
 }
 
-// refusesUs reports whether the peer closed the connection because it takes no requests
-// of this end. Of a connection closed as busy it has run none. Of one that it rejected it
-// has run none that came on a stream without a proof: a peer that wants none takes them
-// all, one that wants one takes none. Of a stream with a proof it may have run some, for
-// what it refused may be another stream.
-func refusesUs(cause error) bool {
+// closedAsRejecting reports whether the peer closed the connection because it accepts no requests
+// from this node.
+//
+// If the peer closed it as busy, it ran none of the unanswered requests. If it closed it as
+// rejected, it ran no request from a stream without a proof: a peer that requires no proof accepts
+// all such streams, and one that requires a proof accepts none. It may have run requests from a
+// stream with a proof, because the stream that it rejected may be a different one.
+func closedAsRejecting(cause error) bool {
 	return closedBy(cause, closeRejected) || closedBy(cause, closeBusy)
 }
 
-// asTold names what a peer says by closing a connection as busy, or as rejected.
-func asTold(cause error) error {
+// explainClose adds ErrTakesNone or ErrProof to cause if the peer closed the connection as busy or
+// rejected.
+func explainClose(cause error) error {
 	switch {
 	case closedBy(cause, closeBusy):
 		return fmt.Errorf("%w: %w", ErrTakesNone, cause)
@@ -188,9 +191,9 @@ func closedBy(cause error, code quic.ApplicationErrorCode) bool {
 	return errors.As(cause, &app) && app.Remote && app.ErrorCode == code
 }
 
-// refused arms the backoff for a peer that answers but does not prove the secret, or that
-// refuses the proof of this end: dialling it at once would end the same way.
-func (p *peer) refused(err error) {
+// backOff starts the backoff for a peer that responds but fails authentication or rejects this
+// node. Redialling immediately would fail the same way.
+func (p *peer) backOff(err error) {
 	p.mu.Lock()
 	p.fail(err)
 	p.mu.Unlock()
@@ -210,7 +213,7 @@ func (p *peer) handshake() (*quic.Conn, error) {
 	conn, err := transport.Dial(ctx, addr, p.tls, quicConfig(-1))
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):
-		// The caller's own deadline is another matter.
+		// This must not look like the caller's own deadline.
 		return nil, fmt.Errorf("dial %s: %w", addr, errNoAnswer)
 	case err != nil:
 		return nil, fmt.Errorf("dial %s: %w", addr, err)

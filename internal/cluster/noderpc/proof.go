@@ -12,13 +12,13 @@ import (
 )
 
 const (
-	exporterLabel = "narad-cluster-auth-v1" // and what the legacy token is made over
+	exporterLabel = "narad-cluster-auth-v1" // also the input of the legacy token
 	exporterSize  = 32
 	macSize       = sha256.Size
 	proofSize     = macSize + len(model.ID{})
 )
 
-// role is whose proof it is: one end's is never good for the other's.
+// role says which end a proof comes from. A proof for one role is not valid for the other.
 type role string
 
 const (
@@ -26,11 +26,11 @@ const (
 	roleServer role = "server"
 )
 
-// ErrProof: one of the two ends did not prove the cluster secret to the other.
+// ErrProof means that one end did not prove to the other that it knows the cluster secret.
 var ErrProof = errors.New("invalid auth")
 
-// proof is what one end of a session shows for the secret, with the cluster it is of. It is
-// bound to the session by its exporter, so that it is of no use in another.
+// proof returns an HMAC that proves knowledge of the secret, followed by the sender's cluster id.
+// The TLS exporter binds the proof to the session, so it cannot be replayed in another one.
 func (s security) proof(r role, state *tls.ConnectionState, cluster model.ID) ([]byte, error) {
 	ekm, err := state.ExportKeyingMaterial(exporterLabel, nil, exporterSize)
 	if err != nil {
@@ -43,17 +43,17 @@ func (s security) proof(r role, state *tls.ConnectionState, cluster model.ID) ([
 	return append(mac.Sum(nil), cluster[:]...), nil
 }
 
-// legacyToken is what a release before the proofs shows, and never verifies of the other
-// end (NET-6).
+// legacyToken returns the token that a release without proofs sends. Such a client never
+// authenticates the server (NET-6).
 func (s security) legacyToken() []byte {
 	mac := hmac.New(sha256.New, s.secret)
 	mac.Write([]byte(exporterLabel))
 	return mac.Sum(nil)
 }
 
-// accept is the server's part on a new stream of a session: it reads the client's proof
-// under the cap that holds before authentication, and answers with its own. It allocates
-// nothing by what the client declares.
+// accept is the server's side of authenticating a new stream. It reads the client's proof, limited
+// to authFrameMax, and responds with its own. It allocates nothing based on lengths that the client
+// declares.
 func (s security) accept(stream io.ReadWriter, state *tls.ConnectionState) error {
 	if len(s.secret) == 0 {
 		return nil
@@ -72,9 +72,9 @@ func (s security) accept(stream io.ReadWriter, state *tls.ConnectionState) error
 	return s.prove(stream, roleServer, state)
 }
 
-// show is the client's part: it sends its proof and verifies the server's, before any
-// request may go out.
-func (s security) show(stream io.ReadWriter, state *tls.ConnectionState) error {
+// initiate is the client's side of authenticating a new stream. It sends its proof and verifies the
+// server's before any request is sent.
+func (s security) initiate(stream io.ReadWriter, state *tls.ConnectionState) error {
 	if len(s.secret) == 0 {
 		return nil
 	}
@@ -90,7 +90,7 @@ func (s security) show(stream io.ReadWriter, state *tls.ConnectionState) error {
 	return nil
 }
 
-// frameOfRole is the frame in which each end shows its proof.
+// frameOfRole is the frame type in which each end sends its proof.
 var frameOfRole = map[role]frameType{roleClient: frameAuthClient, roleServer: frameAuthServer}
 
 // prove sends this end's proof.
@@ -102,8 +102,8 @@ func (s security) prove(w io.Writer, r role, state *tls.ConnectionState) error {
 	return writeProof(w, frameOfRole[r], own)
 }
 
-// verify reads the other end's proof and holds it to the secret, then to the cluster: one
-// that knows the secret and is of another cluster is refused all the same.
+// verify reads the other end's proof and checks the secret, then the cluster id. A node of another
+// cluster is rejected even if it knows the secret.
 func (s security) verify(stream io.Reader, r role, state *tls.ConnectionState) error {
 	var got [proofSize]byte
 	if err := readProof(stream, frameOfRole[r], got[:]); err != nil {
@@ -129,17 +129,17 @@ func (s security) ownCluster() model.ID {
 	return s.cluster()
 }
 
-// clusterError is the refusal of a peer that knows the secret and is of another cluster.
+// clusterError rejects a peer that knows the secret but belongs to another cluster.
 type clusterError struct{ theirs, own model.ID }
 
 func (e *clusterError) Error() string { return twoClusters(e.theirs, e.own) }
 
-// Is makes it an ErrProof too: it ends a connection as one does.
+// Is also matches ErrProof, because the error closes the connection in the same way.
 func (e *clusterError) Is(target error) bool {
 	return target == ErrProof || target == model.ErrOtherCluster
 }
 
-// rejection is what a refused peer is told: the same, as it looks from there.
+// rejection returns the reason to send to a rejected peer, worded from the peer's point of view.
 func rejection(err error) string {
 	if other := (*clusterError)(nil); errors.As(err, &other) {
 		return twoClusters(other.own, other.theirs)

@@ -8,15 +8,15 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Replica is how far this node's copy of the metadata is. Every request and every response
-// says how far that of its sender was, and who gets it waits until its own has come as far:
-// so no node acts on less than the one it acts for, and nothing else has to allow for a
-// replica that is a moment behind.
+// Replica is this node's replica of the cluster metadata. Every request and response carries the
+// sender's metadata index, and the receiver waits until its own replica has reached that index. A
+// node therefore never acts on older metadata than the node it acts for, and no other code has to
+// handle a replica that lags briefly.
 type Replica interface {
-	// Index grows with every change that the replica shows.
+	// Index grows with every change that the replica has applied.
 	Index() uint64
-	// Reach returns true once the replica shows what that of another node did at index, at
-	// once when it does already; false when ctx ends first, or it takes too long.
+	// Reach waits until the replica has applied index and returns true. It returns false if ctx
+	// ends first or the wait takes too long.
 	Reach(ctx context.Context, index uint64) bool
 
 	// Format is the data format that this node's requests and responses may contain.
@@ -46,7 +46,7 @@ func acceptStamp(r Replica, field uint64) (index uint64, err error) {
 	return field & (1<<formatShift - 1), err
 }
 
-// noReplica is that of a process that has none: it is never behind.
+// noReplica is the Replica of a process without metadata. It is never behind.
 type noReplica struct{}
 
 func (noReplica) Index() uint64                      { return 0 }
@@ -69,15 +69,15 @@ func carriesIndex(conn *quic.Conn) bool {
 
 type behindKey struct{}
 
-// behind marks the context of a request that is served by an older replica than its
-// requester's. The error is errGaveUp when the request ended meanwhile.
-func behind(ctx context.Context) (context.Context, error) {
+// markBehind marks the context of a request that is served with older metadata than the
+// requester's. It returns errGaveUp if the request has already ended.
+func markBehind(ctx context.Context) (context.Context, error) {
 	if ctx.Err() != nil {
 		return ctx, errGaveUp
 	}
 	return context.WithValue(ctx, behindKey{}, true), nil
 }
 
-// Behind reports whether a handler runs on an older replica than its requester's, which
-// could not be helped in time: what it does not find may well exist.
+// Behind reports whether this node's metadata failed to catch up with the requester's in time. If
+// so, something that the handler does not find may still exist.
 func Behind(ctx context.Context) bool { return ctx.Value(behindKey{}) != nil }

@@ -13,9 +13,9 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// ResetKey makes the tokens by which a peer believes a restarted node that it no longer
-// knows a connection (RFC 9000 section 10.3). Anybody who sends a datagram is answered with
-// such a token, so the key is random and tells nothing about the cluster secret.
+// ResetKey derives the stateless reset tokens with which a restarted node tells a peer that it no
+// longer knows a connection (RFC 9000 section 10.3). Anyone who sends a datagram can get such a
+// token, so the key is random and independent of the cluster secret.
 type ResetKey [32]byte
 
 // The file of a reset key: magic, key, and the CRC-32C of both.
@@ -29,10 +29,10 @@ func newResetKey() (k ResetKey) {
 	return k
 }
 
-// KeepResetKey returns the key in the file name, which it makes where there is none that
-// checks out. The key is good whatever the error says: with one, the next process may have
-// another, and peers notice its start by the silence of their connections instead. The
-// file is not synced: after a power loss a connection is long gone.
+// KeepResetKey returns the key stored in the file name, and creates the file if it is missing or
+// invalid. The returned key is usable even with an error. The next process may then have a
+// different key, and peers detect the restart only when their connections stop responding. The file
+// is not synced, because no connection survives a power loss.
 func KeepResetKey(fsys disk.FS, name string) (ResetKey, error) {
 	b, err := disk.ReadFile(fsys, name, int64(resetKeySize))
 	if k, ok := decodeResetKey(b); ok && err == nil {

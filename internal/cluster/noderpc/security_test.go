@@ -225,7 +225,7 @@ func proven(t testing.TB, s *Server) (*quic.Conn, *quic.Stream) {
 	conn := rogueDial(t, s.Addr(), alpnV3)
 	stream := rogueStream(t, conn)
 	state := conn.ConnectionState().TLS
-	if err := (security{secret: testSecret}).show(stream, &state); err != nil {
+	if err := (security{secret: testSecret}).initiate(stream, &state); err != nil {
 		t.Fatal(err)
 	}
 	return conn, stream
@@ -363,8 +363,8 @@ func TestStrangersShares(t *testing.T) {
 	if again := s.prove(alone); !proved || !again || s.held() != unprovenMax-1 {
 		t.Errorf("the one of another address was not let in, or kept its place: %d held", s.held())
 	}
-	s.leave(crowd[0])
-	s.leave(crowd[len(crowd)-1])
+	s.discard(crowd[0])
+	s.discard(crowd[len(crowd)-1])
 	if n := s.held(); n != unprovenMax-2 {
 		t.Errorf("%d held, want %d", n, unprovenMax-2)
 	}

@@ -19,45 +19,47 @@ import (
 	"github.com/narad-mq/narad/internal/base/telemetry"
 )
 
-// Bounds of the serving side.
+// Limits of the server.
 const (
 	handshakeTimeout = 5 * time.Second
-	proofWait        = 5 * time.Second  // for the proof, on either side, and for the first stream to show one
+	proofWait        = 5 * time.Second  // for a proof on either side, and for a connection's first proof
 	connsMax         = 1024             // connections, of all peers
-	drainMax         = 5 * time.Second  // for running requests, and for peers to take the answers, when the node stops
-	rejectLogPeriod  = 10 * time.Second // between two lines about one peer's host
+	drainMax         = 5 * time.Second  // at shutdown, for requests to finish and peers to read the responses
+	rejectLogPeriod  = 10 * time.Second // between two log lines about the same host
 )
 
-// errEvicted: a connection had to make room before a stream of it showed its proof.
+// errEvicted means that a connection was evicted before any of its streams was authenticated.
 var errEvicted = errors.New("connection made room for another")
 
-// Handler serves one operation. body is the operation's fields, valid until it returns;
-// ctx ends when the requester gives up, its stream ends, or the server closes. A consume
-// whose requester gave up while it waited for a gate still reaches its handler, with ctx
-// ended, so that the hold of a claim ends (NET-5). It runs once this node's replica
-// shows what the requester's did, or Behind(ctx) is true.
+// Handler serves one operation. body holds the operation's fields and is valid until the handler
+// returns. ctx ends when the requester gives up, the stream ends or the server closes. The handler
+// runs once this node's metadata has caught up with the requester's; otherwise Behind(ctx) is true.
+//
+// A consume whose requester gave up while it waited for a gate still reaches its handler, with ctx
+// ended, so that the hold of a claim is released (NET-5).
 type Handler func(ctx context.Context, body []byte) Response
 
-// ServerOptions are those of a Server.
+// ServerOptions configures a Server.
 type ServerOptions struct {
 	// Addr is the UDP address to bind, host:port.
 	Addr string
 	// Node is this node's id, by which clients check whom they reached.
 	Node string
-	// Secret is the cluster secret; empty leaves the streams open, which Secured refuses.
+	// Secret is the cluster secret. If it is empty, streams are not authenticated, which is an
+	// error with Secured.
 	Secret  []byte
 	Secured bool
-	// AllowLegacy also accepts what releases before the proofs show.
+	// AllowLegacy also accepts the token of releases that predate proofs.
 	AllowLegacy bool
-	// Cluster is the one this node is of, zero while it knows none; nil = it never does.
-	// Peers of another one are refused.
+	// Cluster returns this node's cluster id, or zero while it is unknown; nil means always
+	// unknown. Peers of another cluster are rejected.
 	Cluster func() model.ID
-	// ResetKey is the same after a restart, so that peers learn of it at once; zero = one
-	// of this process.
+	// ResetKey should survive restarts, so that peers detect a restart immediately. If it is zero,
+	// a random key is used.
 	ResetKey ResetKey
 	Clock    clock.Clock
 	Logger   *slog.Logger
-	// Registry counts panics of handlers in narad_errors_total; nil counts nowhere.
+	// Registry counts handler panics in narad_errors_total. It may be nil.
 	Registry prometheus.Registerer
 	Replica  Replica // nil = none
 }
@@ -68,7 +70,7 @@ type route struct {
 	gate   func(body []byte) Gate // nil is GateNone
 }
 
-// Server answers the requests of other nodes. All methods are safe for concurrent use.
+// Server serves the requests of other nodes. All methods are safe for concurrent use.
 type Server struct {
 	security security
 	log      *slog.Logger
@@ -82,22 +84,22 @@ type Server struct {
 	clk      clock.Clock
 	unproven unprovenConns
 
-	transport *quic.Transport
-	listener  *quic.Listener
-	ctx       context.Context // of every request; ends with Close
-	cancel    context.CancelFunc
-	leaving   context.Context // done from Drain on: no request is started any more
-	leave     context.CancelFunc
-	running   sync.WaitGroup // the accept loop and everything it starts
+	transport     *quic.Transport
+	listener      *quic.Listener
+	ctx           context.Context // of every request; ends with Close
+	cancel        context.CancelFunc
+	draining      context.Context // ends with Drain; after that, no request is started
+	startDraining context.CancelFunc
+	running       sync.WaitGroup // the accept loop and everything it starts
 
 	mu     sync.Mutex    // guards the rest
 	conns  int           // connections held
-	empty  chan struct{} // closed once there is none and will be none
+	empty  chan struct{} // closed once draining has left no connection
 	closed bool
 }
 
-// Listen binds and serves at once; operations come by Handle. A secured node without a
-// secret is refused with ErrNoSecret before anything is bound.
+// Listen binds the address and starts serving; add operations with Handle. For a secured node
+// without a secret, it returns ErrNoSecret before binding.
 func Listen(o ServerOptions) (*Server, error) {
 	sec, err := newSecurity(o.Secret, o.Secured, o.AllowLegacy, o.Cluster)
 	if err != nil {
@@ -130,7 +132,7 @@ func Listen(o ServerOptions) (*Server, error) {
 		transport: transport, listener: listener, empty: make(chan struct{}),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.leaving, s.leave = context.WithCancel(s.ctx)
+	s.draining, s.startDraining = context.WithCancel(s.ctx)
 	s.running.Go(s.accept)
 	return s, nil
 }
@@ -143,28 +145,28 @@ func listenUDP(addr string) (net.PacketConn, error) {
 	return net.ListenUDP("udp", udp)
 }
 
-// Handle serves op by h from now on. gate says through which gate a request goes, by its
-// body; nil is GateNone.
+// Handle registers h as the handler of op. gate picks a request's gate from its body; nil means
+// GateNone.
 func (s *Server) Handle(op Op, h Handler, gate func(body []byte) Gate) {
 	s.routes[op].Store(&route{handle: h, gate: gate})
 }
 
-// Ready ends the time in which an operation without a handler may still get one: until
-// then it is answered 503, from now on 400.
+// Ready declares that all handlers are registered. An operation without a handler gets a 503 before
+// Ready and a 400 after it.
 func (s *Server) Ready() { s.ready.Store(true) }
 
-// Logger is the logger of the node's RPC, for handlers that fail in a way their requester
-// is not told.
+// Logger returns the server's logger, for handlers that hide the cause of a failure from the
+// requester.
 func (s *Server) Logger() *slog.Logger { return s.log }
 
 // Addr is the bound address, host:port.
 func (s *Server) Addr() string { return s.transport.Conn.LocalAddr().String() }
 
-// Drain starts no request any more, and returns once every one that runs was answered and
-// its peer has the answer, or after drainMax. Peers are told of each other request that
-// nothing of it was run. Part of a graceful stop.
+// Drain is part of a graceful shutdown. It stops starting requests, and returns once every running
+// request has finished and its peer has read the response, or after drainMax. For every other
+// request, the peer is told that it was not run.
 func (s *Server) Drain() {
-	s.refuse()
+	s.stopAccepting()
 	timer := s.clk.NewTimer(drainMax)
 	defer timer.Stop()
 	select {
@@ -174,26 +176,26 @@ func (s *Server) Drain() {
 	}
 }
 
-// refuse ends the time in which requests and connections are accepted.
-func (s *Server) refuse() {
+// stopAccepting stops accepting requests and connections.
+func (s *Server) stopAccepting() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.leaving.Err() != nil {
+	if s.draining.Err() != nil {
 		return
 	}
-	s.leave()
+	s.startDraining()
 	if s.conns == 0 {
 		close(s.empty)
 	}
 }
 
-// closeMax bounds the wait for handlers whose context has ended: one may wait for a disk.
+// closeMax limits the wait for cancelled handlers, because a handler may be blocked on a disk.
 const closeMax = 5 * time.Second
 
-// Close accepts no more, ends the context of every running request, waits for their
-// handlers, and closes the connections.
+// Close stops accepting, cancels every running request, waits for the handlers and closes the
+// connections.
 func (s *Server) Close() error {
-	s.refuse()
+	s.stopAccepting()
 	s.mu.Lock()
 	already := s.closed
 	s.closed = true
@@ -221,23 +223,23 @@ func (s *Server) accept() {
 	}
 }
 
-// admit counts a connection, unless the node holds as many as it may.
+// admit counts a new connection. It returns false if the server is draining or at connsMax.
 func (s *Server) admit() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.leaving.Err() != nil || s.conns >= connsMax {
+	if s.draining.Err() != nil || s.conns >= connsMax {
 		return false
 	}
 	s.conns++
 	return true
 }
 
-// dismiss forgets a connection that ended.
-func (s *Server) dismiss() {
+// removeConn stops counting a connection that has ended.
+func (s *Server) removeConn() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.conns--
-	if s.conns == 0 && s.leaving.Err() != nil {
+	if s.conns == 0 && s.draining.Err() != nil {
 		close(s.empty)
 	}
 }
@@ -247,12 +249,12 @@ type serverConn struct {
 	*Server
 	conn    *quic.Conn
 	host    string       // the peer's, without port
-	proved  atomic.Bool  // a stream of it showed a proof; set under the lock of unproven
-	streams atomic.Int32 // that are served; below 0 = none will be
-	broken  atomic.Bool  // one of them ended otherwise than in order
+	proved  atomic.Bool  // a stream was authenticated; set under the lock of unproven
+	streams atomic.Int32 // being served; below 0 = no more will be served
+	broken  atomic.Bool  // a stream did not end cleanly
 }
 
-// noStreams is the count of a connection that serves no stream any more.
+// noStreams is the value of streams once a connection serves no more streams.
 const noStreams = math.MinInt32 / 2
 
 func (s *Server) serveConn(conn *quic.Conn) {
@@ -270,14 +272,14 @@ func (s *Server) serveConn(conn *quic.Conn) {
 			_ = conn.CloseWithError(closeRejected, "no stream showed a proof in time")
 		}
 	})
-	unhook := context.AfterFunc(s.leaving, c.drain)
+	unhook := context.AfterFunc(s.draining, c.drain)
 	defer func() {
 		c.end()
 		unhook()
 		unwatch()
 		stop()
-		s.unproven.leave(c)
-		s.dismiss()
+		s.unproven.discard(c)
+		s.removeConn()
 	}()
 	if conn.ConnectionState().TLS.NegotiatedProtocol == alpnV1 {
 		s.log.Info("cluster connection of a peer with legacy auth", "component", "audit", "peer", conn.RemoteAddr().String())
@@ -288,29 +290,30 @@ func (s *Server) serveConn(conn *quic.Conn) {
 			return
 		}
 		if c.streams.Add(1) <= 0 {
-			continue // leave is closing the connection, with the code that says what ran
+			continue // closeIfIdle is closing the connection with the right code
 		}
 		s.running.Go(func() {
 			c.serveStream(stream)
-			if c.streams.Add(-1) == 0 && s.leaving.Err() != nil {
-				c.leave()
+			if c.streams.Add(-1) == 0 && s.draining.Err() != nil {
+				c.closeIfIdle()
 			}
 		})
 	}
 }
 
-// drain ends a connection on which nothing runs. Any other ends with its last stream.
+// drain closes the connection if it is unauthenticated or idle. Otherwise the connection closes
+// with its last stream.
 func (c *serverConn) drain() {
-	if c.unproven.leave(c) {
+	if c.unproven.discard(c) {
 		_ = c.conn.CloseWithError(closeBusy, "node is stopping")
 		return
 	}
-	c.leave()
+	c.closeIfIdle()
 }
 
-// leave ends the connection unless a stream is served. Closing it as busy says that nothing
-// ran of what is not answered, which holds if every stream ended in order.
-func (c *serverConn) leave() {
+// closeIfIdle closes the connection unless a stream is being served. Closing it as busy tells the
+// peer that no unanswered request was run, which is true only if every stream ended cleanly.
+func (c *serverConn) closeIfIdle() {
 	if !c.streams.CompareAndSwap(0, noStreams) {
 		return
 	}
@@ -324,9 +327,9 @@ func (c *serverConn) leave() {
 // end closes the connection; the only error is that it was closed already.
 func (c *serverConn) end() { _ = c.conn.CloseWithError(closeDone, "node is stopping") }
 
-// authenticate holds a new stream to the secret, and closes the connection of one that
-// does not know it. Where another stream showed it already, one that shows nothing ends
-// alone.
+// authenticate checks the proof on a new stream, and closes the connection if the proof is wrong.
+// If another stream is already authenticated, a stream that sends no proof is closed without
+// affecting the connection.
 func (c *serverConn) authenticate(stream *quic.Stream) error {
 	timeout, stop := context.WithTimeout(c.ctx, proofWait)
 	defer stop()
@@ -340,8 +343,8 @@ func (c *serverConn) authenticate(stream *quic.Stream) error {
 	case err == nil:
 		return errEvicted
 	case c.proved.Load() && !errors.Is(err, ErrProof) && !errors.Is(err, errFrame):
-		// The stream ended, or was slow: that tells nothing against a peer that has shown
-		// the secret, and requests of its other streams are running.
+		// The stream ended or timed out. That is no evidence against a peer that has already
+		// authenticated, and requests are running on its other streams.
 		stream.CancelRead(streamDone)
 		stream.CancelWrite(streamDone)
 		return err
@@ -350,8 +353,8 @@ func (c *serverConn) authenticate(stream *quic.Stream) error {
 	return err
 }
 
-// reject closes a connection whose peer does not know the secret, or knows one where
-// there is none.
+// reject closes a connection whose peer does not know the secret, or sends a proof to a server that
+// has no secret.
 func (c *serverConn) reject(err error) {
 	if c.conn.Context().Err() == nil {
 		c.rejects.Warn(c.log, c.host, "cluster stream rejected: invalid auth", "component", "audit", "peer", c.conn.RemoteAddr().String(), "err", err)
@@ -359,8 +362,7 @@ func (c *serverConn) reject(err error) {
 	_ = c.conn.CloseWithError(closeRejected, rejection(err))
 }
 
-// hostOf is an address without its port: by it connections are told apart, and repeated
-// lines about a peer held back.
+// hostOf returns an address without its port. Eviction and log rate limiting are per host.
 func hostOf(addr net.Addr) string {
 	if a, ok := addr.(*net.UDPAddr); ok {
 		return a.IP.String()

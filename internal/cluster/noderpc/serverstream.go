@@ -15,36 +15,36 @@ import (
 	"github.com/quic-go/quic-go"
 )
 
-// Bounds of a stream's serving side.
+// Limits of the server side of a stream.
 const (
 	inFlightMax    = 4096 // requests of a stream
-	asideMax       = 64   // answers of the read loop that wait to be written
+	asyncWritesMax = 64   // frames from the read loop that wait to be written
 	readBufferSize = 4 << 10
-	replyBudget    = 5 * time.Second // to write a reply, and
-	replyBudgetPer = time.Second     // for each so many bytes of it
+	replyBudget    = 5 * time.Second // base timeout for writing a response
+	replyBudgetPer = time.Second     // added for every replyBudgetFor bytes
 	replyBudgetFor = 256 << 10
 )
 
-// errReject: an open server met a peer that shows a proof, or a proof came twice.
+// errReject means that a server without a secret received a proof, or a proof arrived twice.
 var errReject = errors.New("a proof where none is expected")
 
-// serverStream is an authenticated stream. Its read loop never waits: each request runs
-// on a goroutine of its own.
+// serverStream is an authenticated stream. Its read loop never waits for a handler: each request
+// runs on its own goroutine.
 type serverStream struct {
 	*serverConn
 	stream  *quic.Stream
 	writer  *frameWriter
 	ctx     context.Context // of its requests; ends with the stream
-	indexed bool            // requests and responses carry an index: no legacy bridge
+	indexed bool            // frames carry a metadata index; false on the legacy bridge
 	scratch [headerSize]byte
 
-	mu       sync.Mutex // guards the rest
-	requests map[uint64]context.CancelFunc
-	answered graceQueue
-	aside    int  // answers of the read loop that are not written yet
-	leaving  bool // no request is started any more
-	finished bool // and none runs: nothing more is written
-	dropped  bool // the answer to one that ran was not written
+	mu          sync.Mutex // guards the rest
+	requests    map[uint64]context.CancelFunc
+	answered    graceQueue
+	asyncWrites int  // frames from the read loop that are not written yet
+	draining    bool // no more requests are started
+	finished    bool // draining is complete; nothing more is written
+	dropped     bool // the response to a request that ran was not written
 }
 
 func (c *serverConn) serveStream(stream *quic.Stream) {
@@ -57,10 +57,10 @@ func (c *serverConn) serveStream(stream *quic.Stream) {
 		serverConn: c, stream: stream, writer: newFrameWriter(stream), ctx: ctx, indexed: carriesIndex(c.conn),
 		requests: map[uint64]context.CancelFunc{}, answered: newGraceQueue(),
 	}
-	unhook := context.AfterFunc(c.leaving, st.leave)
+	unhook := context.AfterFunc(c.draining, st.stopAccepting)
 	defer unhook()
 	err := st.read()
-	if !st.inOrder(err) {
+	if !st.endedCleanly(err) {
 		c.broken.Store(true)
 	}
 	code := streamDone
@@ -75,14 +75,14 @@ func (c *serverConn) serveStream(stream *quic.Stream) {
 	stream.CancelWrite(code)
 }
 
-// inOrder reports whether the peer ended the stream after it had read every answer.
-func (st *serverStream) inOrder(end error) bool {
+// endedCleanly reports whether the peer closed the stream after reading every response.
+func (st *serverStream) endedCleanly(end error) bool {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	return st.finished && !st.dropped && errors.Is(end, io.EOF)
 }
 
-// read takes frames until the stream ends or cannot go on.
+// read handles frames until the stream ends or fails.
 func (st *serverStream) read() error {
 	r := bufio.NewReaderSize(st.stream, readBufferSize)
 	for {
@@ -101,21 +101,21 @@ func (st *serverStream) read() error {
 	}
 }
 
-// control serves a frame that is no request, whose body has been read.
+// control handles a frame other than a request. Its body has already been read.
 func (st *serverStream) control(head frameHead) error {
 	switch head.kind {
 	case frameCancel:
 		st.cancelRequest(head.id)
 		return nil
 	case framePing:
-		return st.answerAside(appendHead(nil, frameHead{kind: framePong, id: head.id}))
+		return st.writeAsync(appendHead(nil, frameHead{kind: framePong, id: head.id}))
 	case frameAuthClient, frameAuthServer:
 		return errReject
 	}
-	return st.answerAside(errorFrame(head.id, fmt.Sprintf("unknown frame type %d", head.kind)))
+	return st.writeAsync(errorFrame(head.id, fmt.Sprintf("unknown frame type %d", head.kind)))
 }
 
-// errorFrame is an Error frame, whose text is cut to what an unauthenticated reader takes.
+// errorFrame returns an Error frame. The text is truncated to fit authFrameMax.
 func errorFrame(id uint64, text string) []byte {
 	text = text[:min(len(text), errorTextMax)]
 	e := Encoder(appendHead(nil, frameHead{kind: frameError, id: id, size: 4 + len(text)}))
@@ -123,63 +123,63 @@ func errorFrame(id uint64, text string) []byte {
 	return e
 }
 
-// answerAside writes a frame of the read loop's own without making it wait. A peer that
-// lets too many of them wait does not read, and loses the stream.
-func (st *serverStream) answerAside(frame []byte) error {
+// writeAsync writes a frame for the read loop without blocking it. If too many such frames are
+// pending, the peer is not reading, and the stream is reset.
+func (st *serverStream) writeAsync(frame []byte) error {
 	st.mu.Lock()
-	finished, full := st.finished, st.aside >= asideMax
+	finished, full := st.finished, st.asyncWrites >= asyncWritesMax
 	if !finished && !full {
-		st.aside++
+		st.asyncWrites++
 	}
 	st.mu.Unlock()
 	switch {
-	case finished: // the end of the stream tells the peer as much
+	case finished: // the end of the stream tells the peer the same
 		return nil
 	case full:
-		return fmt.Errorf("%d answers wait for a peer that does not read", asideMax)
+		return fmt.Errorf("%d answers wait for a peer that does not read", asyncWritesMax)
 	}
 	if done, err := st.writer.try(frame); done || err != nil {
-		st.wroteAside()
+		st.asyncWriteDone()
 		return err
 	}
 	st.running.Go(func() {
 		ctx, stop := context.WithTimeout(st.ctx, replyBudget)
 		defer stop()
-		// A peer that cannot be told ends up where it would: at its deadline.
+		// If the write fails, the peer's request times out.
 		_ = st.writer.write(ctx, frame)
-		st.wroteAside()
+		st.asyncWriteDone()
 	})
 	return nil
 }
 
-func (st *serverStream) wroteAside() {
+func (st *serverStream) asyncWriteDone() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	st.aside--
-	st.finish()
+	st.asyncWrites--
+	st.finishIfDrained()
 }
 
-// leave refuses every further request.
-func (st *serverStream) leave() {
+// stopAccepting makes the stream reject all further requests.
+func (st *serverStream) stopAccepting() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	st.leaving = true
-	st.finish()
+	st.draining = true
+	st.finishIfDrained()
 }
 
-// finish ends the answers once the stream is left and all that ran is answered. So a peer
-// that reads the stream to its end knows that whatever it still waits for was not run. The
-// peer ends its side then, and with it the stream. Caller holds mu.
-func (st *serverStream) finish() {
-	if !st.leaving || st.finished || len(st.requests) > 0 || st.aside > 0 {
+// finishIfDrained closes the write side once the stream is draining and every request that ran has
+// its response. A peer that reads to the end then knows that its remaining requests were not run.
+// The peer closes its own side in turn, which ends the stream. The caller holds mu.
+func (st *serverStream) finishIfDrained() {
+	if !st.draining || st.finished || len(st.requests) > 0 || st.asyncWrites > 0 {
 		return
 	}
 	st.finished = true
 	if st.dropped {
-		st.stream.CancelWrite(streamDone) // no orderly end: it would deny that one ran
+		st.stream.CancelWrite(streamDone) // a clean close would claim that the request did not run
 		return
 	}
-	st.writer.close() // nobody writes, so it does not wait
+	st.writer.close() // there are no writers, so this does not block
 }
 
 // request reads a request and starts it.
@@ -196,23 +196,23 @@ func (st *serverStream) request(r io.Reader, head frameHead) error {
 	}
 	*buf = body
 	if len(body) == 0 {
-		return st.answerAside(errorFrame(head.id, "request without an operation"))
+		return st.writeAsync(errorFrame(head.id, "request without an operation"))
 	}
 	st.mu.Lock()
 	_, twice := st.requests[head.id]
 	full := len(st.requests) >= inFlightMax
-	if st.leaving || twice || full {
-		leaving := st.leaving
+	if st.draining || twice || full {
+		leaving := st.draining
 		st.mu.Unlock()
 		st.buffers.put(buf)
 		if leaving {
-			return st.answerAside(appendHead(nil, frameHead{kind: frameRefused, id: head.id}))
+			return st.writeAsync(appendHead(nil, frameHead{kind: frameRefused, id: head.id}))
 		}
 		if twice {
 			return fmt.Errorf("%w: request id %d is in use", errFrame, head.id)
 		}
-		frame, _ := busy().encode(nil, st.answerHead(head.id))
-		return st.answerAside(frame)
+		frame, _ := busy().encode(nil, st.responseHead(head.id))
+		return st.writeAsync(frame)
 	}
 	ctx, cancel := context.WithCancel(st.ctx)
 	st.requests[head.id] = cancel
@@ -225,7 +225,7 @@ func (st *serverStream) request(r io.Reader, head frameHead) error {
 	return nil
 }
 
-// serve answers one request.
+// serve handles one request and writes its response.
 func (st *serverStream) serve(ctx context.Context, head frameHead, op Op, body []byte) {
 	r := st.routes[op].Load()
 	if r == nil {
@@ -235,16 +235,16 @@ func (st *serverStream) serve(ctx context.Context, head frameHead, op Op, body [
 	st.reply(ctx, head.id, st.run(ctx, r, head.index, op, body))
 }
 
-// run lets a request through its gate to its handler, and contains their panics, which are one
-// request's trouble. Before that this node's replica has to reach index: who waits for it keeps
-// nobody else out of the gate.
+// run waits for this node's metadata to reach index, passes the gate and calls the handler. The
+// metadata wait comes first, so that it does not occupy a gate slot. A panic is recovered and fails
+// only this request.
 func (st *serverStream) run(ctx context.Context, r *route, index uint64, op Op, body []byte) (res Response) {
 	entered := GateNone
 	defer func() {
 		if p := recover(); p != nil {
 			st.panics.Inc()
 			st.log.Error("node RPC: a handler panicked", "op", op.String(), "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
-			res = refusal(http.StatusInternalServerError, "internal error")
+			res = errorResponse(http.StatusInternalServerError, "internal error")
 		}
 		st.gates.leave(entered)
 	}()
@@ -253,15 +253,15 @@ func (st *serverStream) run(ctx context.Context, r *route, index uint64, op Op, 
 		gate = r.gate(body)
 	}
 	var err error
-	if !op.alone() {
+	if !op.skipsCatchUp() {
 		if index, err = acceptStamp(st.replica, index); err != nil {
-			return refusal(http.StatusServiceUnavailable, "not applied: "+err.Error())
+			return errorResponse(http.StatusServiceUnavailable, "not applied: "+err.Error())
 		}
 	}
-	if !op.alone() && st.replica.Index() < index {
+	if !op.skipsCatchUp() && st.replica.Index() < index {
 		err = st.gates.wait(len(body), func() (err error) {
 			if !st.replica.Reach(ctx, index) {
-				ctx, err = behind(ctx)
+				ctx, err = markBehind(ctx)
 			}
 			return err
 		})
@@ -275,20 +275,20 @@ func (st *serverStream) run(ctx context.Context, r *route, index uint64, op Op, 
 	case errors.Is(err, errBusy):
 		return *busy()
 	case err != nil && op != OpConsume:
-		return refusal(http.StatusServiceUnavailable, "not applied: the requester gave up")
+		return errorResponse(http.StatusServiceUnavailable, "not applied: the requester gave up")
 	}
 	return r.handle(ctx, body)
 }
 
-// reply writes the answer to a request within its budget, and keeps how to take it back
-// for as long as a cancel may still be on its way.
+// reply writes a response within its timeout. It keeps res.Undelivered for as long as a cancel may
+// still be in transit.
 func (st *serverStream) reply(ctx context.Context, id uint64, res Response) {
 	undelivered := res.Undelivered
 	if !res.fits() {
 		st.undo(undelivered)
 		undelivered = nil
 		st.log.Error("node RPC: reply too large", "bytes", res.size(), "headers", len(res.Header), "status", res.Status)
-		res = refusal(http.StatusInternalServerError, "reply too large")
+		res = errorResponse(http.StatusInternalServerError, "reply too large")
 	}
 	err := st.send(id, &res)
 	if err != nil {
@@ -301,15 +301,15 @@ func (st *serverStream) reply(ctx context.Context, id uint64, res Response) {
 	if undelivered != nil && !unread {
 		st.answered.add(id, undelivered, st.clk.Now())
 	}
-	st.finish()
+	st.finishIfDrained()
 	st.mu.Unlock()
 	if unread {
 		st.undo(undelivered)
 	}
 }
 
-// answerHead is the id and index of a response.
-func (st *serverStream) answerHead(id uint64) frameHead {
+// responseHead returns the id and index for a response.
+func (st *serverStream) responseHead(id uint64) frameHead {
 	if !st.indexed {
 		return frameHead{id: id}
 	}
@@ -324,7 +324,7 @@ func (st *serverStream) send(id uint64, res *Response) error {
 	}
 	buf := st.buffers.get(headerSize + indexSize + room)
 	defer st.buffers.put(buf)
-	before, after := res.encode(*buf, st.answerHead(id))
+	before, after := res.encode(*buf, st.responseHead(id))
 	joined := len(res.Body) <= joinMax
 	if joined {
 		if done, err := st.writer.try(before); done || err != nil {
@@ -339,12 +339,11 @@ func (st *serverStream) send(id uint64, res *Response) error {
 	return st.writer.write(ctx, before, res.Body, after)
 }
 
-// cancelRequest ends the context of a request that runs, or takes back one that was
-// answered a moment ago (SET-3).
+// cancelRequest cancels a running request, or undoes one whose response was just sent (SET-3).
 func (st *serverStream) cancelRequest(id uint64) {
 	st.mu.Lock()
 	if cancel := st.requests[id]; cancel != nil {
-		cancel() // under mu, or reply could take the request for delivered in between
+		cancel() // under mu, or reply could treat the response as delivered in between
 	}
 	undelivered := st.answered.take(id, st.clk.Now())
 	st.mu.Unlock()
@@ -353,7 +352,7 @@ func (st *serverStream) cancelRequest(id uint64) {
 	}
 }
 
-// undo calls f, if there is one, and contains its panic.
+// undo calls f, unless it is nil, and recovers from its panic.
 func (st *serverStream) undo(f func()) {
 	if f == nil {
 		return
@@ -367,21 +366,21 @@ func (st *serverStream) undo(f func()) {
 	f()
 }
 
-// unrouted is the answer for an operation without a handler.
+// unrouted returns the response for an operation without a handler.
 func (st *serverStream) unrouted() Response {
 	if st.ready.Load() {
-		return refusal(http.StatusBadRequest, "unsupported rpc operation")
+		return errorResponse(http.StatusBadRequest, "unsupported rpc operation")
 	}
-	return refusal(http.StatusServiceUnavailable, "not ready")
+	return errorResponse(http.StatusServiceUnavailable, "not ready")
 }
 
 func busy() *Response {
-	r := refusal(http.StatusServiceUnavailable, "node busy")
+	r := errorResponse(http.StatusServiceUnavailable, "node busy")
 	return &r
 }
 
-// refusal is an answer of the transport's own.
-func refusal(status int, text string) Response {
+// errorResponse returns an error response generated by the transport itself.
+func errorResponse(status int, text string) Response {
 	body, err := json.Marshal(map[string]string{"error": text})
 	if err != nil {
 		panic(err) // a string always marshals

@@ -5,19 +5,19 @@ import (
 	"sync"
 )
 
-// unprovenMax bounds the connections on which no stream has shown a proof yet.
+// unprovenMax limits the connections that have no authenticated stream yet.
 const unprovenMax = 128
 
-// unprovenConns are the connections on which no stream has shown a proof yet, oldest first.
-// There is always room for another: it takes the place of the oldest one of the address
-// that holds the most. So an address with many evicts only its own, and a peer, which needs a
-// moment to show its proof, is let in however many wait.
+// unprovenConns lists the connections that have no authenticated stream yet, oldest first. A new
+// connection is always admitted; at the limit, it evicts the oldest connection of the host that has
+// the most. A host with many connections therefore evicts only its own, and a real peer, which
+// authenticates quickly, gets in however many others are waiting.
 type unprovenConns struct {
 	mu   sync.Mutex
 	list []*serverConn
 }
 
-// admit adds a connection, and returns the one that has to go for it, if any.
+// admit adds a connection and returns the one to evict, if any.
 func (s *unprovenConns) admit(c *serverConn) (evicted *serverConn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -37,8 +37,8 @@ func (s *unprovenConns) admit(c *serverConn) (evicted *serverConn) {
 	return evicted
 }
 
-// prove notes that a stream of c showed a proof. It reports false when c had to go before:
-// its peer is told that nothing of it was run.
+// prove records that a stream of c was authenticated. It returns false if c was already evicted;
+// its peer is then told that no request was run.
 func (s *unprovenConns) prove(c *serverConn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -48,9 +48,9 @@ func (s *unprovenConns) prove(c *serverConn) bool {
 	return c.proved.Load()
 }
 
-// leave forgets a connection, and reports whether it was one without a proof: it proves
-// nothing any more.
-func (s *unprovenConns) leave(c *serverConn) bool {
+// discard removes a connection and reports whether it was still unauthenticated. If so, it can no
+// longer authenticate.
+func (s *unprovenConns) discard(c *serverConn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.remove(c)

@@ -10,11 +10,11 @@ import (
 	"github.com/quic-go/quic-go"
 )
 
-// tryMax is the largest frame handed to the connection to queue; a larger one is written
-// from its own buffer, waiting for the peer to take it.
+// tryMax is the largest frame that is queued on the connection without blocking. A larger frame is
+// written from its own buffer, and the write waits for the peer.
 const tryMax = 64 << 10
 
-// errUnwritten: not one byte of a frame was written, so the stream is as it was.
+// errUnwritten means that no byte of a frame was written, so the stream is unaffected.
 var errUnwritten = errors.New("nothing written")
 
 // sendStream is what a frameWriter needs of a stream.
@@ -29,10 +29,10 @@ type sendStream interface {
 // frameWriter writes whole frames to a stream that many requests share.
 type frameWriter struct {
 	stream sendStream
-	// queueing orders those that queue: a second one inside the stream would be told to
-	// wait, which costs far more than waiting here does.
+	// queueing serializes TryWriteAll. A concurrent call would get ErrWouldBlock and take the
+	// blocking path, which costs far more than this lock.
 	queueing sync.Mutex
-	// token is held by the one that writes to stream and may have to wait for it.
+	// token is held by the goroutine that does a blocking write to stream.
 	token chan struct{}
 }
 
@@ -40,8 +40,8 @@ func newFrameWriter(s sendStream) *frameWriter {
 	return &frameWriter{stream: s, token: make(chan struct{}, 1)}
 }
 
-// try queues a frame without waiting, and reports whether it did. The error is the
-// stream's end.
+// try queues a frame without blocking and reports whether it did. An error means that the stream
+// has ended.
 func (w *frameWriter) try(frame []byte) (bool, error) {
 	if len(frame) > tryMax {
 		return false, nil
@@ -58,9 +58,9 @@ func (w *frameWriter) try(frame []byte) (bool, error) {
 	return true, nil
 }
 
-// write writes the frame made of parts, none when ctx ends before the first byte (the
-// error is then errUnwritten), and ends the stream when ctx ends in the middle: what
-// follows half a frame cannot be read (NET-2).
+// write writes the frame that consists of parts. If ctx ends before the first byte, it writes
+// nothing and returns errUnwritten. If ctx ends in the middle, it resets the stream, because
+// nothing after half a frame can be parsed (NET-2).
 func (w *frameWriter) write(ctx context.Context, parts ...[]byte) error {
 	if len(parts) == 1 {
 		if done, err := w.try(parts[0]); done || err != nil {
@@ -73,7 +73,7 @@ func (w *frameWriter) write(ctx context.Context, parts ...[]byte) error {
 	case <-ctx.Done():
 		return fmt.Errorf("%w: %w", errUnwritten, ctx.Err())
 	}
-	if len(parts) == 1 { // whoever wrote before may have been all it waited for
+	if len(parts) == 1 { // the previous writer may have been the only obstacle
 		if done, err := w.try(parts[0]); done || err != nil {
 			return err
 		}
@@ -99,7 +99,7 @@ func (w *frameWriter) write(ctx context.Context, parts ...[]byte) error {
 	return fmt.Errorf("written %d bytes of a frame: %w", wrote, errors.Join(ctx.Err(), err))
 }
 
-// close ends the stream behind the last whole frame. What is written later fails unwritten.
+// close ends the stream after the last whole frame. Later writes fail with errUnwritten.
 func (w *frameWriter) close() {
 	w.token <- struct{}{}
 	defer func() { <-w.token }()
@@ -108,12 +108,12 @@ func (w *frameWriter) close() {
 	_ = w.stream.Close() // its only error is that the stream was reset
 }
 
-// interrupt ends what waits on a stream when ctx ends, by set, the setter of its read or
-// write deadline. The stream is as before once release has returned.
+// interrupt unblocks I/O on a stream when ctx ends, by calling set, which sets the stream's read or
+// write deadline. Once release has returned, the deadline is cleared.
 func interrupt(ctx context.Context, set func(time.Time) error) (release func()) {
 	expired := make(chan struct{})
 	stop := context.AfterFunc(ctx, func() {
-		_ = set(time.Unix(1, 0)) // has passed; a deadline cannot fail to be set
+		_ = set(time.Unix(1, 0)) // a time in the past; setting a deadline cannot fail
 		close(expired)
 	})
 	return func() {

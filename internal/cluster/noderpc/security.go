@@ -22,7 +22,7 @@ const (
 	alpnV3 = "narad-cluster-quic-v3"
 	alpnV1 = "narad-cluster-quic-v1" // the legacy bridge, NET-6
 
-	serverName         = "narad" // says nothing; without one it would be the peer's address
+	serverName         = "narad" // a placeholder; without one, TLS would use the peer's address
 	certLifetime       = 365 * 24 * time.Hour
 	sessionCacheSize   = 2 // sessions kept per peer address
 	idleTimeout        = 30 * time.Second
@@ -41,29 +41,29 @@ const (
 
 // Codes a connection is closed with.
 const (
-	closeDone     quic.ApplicationErrorCode = 0 // the end that closes is done with it
+	closeDone     quic.ApplicationErrorCode = 0 // the closing end no longer needs the connection
 	closeRejected quic.ApplicationErrorCode = 1 // a stream did not prove the cluster secret
-	closeBusy     quic.ApplicationErrorCode = 2 // the server has no room for it, or is stopping; it ran nothing of it
-	closeSilent   quic.ApplicationErrorCode = 3 // no answer to a ping, and nothing else came
+	closeBusy     quic.ApplicationErrorCode = 2 // the server is full or stopping, and ran no unanswered request
+	closeSilent   quic.ApplicationErrorCode = 3 // a ping got no pong, and nothing else arrived
 )
 
 // Codes a stream is reset with.
 const (
 	streamDone     quic.StreamErrorCode = 0
 	streamPartial  quic.StreamErrorCode = 1 // half a frame was written
-	streamProtocol quic.StreamErrorCode = 2 // what came is no frame
+	streamProtocol quic.StreamErrorCode = 2 // a malformed frame arrived
 )
 
-// ErrNoSecret: a secured node has no cluster secret, and so may not speak to others
+// ErrNoSecret means that a secured node has no cluster secret, so it must not talk to other nodes
 // (CFG-5).
 var ErrNoSecret = errors.New("node RPC of a secured node needs NARAD_CLUSTER_SECRET")
 
-// security is what both ends of a node know of the cluster secret.
+// security is the authentication configuration of a client or server.
 type security struct {
-	secret      []byte // empty: streams are open
+	secret      []byte // empty = streams are not authenticated
 	allowLegacy bool
 	node        string          // the id that a server names in its certificate; "" = none
-	cluster     func() model.ID // this node's, as far as it knows; nil = it never does
+	cluster     func() model.ID // this node's cluster id, if known; may be nil
 }
 
 func newSecurity(secret []byte, secured, allowLegacy bool, cluster func() model.ID) (security, error) {
@@ -73,8 +73,8 @@ func newSecurity(secret []byte, secured, allowLegacy bool, cluster func() model.
 	return security{secret: secret, allowLegacy: allowLegacy, cluster: cluster}, nil
 }
 
-// protocols are the ALPN names offered, the preferred first. Without a secret there is
-// nothing a legacy peer could show.
+// protocols returns the ALPN names to offer, the preferred one first. The legacy protocol requires
+// a secret.
 func (s security) protocols() []string {
 	if s.allowLegacy && len(s.secret) > 0 {
 		return []string{alpnV3, alpnV1}
@@ -82,7 +82,7 @@ func (s security) protocols() []string {
 	return []string{alpnV3}
 }
 
-// serverTLS is the configuration of a listener with a certificate of its own.
+// serverTLS returns a listener's configuration, with a new self-signed certificate.
 func (s security) serverTLS(now time.Time) (*tls.Config, error) {
 	cert, err := selfSigned(now, s.node)
 	if err != nil {
@@ -91,21 +91,22 @@ func (s security) serverTLS(now time.Time) (*tls.Config, error) {
 	return &tls.Config{Certificates: []tls.Certificate{cert}, NextProtos: s.protocols(), MinVersion: tls.VersionTLS13}, nil
 }
 
-// clientTLS is the configuration for one peer address, with a session cache of its own:
-// all peers go by the same name, and one's sessions are of no use with another.
+// clientTLS returns the configuration for one peer address. Each address has its own session cache,
+// because all peers share a server name and sessions are valid for only one peer.
 func (s security) clientTLS() *tls.Config {
 	return &tls.Config{
 		ServerName: serverName,
 		NextProtos: s.protocols(),
 		MinVersion: tls.VersionTLS13,
-		// Neither issuer nor dates mean anything here: trust is the proof of the secret,
-		// which is bound to the session (NET-1).
+		// The certificate's issuer and dates are irrelevant. Trust comes from the proof of the
+		// secret, which is bound to the TLS session (NET-1).
 		InsecureSkipVerify: true,
 		ClientSessionCache: tls.NewLRUClientSessionCache(sessionCacheSize),
 	}
 }
 
-// quicConfig is that of either end; streams is how many the peer may open.
+// quicConfig returns the configuration for either end. streams is how many streams the peer may
+// open.
 func quicConfig(streams int64) *quic.Config {
 	return &quic.Config{
 		InitialPacketSize:              initialPacketSize,

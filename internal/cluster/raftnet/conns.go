@@ -12,20 +12,20 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// Bounds of the connections to Raft's port. Each costs a buffer of 256 KiB, and a peer opens
-// a handful.
+// Limits on connections to the Raft port. Each connection costs a 256 KiB buffer, and a peer opens
+// only a few.
 const (
 	acceptedMax       = 256              // open at a time
 	firstRequestWait  = 10 * time.Second // for the handshake and the first bytes of a request
-	requestSilenceMax = 5 * time.Second  // of a peer in the middle of a request
+	requestSilenceMax = 5 * time.Second  // longest pause in the middle of a request
 )
 
-// connections are the open ones of one direction. Raft's transport closes neither those
-// it accepted nor those it waits on, and its shutdown waits with it.
+// connections is the set of open connections in one direction. The library's transport closes
+// neither accepted connections nor those it is waiting on, and its shutdown blocks on them.
 type connections struct {
 	mu     sync.Mutex // guards all below
 	open   map[*tracked]struct{}
-	opened uint64 // so far
+	opened uint64 // total opened so far
 	closed bool
 }
 
@@ -33,22 +33,22 @@ type connections struct {
 type tracked struct {
 	net.Conn
 	in     *connections
-	host   string // at the other end
+	host   string // the remote host
 	number uint64 // in the order of opening
-	member bool   // has shown a certificate of the cluster; who reads requests sets it, under in.mu
+	member bool   // presented a cluster certificate; set by the request reader under in.mu
 
-	target  raft.ServerAddress // that it was dialled for; "" = it was accepted
+	target  raft.ServerAddress // the address it was dialled for; "" if it was accepted
 	dropped atomic.Bool        // see connections.drop
 
-	// Owned by who reads requests from an accepted connection:
-	begun  func() // ends the wait for the first bytes; nil = none, or it is over
-	serves bool   // the connection was accepted
-	inside bool   // a request has begun to arrive and is not answered yet
+	// The goroutine that reads requests from an accepted connection owns these fields.
+	cancelFirstTimeout func() // cancels the timeout for the first bytes; nil if none is pending
+	accepted           bool   // the connection was accepted
+	inRequest          bool   // a request has started to arrive and has no response yet
 }
 
-// add has a connection closed with the others; net.ErrClosed once they are.
+// add tracks a connection, so that close closes it. After close, add returns net.ErrClosed.
 func (c *connections) add(conn net.Conn, target raft.ServerAddress) (*tracked, error) {
-	host, _, _ := net.SplitHostPort(conn.RemoteAddr().String()) // "" is as good a name as any
+	host, _, _ := net.SplitHostPort(conn.RemoteAddr().String()) // on error, "" works as a host name
 	t := &tracked{Conn: conn, in: c, host: host, target: target}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -65,9 +65,9 @@ func (c *connections) add(conn net.Conn, target raft.ServerAddress) (*tracked, e
 	return t, nil
 }
 
-// evict returns the connection that has to go when there are more than max, nil otherwise: the
-// oldest one of the address that has the most. So an address with many evicts only its own. Where
-// there are certificates, whoever has shown one goes last.
+// evict returns the connection to close if there are more than max, and nil otherwise. It picks the
+// oldest connection of the host that has the most, so a host with many connections evicts only its
+// own. With TLS, connections that presented a certificate are evicted last.
 func (c *connections) evict(max int) (out *tracked) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -91,10 +91,10 @@ func (c *connections) evict(max int) (out *tracked) {
 	return out
 }
 
-// Read implements net.Conn. Between two requests a peer may be silent for long, but not within
-// one: while Raft reads a snapshot it serves nobody else.
+// Read implements net.Conn. A peer may be idle between requests, but not in the middle of one,
+// because Raft serves no other request while it reads a snapshot.
 func (t *tracked) Read(b []byte) (int, error) {
-	if secure, ok := t.Conn.(*tls.Conn); ok && t.serves && !t.member {
+	if secure, ok := t.Conn.(*tls.Conn); ok && t.accepted && !t.member {
 		if err := secure.Handshake(); err != nil {
 			return 0, err
 		}
@@ -102,27 +102,27 @@ func (t *tracked) Read(b []byte) (int, error) {
 		t.member = true
 		t.in.mu.Unlock()
 	}
-	if t.serves && t.inside {
+	if t.accepted && t.inRequest {
 		defer t.abortAfter(requestSilenceMax)()
 	}
 	n, err := t.Conn.Read(b)
 	if err != nil && t.dropped.Load() {
 		err = errDropped
 	}
-	t.inside = t.inside || n > 0
-	if t.begun != nil && n > 0 {
-		t.begun()
-		t.begun = nil
+	t.inRequest = t.inRequest || n > 0
+	if t.cancelFirstTimeout != nil && n > 0 {
+		t.cancelFirstTimeout()
+		t.cancelFirstTimeout = nil
 	}
 	return n, err
 }
 
-// Write implements net.Conn. One that fails closes the connection, and the next read says so: where
-// a request cannot be sent, Raft's pipeline logs the peer's address without holding the lock
-// under which a member that has moved gets a new one.
+// Write implements net.Conn. A failed write closes the connection and reports success, so that the
+// next read returns the error. This avoids a data race: after a failed send, Raft's pipeline logs
+// the peer's address without the lock that guards address changes.
 func (t *tracked) Write(b []byte) (int, error) {
-	if t.serves {
-		t.inside = false // an answer
+	if t.accepted {
+		t.inRequest = false // this is the response
 	}
 	if _, err := t.Conn.Write(b); err != nil {
 		t.abort()
@@ -130,7 +130,7 @@ func (t *tracked) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// abortAfter aborts the connection unless it is called off before.
+// abortAfter aborts the connection after d, unless the returned function is called first.
 func (t *tracked) abortAfter(d time.Duration) (callOff func()) {
 	limit, callOff := context.WithTimeout(context.Background(), d)
 	context.AfterFunc(limit, func() {
@@ -141,13 +141,13 @@ func (t *tracked) abortAfter(d time.Duration) (callOff func()) {
 	return callOff
 }
 
-// abort closes the connection without the end of TLS, which a peer may keep waiting.
+// abort closes the connection without the TLS close alert, which a peer could block.
 func (t *tracked) abort() {
 	conn := t.Conn
 	if secure, ok := conn.(*tls.Conn); ok {
 		conn = secure.NetConn()
 	}
-	_ = conn.Close() // ends its reader; there is nothing to lose
+	_ = conn.Close() // unblocks the reader; no data can be lost
 }
 
 // Close implements net.Conn.
@@ -158,7 +158,7 @@ func (t *tracked) Close() error {
 	return t.Conn.Close()
 }
 
-// close closes every connection, for good.
+// close closes every connection and rejects new ones.
 func (c *connections) close() {
 	c.mu.Lock()
 	open := c.open
@@ -169,8 +169,9 @@ func (c *connections) close() {
 	}
 }
 
-// listener closes what it accepted: Raft's transport leaves open connections, and the goroutines
-// that read them, to its peers. There is always room for another one.
+// listener closes the connections that it accepted. The library's transport would leave them, and
+// the goroutines that read them, until the peer closes them. A new connection is always admitted,
+// by evicting another if necessary.
 type listener struct {
 	net.Listener
 	accepted connections
@@ -186,7 +187,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.begun, c.serves = c.abortAfter(firstRequestWait), true
+	c.cancelFirstTimeout, c.accepted = c.abortAfter(firstRequestWait), true
 	if out := l.accepted.evict(acceptedMax); out != nil {
 		out.abort()
 	}

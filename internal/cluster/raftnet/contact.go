@@ -8,112 +8,115 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 )
 
-// silenceMax is how long a node goes by what it knows without hearing from the others. A leader
-// says what is committed with every append and every heartbeat, so each 250 ms at least.
-// It is shorter than what a leader waits for a node to show a
-// change, so a node that stood still meanwhile knows that it may have missed one.
+// silenceMax is how long a node trusts its metadata without hearing from other nodes. A leader
+// sends its commit index with every append and heartbeat, so at least every 250 ms. silenceMax is
+// shorter than the time a leader waits for a node to apply a change, so a node that was paused for
+// that long knows that it may have missed one.
 const silenceMax = 750 * time.Millisecond
 
-// Contact is when this node last heard from the others: a follower from a leader, a leader
-// from any follower. A silence longer than silenceMax counts until the node has caught up, also
-// when it is over: a process that stood still reads old messages first when it goes on.
+// Contact tracks when this node last heard from the others: from a leader if it is a follower, and
+// from any follower if it is the leader. A gap longer than silenceMax (a silence) keeps counting
+// after it ends, until the node has caught up, because a paused process first reads stale messages
+// when it resumes.
 //
-// A follower has heard what its replica shows. Raft's log is another file: it goes on, and the
-// leader's requests with it, where the disk holds up the replica alone.
+// For a follower, a commit index counts as heard only once its metadata replica has applied it. The
+// Raft log is a separate file, so appends can continue while the disk blocks the replica.
 type Contact struct {
-	clock    clock.Clock
-	start    time.Time
-	shows    func(index uint64) bool // whether the replica shows all that was committed up to there
-	last     atomic.Int64            // when it heard, or caught up, since start; 0 = never
-	spoke    atomic.Int64            // when it heard
-	silences atomic.Uint64           // so far
-	caughtUp atomic.Uint64           // silences after which it has caught up
-	cutOff   atomic.Int64            // the value of last after which nobody could be asked; 0 = none
+	clock      clock.Clock
+	start      time.Time
+	hasApplied func(index uint64) bool // whether the replica has applied all commits up to index
+	last       atomic.Int64            // time of the last contact or catch-up, since start; 0 = never
+	lastHeard  atomic.Int64            // time of the last contact
+	silences   atomic.Uint64           // number of silences so far
+	caughtUp   atomic.Uint64           // number of silences after which the node has caught up
+	cutOff     atomic.Int64            // the value of last when no node could be reached; 0 = none
 
-	telling sync.Mutex           // one word at a time: heartbeats come beside appends
-	silent  chan struct{}        // holds one while there is a silence after which it may not have caught up
-	unshown atomic.Pointer[word] // the leader's that the replica did not show when it came; nil = none
+	commitMu  sync.Mutex                   // serializes noteCommit: heartbeats and appends are concurrent
+	silent    chan struct{}                // signalled when a silence ends
+	unapplied atomic.Pointer[commitNotice] // a commit that was not applied when it arrived; nil = none
 }
 
-// word is what a leader said was committed.
-type word struct {
+// commitNotice is a commit index received from a leader.
+type commitNotice struct {
 	commit uint64
-	at     int64 // when it came, since start
-	behind int64 // since when the replica has not shown all that was said before it
+	at     int64 // when it arrived, since start
+	behind int64 // since when the replica has been behind the announced commits
 }
 
 func (c *Contact) now() int64 { return max(int64(c.clock.Now().Sub(c.start)), 1) }
 
-// heard notes that this node knew at that time what the others did.
-func (c *Contact) heard(at int64) {
+// noteContact records that this node was up to date at the given time.
+func (c *Contact) noteContact(at int64) {
 	last := c.last.Load()
 	if last != 0 && at-last > int64(silenceMax) {
-		c.silences.Add(1) // before last: whoever sees that sees this
+		c.silences.Add(1) // before last, so that a reader of the new last also sees this
 		select {
 		case c.silent <- struct{}{}:
 		default:
 		}
 	}
 	c.last.Store(max(last, at))
-	c.spoke.Store(max(c.spoke.Load(), at))
+	c.lastHeard.Store(max(c.lastHeard.Load(), at))
 }
 
-// told notes what a leader says is committed. It counts as heard, as of now, once the replica shows it.
-func (c *Contact) told(commit uint64) {
-	c.telling.Lock()
-	defer c.telling.Unlock()
+// noteCommit records a leader's commit index. Once the replica has applied that index, it counts as
+// contact at the time of this call.
+func (c *Contact) noteCommit(commit uint64) {
+	c.commitMu.Lock()
+	defer c.commitMu.Unlock()
 	now := c.now()
 	if c.last.Load() == 0 {
-		c.heard(now) // from here on a silence counts
+		c.noteContact(now) // silences count from now on
 	}
-	former := c.unshown.Load()
+	former := c.unapplied.Load()
 	if former != nil {
-		if !c.shows(former.commit) {
+		if !c.hasApplied(former.commit) {
 			return
 		}
-		c.heard(former.at)
+		c.noteContact(former.at)
 	}
-	if c.shows(commit) {
-		c.heard(now)
-		c.unshown.Store(nil)
+	if c.hasApplied(commit) {
+		c.noteContact(now)
+		c.unapplied.Store(nil)
 		return
 	}
 	behind := c.last.Load()
 	if former == nil && now-behind > int64(silenceMax) {
-		behind = now // nobody spoke: the replica could not show more
+		behind = now // there was no contact, so the replica was not at fault
 	}
-	c.unshown.Store(&word{commit, now, behind})
+	c.unapplied.Store(&commitNotice{commit, now, behind})
 }
 
-// Follows reports whether this node heard from the others less than most ago, and has caught up after
-// every silence: a process that stood still reads old messages first. One that never heard from any
-// has nobody to follow.
+// Follows reports whether this node heard from the others less than most ago and has caught up
+// after every silence. The second condition is needed because a paused process first reads stale
+// messages. It is also true for a node that has never heard from another.
 func (c *Contact) Follows(most time.Duration) bool {
-	spoke := c.spoke.Load()
+	spoke := c.lastHeard.Load()
 	return spoke == 0 || c.silences.Load() == c.caughtUp.Load() && c.now()-spoke < int64(most)
 }
 
-// Silences tells of each silence once it is over, so that this node catches up before it is asked.
+// Silences signals the end of each silence, so that the node can catch up before a request needs
+// it.
 func (c *Contact) Silences() <-chan struct{} { return c.silent }
 
-// Behind is for how long this node has not shown all that a leader told it.
+// Behind returns how long this node has had announced commits that it has not applied.
 func (c *Contact) Behind() time.Duration {
-	if w := c.unshown.Load(); w != nil && !c.shows(w.commit) {
+	if w := c.unapplied.Load(); w != nil && !c.hasApplied(w.commit) {
 		return time.Duration(c.now() - w.behind)
 	}
 	return 0
 }
 
-// StandsStill reports whether the replica stands still: this node knows that there is more than it shows, and
-// vouches for nothing.
+// StandsStill reports whether the metadata replica has stalled. The node then knows that its
+// metadata is stale, and confirms nothing to others.
 func (c *Contact) StandsStill() bool { return c.Behind() > silenceMax }
 
-// Silence is a silence of the others after which this node has not caught up.
+// Silence identifies a gap in contact after which this node has not caught up.
 type Silence struct{ number uint64 }
 
-// InTouch reports whether this node has heard from the others all the time since it last
-// caught up with them. It is false only where asking them may help: not on a node that never
-// heard from any, nor on one that is cut off, once it knows and until it is told of more.
+// InTouch reports whether this node has been in continuous contact since it last caught up. It is
+// false only if asking the other nodes could help. It is therefore true on a node that has never
+// had contact, and on a node that knows it is cut off, until that node learns of new commits.
 func (c *Contact) InTouch() (Silence, bool) {
 	last := c.last.Load()
 	number := c.silences.Load()
@@ -123,28 +126,29 @@ func (c *Contact) InTouch() (Silence, bool) {
 	return Silence{number}, number == c.caughtUp.Load() && c.now()-last <= int64(silenceMax)
 }
 
-// CaughtUp notes that this node asked the others at that time, and shows what they do.
+// CaughtUp records that this node asked the others at the given time and has applied everything
+// they had.
 func (c *Contact) CaughtUp(after Silence, at time.Time) {
 	c.last.Store(max(c.last.Load(), int64(at.Sub(c.start)), 1))
 	c.caughtUp.Store(after.number)
 }
 
-// Isolation is a time in which nobody answers this node.
+// Isolation is a period in which no other node responds to this one.
 type Isolation struct {
 	of   *Contact
 	last int64
 }
 
-// CutOff notes that nobody could be asked: this node goes by what it knows until it hears
-// from others again, or the isolation is ended.
+// CutOff records that no node could be reached. This node then relies on its local metadata until
+// it hears from another node or the Isolation is ended.
 func (c *Contact) CutOff() Isolation {
 	last := c.last.Load()
 	c.cutOff.Store(last)
 	return Isolation{c, last}
 }
 
-// Lasts reports whether nobody has been heard since.
+// Lasts reports whether the isolation continues.
 func (i Isolation) Lasts() bool { return i.of.cutOff.Load() == i.last && i.of.last.Load() == i.last }
 
-// End notes that somebody answers, whom Raft may not hear.
+// End records that another node responds, even if Raft has not heard from it.
 func (i Isolation) End() { i.of.cutOff.CompareAndSwap(i.last, 0) }

@@ -10,16 +10,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// headStart is what the configured address of a server gets before its recorded one is
-// dialled too.
+// headStart is how long a server's configured address is tried alone, before its recorded address
+// is dialled too.
 const headStart = 250 * time.Millisecond
 
-// verbatim begins an address that is dialled as it is.
+// verbatim is the prefix of an address that is dialled as it is.
 const verbatim = "="
 
-// configuredAddr is the server that Raft knows by the recorded address, and the address at which this
-// node's configuration has it; the same where it has none. Only a leader can change what is recorded, and
-// none is elected where that is wrong for most, as after all machines got new addresses.
+// configuredAddr finds the server with the given address in Raft's configuration, and returns its
+// id and its address in this node's configuration. If none is configured, it returns the recorded
+// address. Only a leader can change a recorded address, and no leader can be elected while most of
+// them are wrong, as happens when all machines get new addresses.
 func (s *stream) configuredAddr(recorded string) (id raft.ServerID, addr string) {
 	r := s.raft.Load()
 	if r == nil {
@@ -33,9 +34,9 @@ func (s *stream) configuredAddr(recorded string) (id raft.ServerID, addr string)
 	return "", recorded
 }
 
-// dialServer dials a server by its configured address, and by the recorded one if the server does not
-// answer there at once: a list may be older than the last move of a member, and another member may
-// have the address by now.
+// dialServer dials a server's configured address, and also the recorded one if the server does not
+// respond within headStart. The configured list may predate a member's last move, and another
+// member may have that address by now.
 func (s *stream) dialServer(recorded string, timeout time.Duration) (net.Conn, error) {
 	if addr, ok := strings.CutPrefix(recorded, verbatim); ok {
 		return s.dial(addr, timeout)

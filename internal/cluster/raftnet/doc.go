@@ -1,23 +1,27 @@
-// Package raftnet carries Raft's requests between nodes: TCP with or without mutual TLS, on
-// bounded connections. It also knows whom this node has heard from.
+// Package raftnet is the network transport for Raft: TCP with optional mutual TLS and a limit on
+// connections. It also tracks when this node last heard from other nodes. In this package,
+// "replica" means this node's replica of the metadata.
 //
-// Every request names the cluster it comes from and the server it is meant for; one of another
-// cluster, or for the server that had this address before, does not reach Raft, and its sender
-// closes the connection and resolves the address again (misdirected.go). A node that may not
-// vote refuses its vote here (the metastore says when it may). A request commits nothing past its own
-// end, which the library does not see to (limitCommit).
+// Every request names its source cluster and its target server. A request from another cluster,
+// or for the server that had this address before, does not reach Raft; its sender closes the
+// connection and resolves the address again (misdirected.go). The transport denies votes until
+// the metastore allows them. It also caps a request's commit index at the request's last entry,
+// which the library does not do (limitCommit).
 //
-// Raft's own transport is extended where it would make others wait:
+// The package extends the library's transport to avoid delays:
 //
-//   - Followers learn of a commit at once, not with the next entries (pipeline.go).
-//   - Heartbeats go to all followers together, every 250 ms (pace.go).
-//   - They say what is committed, and their answers whether the replica stands still (heartbeats.go).
-//   - It leaves accepted connections open, and a shutdown waits up to 10 s for each dial and answer;
-//     here both end with the transport (conns.go, stream.go).
-//   - Its port takes any number of connections; here it has 256. Another one takes the place of the
-//     oldest of the address that has the most, and one that sends nothing for 10 s ends (conns.go).
-//   - Only a leader can change a recorded address, and after a change of all addresses none could be
-//     elected. So a server is dialled at the address that this node is configured with, and at the
-//     recorded one too if the server does not answer there within 250 ms: a configured list may be
-//     older than the last move of a member, and another one may have its former address (dial.go).
+//   - Followers learn of a commit immediately, not with the next entries (pipeline.go).
+//   - Heartbeats go to all followers at the same time, every 250 ms (pacer.go).
+//   - Heartbeats carry the commit index, and their responses report a stalled replica
+//     (heartbeats.go).
+//   - Closing the transport closes all connections and cancels all dials. The library leaves
+//     accepted connections open, and its shutdown waits up to 10 s for each dial and response
+//     (conns.go, stream.go).
+//   - The port holds at most 256 connections. A further one evicts the oldest connection of the
+//     host that has the most, and a new connection that sends nothing for 10 s is closed (conns.go).
+//   - A server is dialled at the address in this node's configuration, because only a leader can
+//     change the addresses that Raft records, and none could be elected after all addresses
+//     changed. If the server does not respond within 250 ms, the recorded address is dialled too:
+//     the configuration may predate a member's move, and another member may have its old address
+//     (dial.go).
 package raftnet

@@ -8,8 +8,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 )
 
-// Expiry is looked at at the start and every hour; an expired certificate
-// says so every day (TLS-2).
+// Expiry is checked at startup and every hour. An expired certificate is logged every day (TLS-2).
 const (
 	certCheckEvery   = time.Hour
 	certExpiredEvery = 24 * time.Hour
@@ -22,22 +21,22 @@ const (
 	DegradedCA          = "raft_tls_ca_expired" // every CA of the bundle
 )
 
-// certLine is one line about a certificate.
+// certLine is a log line about a certificate.
 type certLine struct {
 	level slog.Level
 	text  string
 }
 
-// certWatch follows one certificate to its end. Not for concurrent use.
+// certWatch logs the approaching expiry of one certificate. It is not safe for concurrent use.
 type certWatch struct {
 	kind     string // "leaf" or "ca"
 	name     string // as in log lines
 	notAfter time.Time
-	stage    int       // how many of certStages have been said
-	said     time.Time // when the last of them was
+	stage    int       // how many of certStages have been logged
+	loggedAt time.Time // when the last stage was logged
 }
 
-// certStages are what is said of a certificate, each once, and the last again every day.
+// certStages are the expiry warnings. Each is logged once, and the last is repeated every day.
 var certStages = [...]struct {
 	before time.Duration
 	certLine
@@ -48,17 +47,18 @@ var certStages = [...]struct {
 	{0, certLine{slog.LevelError, " has expired"}},
 }
 
-// due is what to say now, if anything: the latest stage alone when several passed.
+// due returns the line to log now, if any. If several stages have passed, it returns only the
+// latest.
 func (w *certWatch) due(now time.Time) (certLine, bool) {
 	reached := 0
 	for reached < len(certStages) && w.notAfter.Sub(now) < certStages[reached].before {
 		reached++
 	}
-	again := reached == len(certStages) && now.Sub(w.said) >= certExpiredEvery
+	again := reached == len(certStages) && now.Sub(w.loggedAt) >= certExpiredEvery
 	if reached <= w.stage && !again {
 		return certLine{}, false
 	}
-	w.stage, w.said = reached, now
+	w.stage, w.loggedAt = reached, now
 	last := certStages[reached-1]
 	return certLine{last.level, w.name + last.text}, true
 }
@@ -75,8 +75,8 @@ func (w *certWatch) check(now time.Time, log *slog.Logger) {
 	log.LogAttrs(context.Background(), line.level, line.text, attrs...)
 }
 
-// watchCertificates says what certificates are in use, and then follows them until
-// quit closes.
+// watchCertificates logs which certificates are in use, then watches their expiry until quit is
+// closed.
 func (t *raftTLS) watchCertificates(clk clock.Clock, log *slog.Logger, quit <-chan struct{}) {
 	now := clk.Now()
 	ca, _ := t.earliestCA(now)
@@ -106,8 +106,8 @@ func (t *raftTLS) watchCertificates(clk clock.Clock, log *slog.Logger, quit <-ch
 	}
 }
 
-// Degraded is what is wrong with this node's TLS that does not make the node not ready: what has
-// expired works on until its connections break.
+// Degraded returns the TLS problems that do not make the node unready. A node with an expired
+// certificate keeps working until its connections break.
 func (t *Transport) Degraded() (conditions []string) {
 	secure := t.stream.tls
 	if secure == nil {
@@ -123,7 +123,8 @@ func (t *Transport) Degraded() (conditions []string) {
 	return conditions
 }
 
-// CertificateExpiry is when the certificate and the first CA of the bundle expire; false without TLS.
+// CertificateExpiry returns when the certificate and the earliest-expiring CA of the bundle expire.
+// ok is false without TLS.
 func (t *Transport) CertificateExpiry() (leaf, ca time.Time, ok bool) {
 	secure := t.stream.tls
 	if secure == nil {

@@ -9,33 +9,35 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// failureCounts is how long a failed heartbeat counts, unless a later one succeeds: longer than
-// the transport takes to give up dialling.
-const failureCounts = 12 * time.Second
+// failureTTL is how long a failed heartbeat counts, unless a later one succeeds. It is longer than
+// the transport's dial timeout.
+const failureTTL = 12 * time.Second
 
-// heartbeats is how those went that this node, as the leader, sent to one server. Whatever else is
-// answered counts as one: after a cut their connection may hang for as long as ioTimeout, while
-// others are made anew. An answer of a newer term does not: its server follows another.
+// heartbeats holds the results of the heartbeats that this node, as leader, sent to one server. A
+// response to an append also counts as a heartbeat: after a network partition, the heartbeat's
+// connection may hang for up to ioTimeout while others reconnect. A response with a newer term does
+// not count, because that server follows another leader.
 type heartbeats struct {
-	failure  error     // of the last one; nil = it was answered
+	failure  error     // of the last heartbeat; nil = it got a response
 	failedAt time.Time // when failure was noticed
 
-	addr     raft.ServerAddress // that the last answer came from
-	sent     time.Time          // when the last request that was answered was sent
-	answered time.Time          // when its answer came; zero = never
-	stands   bool               // the last answer to a heartbeat said that its replica has stood still for hungAfter
+	addr     raft.ServerAddress // the source of the last response
+	sent     time.Time          // when the last request that got a response was sent
+	answered time.Time          // when that response arrived; zero = never
+	stalled  bool               // the last heartbeat response reported a replica stalled for hungAfter
 }
 
-// hungAfter is how long a write of metadata may take until this node neither leads nor stands for
-// election, and its replica may stand still until others lead its partitions. Slow disks take seconds,
-// and those of all members may be slow together.
+// hungAfter is how long a metadata write may take before this node stops leading and standing for
+// election. It is also how long the metadata replica may stall before the node's partitions fail
+// over. Slow disks take seconds, and the disks of all members may be slow at the same time.
 const hungAfter = 10 * time.Second
 
-// ErrHung: the disk does not end a write of Raft's log or of the replica. The node decides nothing,
-// and would go on telling the others that it leads.
+// ErrHung means that a write to the Raft log or the metadata replica is stuck. The node can commit
+// nothing, so it must not keep asserting its leadership.
 var ErrHung = errors.New("a write of this node's metadata hangs")
 
-// writeTimer is when the write of a file began, as Contact.now; 0 = none is under way.
+// writeTimer holds the start of a file write, in the units of Contact.now, or 0 if no write is in
+// progress.
 type writeTimer struct{ since atomic.Int64 }
 
 func (w *writeTimer) begin(now int64) (done func()) {
@@ -43,13 +45,13 @@ func (w *writeTimer) begin(now int64) (done func()) {
 	return func() { w.since.Store(0) }
 }
 
-// WritingLog notes that a write of Raft's log begins; the returned function notes its end.
+// WritingLog records the start of a write to the Raft log. The returned function records its end.
 func (t *Transport) WritingLog() (done func()) { return t.logWrite.begin(t.contact.now()) }
 
-// WritingReplica is the same for the replica.
+// WritingReplica is like WritingLog, for the metadata replica.
 func (t *Transport) WritingReplica() (done func()) { return t.replicaWrite.begin(t.contact.now()) }
 
-// Hung is nil unless one of them hangs.
+// Hung returns ErrHung if a write to the Raft log or the replica has taken longer than hungAfter.
 func (t *Transport) Hung() error {
 	for _, w := range []*writeTimer{&t.logWrite, &t.replicaWrite} {
 		if since := w.since.Load(); since != 0 && t.contact.now()-since > int64(hungAfter) {
@@ -64,9 +66,9 @@ var errTermOver = errors.New("the answer is to a request of an earlier term")
 // AppendEntries implements raft.Transport.
 func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	heartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
-	if r := t.stream.raft.Load(); heartbeat && r != nil && !t.pace.await(r, id, req.Term) {
+	if r := t.stream.raft.Load(); heartbeat && r != nil && !t.pacer.await(r, id, req.Term) {
 		if r.State() == raft.Leader {
-			return errTermOver // of a later term, which an empty answer would end as a refusal does
+			return errTermOver // leader of a later term, which an empty response would end like a rejection
 		}
 		return nil // Raft has ended that term, and would only log an error
 	}
@@ -84,26 +86,29 @@ func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req
 		t.recordHeartbeat(id, addr, sent, err)
 	}
 	if heartbeat && err == nil {
-		t.recordStanding(id, *standsField(resp))
+		t.recordStalled(id, *stalledField(resp))
 	}
 	if r := t.stream.raft.Load(); err == nil && r != nil && r.CurrentTerm() > req.Term {
-		return errTermOver // Raft would take a refusal for the answer to a prompt of then, and end the term of now
+		return errTermOver // Raft would apply a rejection to an old VerifyLeader and end the current term
 	}
 	return err
 }
 
-// commitField is where a heartbeat says what is committed, in 8 bytes. With a LeaderCommitIndex Raft
-// would take it for an append; this field it reads only of senders whose header has no address.
+// commitField returns the field in which a heartbeat carries the commit index, as 8 bytes. With
+// LeaderCommitIndex set, Raft would treat the heartbeat as an append. Raft reads this field only if
+// the sender's header has no address.
 func commitField(heartbeat *raft.AppendEntriesRequest) *[]byte {
 	//lint:ignore SA1019 it is free because it is deprecated
 	return &heartbeat.Leader
 }
 
-// standsField is where the answer to a heartbeat says that the replica stands still. Raft neither sets nor reads it
-// there. How far the log has come would not tell: that is another file.
-func standsField(answer *raft.AppendEntriesResponse) *bool { return &answer.NoRetryBackoff }
+// stalledField returns the field in which a heartbeat response reports a stalled metadata replica.
+// Raft neither sets nor reads it in heartbeats. The log index would not reveal a stall, because the
+// log is a separate file.
+func stalledField(answer *raft.AppendEntriesResponse) *bool { return &answer.NoRetryBackoff }
 
-// answerHeartbeat has Raft answer, which it does before it returns or never, and adds whether the replica stands still.
+// answerHeartbeat passes a heartbeat to Raft, which responds either before it returns or never. It
+// sets stalledField in the response if the replica has stalled.
 func (t *Transport) answerHeartbeat(rpc raft.RPC, handle func(raft.RPC)) {
 	if t.contact.Behind() <= hungAfter {
 		handle(rpc)
@@ -114,15 +119,15 @@ func (t *Transport) answerHeartbeat(rpc raft.RPC, handle func(raft.RPC)) {
 	select {
 	case a := <-answers:
 		if answer, ok := a.Response.(*raft.AppendEntriesResponse); ok {
-			*standsField(answer) = true
+			*stalledField(answer) = true
 		}
 		rpc.Respond(a.Response, a.Error)
-	default: // it shuts down
+	default: // Raft is shutting down
 	}
 }
 
-// observeHeartbeat notes who leads, and what it says is committed. Contact begins with an append: before
-// one has come, the replica cannot follow.
+// observeHeartbeat records the leader and its commit index. Contact starts with the first append,
+// because the replica cannot follow before that.
 func (t *Transport) observeHeartbeat(command any) {
 	request, ok := command.(*raft.AppendEntriesRequest)
 	if !ok {
@@ -130,17 +135,18 @@ func (t *Transport) observeHeartbeat(command any) {
 	}
 	t.followed.Store(&Leader{string(request.ID), t.clock.Now()})
 	if said, known := *commitField(request), t.leaderCommit.Load(); len(said) == 8 && known > 0 {
-		t.contact.told(max(known, binary.BigEndian.Uint64(said)))
+		t.contact.noteCommit(max(known, binary.BigEndian.Uint64(said)))
 	}
 }
 
 // Leader is a server that this node followed.
 type Leader struct {
 	ID    string
-	Heard time.Time // last
+	Heard time.Time // the last contact
 }
 
-// TakeLastLeader is whom this node followed last since the call before; zero = nobody.
+// TakeLastLeader returns the leader that this node followed most recently since the previous call,
+// or the zero value if there was none.
 func (t *Transport) TakeLastLeader() Leader {
 	if l := t.followed.Swap(nil); l != nil {
 		return *l
@@ -156,17 +162,17 @@ func (t *Transport) recordHeartbeat(id raft.ServerID, addr raft.ServerAddress, s
 	if err != nil {
 		h.failedAt = t.clock.Now()
 	} else {
-		t.contact.heard(max(int64(sent.Sub(t.contact.start)), 1)) // the answer may have waited here since
+		t.contact.noteContact(max(int64(sent.Sub(t.contact.start)), 1)) // the response may have been queued since then
 		h.addr, h.sent, h.answered = addr, sent, t.clock.Now()
 	}
 	t.heartbeats[id] = h
 }
 
-func (t *Transport) recordStanding(id raft.ServerID, stands bool) {
+func (t *Transport) recordStalled(id raft.ServerID, stands bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	h := t.heartbeats[id]
-	h.stands = stands
+	h.stalled = stands
 	t.heartbeats[id] = h
 }
 
@@ -176,28 +182,30 @@ func (t *Transport) heartbeatsTo(id string) heartbeats {
 	return t.heartbeats[raft.ServerID(id)]
 }
 
-// HeartbeatFailing is the error of the last heartbeat to a server while it counts.
+// HeartbeatFailing returns the error of the last heartbeat to a server, if it failed within
+// failureTTL.
 func (t *Transport) HeartbeatFailing(id string) error {
-	if h := t.heartbeatsTo(id); h.failure != nil && t.clock.Now().Sub(h.failedAt) < failureCounts {
+	if h := t.heartbeatsTo(id); h.failure != nil && t.clock.Now().Sub(h.failedAt) < failureTTL {
 		return h.failure
 	}
 	return nil
 }
 
-// AnsweredSince reports whether a server has answered a heartbeat that was sent to this address at
-// that time or later.
+// AnsweredSince reports whether a server has responded to a heartbeat sent to addr at or after
+// since.
 func (t *Transport) AnsweredSince(id, addr string, since time.Time) bool {
 	h := t.heartbeatsTo(id)
 	return !h.answered.IsZero() && string(h.addr) == addr && !h.sent.Before(since)
 }
 
-// LastAnswer is when a server last answered a heartbeat, zero when it never has.
+// LastAnswer returns when a server last responded to a heartbeat, or zero if it never has.
 func (t *Transport) LastAnswer(id string) time.Time { return t.heartbeatsTo(id).answered }
 
-// Stands reports whether a server said last that its replica has stood still for long.
-func (t *Transport) Stands(id string) bool { return t.heartbeatsTo(id).stands }
+// Stands reports whether a server last reported that its metadata replica has stalled for
+// hungAfter.
+func (t *Transport) Stands(id string) bool { return t.heartbeatsTo(id).stalled }
 
-// ForgetHeartbeats drops what heartbeats told, for a new term as the leader.
+// ForgetHeartbeats clears the heartbeat results at the start of a new term as leader.
 func (t *Transport) ForgetHeartbeats() {
 	t.mu.Lock()
 	defer t.mu.Unlock()

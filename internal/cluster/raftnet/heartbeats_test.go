@@ -18,7 +18,7 @@ func TestHeartbeatFailureCountsFor12Seconds(t *testing.T) {
 	record := func(err error) { tr.recordHeartbeat("b", "b:1", clk.Now(), err) }
 	refused := errors.New("refused")
 	record(refused)
-	clk.Advance(failureCounts - 1)
+	clk.Advance(failureTTL - 1)
 	if tr.HeartbeatFailing("b") == nil || tr.HeartbeatFailing("c") != nil {
 		t.Error("within 12 s it counts, and for nobody else")
 	}
@@ -88,7 +88,7 @@ func TestAnswerOfANewerTermIsNoContact(t *testing.T) {
 	follower.SetHeartbeatHandler(func(rpc raft.RPC) { rpc.Respond(&raft.AppendEntriesResponse{Term: 2}, nil) })
 	for term := uint64(1); term <= 2; term++ {
 		must(t, leader.AppendEntries("b", follower.LocalAddr(), &raft.AppendEntriesRequest{RPCHeader: leader.header(), Term: term}, new(raft.AppendEntriesResponse)))
-		if heard := leader.contact.spoke.Load() != 0; heard != (term == 2) {
+		if heard := leader.contact.lastHeard.Load() != 0; heard != (term == 2) {
 			t.Errorf("the leader of term %d was answered in term 2: heard = %v", term, heard)
 		}
 	}

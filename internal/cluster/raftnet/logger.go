@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// NewLogger carries Raft's log lines to l with component=raft. Raft tells of its normal life at
-// info; here that is debug, so info stays quiet.
+// NewLogger forwards Raft's log lines to l with component=raft. Raft logs routine events at info
+// level; they become debug lines to keep info quiet.
 func NewLogger(l *slog.Logger) hclog.Logger {
 	logger := hclog.NewInterceptLogger(&hclog.LoggerOptions{Level: hclog.Off, Output: io.Discard})
 	logger.RegisterSink(&sink{l.With("component", "raft")})

@@ -10,7 +10,8 @@ import (
 // A host name may resolve to another node for a while. That node rejects every request (checkHeader), but Raft's
 // transport returns a connection to its pool after any response, so it would never resolve the name again.
 
-// Parts of the errors of checkHeader. Raft's transport carries an error as text, and older releases send these too.
+// Substrings of the errors of checkHeader. Raft's transport carries errors as text, and older
+// releases send the same strings.
 const (
 	wrongServer  = " takes this node for "
 	wrongCluster = " is of cluster "
@@ -19,8 +20,9 @@ const (
 // errDropped is the error of a connection that was closed because its address led to the wrong node.
 var errDropped = errors.New("connection dropped: its address led to the wrong node")
 
-// call runs send, which makes one request to addr. If the wrong node responds, all connections to addr are closed.
-// Closed ones stay in Raft's pool until they are used, so a request that gets one is sent again.
+// call runs send, which makes one request to addr. If the wrong node responds, all connections to
+// addr are closed. A closed connection stays in Raft's pool until it is used, so a request that
+// gets one is retried.
 func (t *Transport) call(addr raft.ServerAddress, send func() error) error {
 	err := send()
 	for tries := 0; tries < idleConnsPerPeer && mentions(err, errDropped.Error()); tries++ {

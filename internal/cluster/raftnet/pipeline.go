@@ -8,48 +8,49 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// repeatUnanswered is after how long without any answer a request that says nothing new is sent all the same:
-// the pause between two heartbeats.
+// repeatUnanswered is how long a follower may go without responding before a redundant request is
+// sent anyway. It equals the heartbeat interval.
 const repeatUnanswered = 250 * time.Millisecond
 
-// repeatMax is after how long such a request is sent even though heartbeats are answered. Only a request finds
-// out that a pipeline is broken, as it is when its follower restarted between two heartbeats.
+// repeatMax is the interval at which a redundant request is sent even though heartbeats succeed.
+// Only a request can detect a broken pipeline, for example after the follower restarted between two
+// heartbeats.
 const repeatMax = 5 * time.Second
 
-// pipeline is one of Raft's pipelines: how a leader sends the log to a follower that is up
-// to date. Three things are added to it.
+// pipeline wraps a Raft pipeline, through which a leader sends its log to an up-to-date follower.
+// It adds three things.
 //
-// The follower learns at once what is committed. Raft tells it with the next entries, or,
-// when there are none, after its commit timeout of 375 to 750 ms. announce has the very
-// request sent that Raft would send then: no entries, after the last one that went this way.
-// It keeps its place in the stream, so the follower has that entry when it reads it, and its
-// answer goes to Raft like every other.
+// First, the follower learns of commits immediately. Raft sends the commit index with the next
+// entries or, if there are none, after its commit timeout of 375 to 750 ms. announce sends the same
+// request that Raft would send then: no entries, following the last entry sent on this pipeline.
+// The request stays in stream order, so the follower already has that entry, and the response goes
+// to Raft like any other.
 //
-// What it says is true whoever leads by now. Entries of a term are made by its leader alone, so
-// once one of them is committed, by whomever, this leader's log is committed up to it; and a
-// follower that takes a request has this log up to where the request ends. A committed entry of
-// any other term says nothing about this log, and is not announced.
+// The announcement is correct even if the leader has changed. Only the leader of a term creates
+// entries of that term, so once any leader commits one of them, this leader's log is committed up
+// to that entry. A follower that accepts a request has this leader's log up to the end of the
+// request. A committed entry of another term says nothing about this log and is not announced.
 //
-// What says nothing new is not sent while heartbeats are answered. Raft repeats its last word after
-// every commit timeout, which would wake every follower.
+// Second, redundant requests are dropped while heartbeats succeed. Raft repeats its last commit
+// index after every commit timeout, which would wake every follower.
 //
-// There is always room for another request. Raft reads no more answers after the first that is no
-// success, and may be sending into the same pipeline then: the sender would wait for room that
-// nobody makes, and the follower for entries. It gets no error either, for Raft would log it with the
-// peer's address, which it reads without the lock that guards it.
+// Third, sending never blocks on unread responses. Raft stops reading responses after the first
+// unsuccessful one, but may be sending on the same pipeline at that moment. The sender would then
+// wait forever for room, and the follower for entries. The sender gets no error either, because
+// Raft would log it with the peer's address, which it reads without the lock that guards it.
 type pipeline struct {
 	raft.AppendPipeline
 	t       *Transport
 	to      raft.ServerID
 	addr    raft.ServerAddress
 	answers chan raft.AppendFuture // for Raft
-	wake    chan struct{}          // holds one while there may be something to announce
+	wake    chan struct{}          // signalled when there may be a commit to announce
 	done    chan struct{}
 	once    sync.Once
 
 	mu   sync.Mutex                // one request at a time; guards the rest
-	sent time.Time                 // when Raft's newest request was
-	last raft.AppendEntriesRequest // the newest request, as one that comes after its entries
+	sent time.Time                 // when Raft's newest request was sent
+	last raft.AppendEntriesRequest // the newest request, rewritten as an empty one that follows its entries
 }
 
 // AppendEntriesPipeline implements raft.Transport.
@@ -81,7 +82,8 @@ func newPipeline(t *Transport, to raft.ServerID, addr raft.ServerAddress, inner 
 // Consumer implements raft.AppendPipeline.
 func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.answers }
 
-// forward hands the answers to Raft up to the last one that it reads, and drops the rest.
+// forward passes responses to Raft up to and including the first unsuccessful one, after which Raft
+// stops reading. It drops the rest.
 func (p *pipeline) forward() {
 	for reads := true; ; {
 		select {
@@ -104,8 +106,8 @@ func (p *pipeline) forward() {
 	}
 }
 
-// AppendEntries implements raft.AppendPipeline. What was committed since Raft made the
-// request goes with it.
+// AppendEntries implements raft.AppendPipeline. It adds any commits made since Raft built the
+// request.
 func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
 	if err := p.t.Hung(); err != nil {
 		return nil, err
@@ -120,8 +122,8 @@ func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 	next.LeaderCommitIndex = max(req.LeaderCommitIndex, p.t.committedIn(&next))
 	req.LeaderCommitIndex = next.LeaderCommitIndex
 	now := p.t.clock.Now()
-	if p.needless(req, now) {
-		return nil, nil // Raft reads answers from Consumer alone
+	if p.redundant(req, now) {
+		return nil, nil // Raft reads responses only from Consumer
 	}
 	future, err := p.AppendPipeline.AppendEntries(req, resp)
 	if err == nil {
@@ -130,8 +132,9 @@ func (p *pipeline) AppendEntries(req *raft.AppendEntriesRequest, resp *raft.Appe
 	return future, err
 }
 
-// needless reports whether a request repeats the last one to a follower that has been in touch since.
-func (p *pipeline) needless(req *raft.AppendEntriesRequest, now time.Time) bool {
+// redundant reports whether a request repeats the previous one to a follower that has responded
+// recently.
+func (p *pipeline) redundant(req *raft.AppendEntriesRequest, now time.Time) bool {
 	if len(req.Entries) > 0 || req.LeaderCommitIndex != p.last.LeaderCommitIndex || now.Sub(p.sent) >= repeatMax {
 		return false
 	}
@@ -139,7 +142,7 @@ func (p *pipeline) needless(req *raft.AppendEntriesRequest, now time.Time) bool 
 	return h.failedAt.Before(p.sent) && now.Sub(h.answered) < repeatUnanswered
 }
 
-// announce tells the follower of every commit that no request of Raft's has told it of.
+// announce sends the follower every commit index that Raft's own requests have not carried.
 func (p *pipeline) announce() {
 	for {
 		select {
@@ -153,7 +156,7 @@ func (p *pipeline) announce() {
 			next.LeaderCommitIndex = commit
 			if _, err := p.AppendPipeline.AppendEntries(&next, new(raft.AppendEntriesResponse)); err == nil {
 				p.last.LeaderCommitIndex = commit
-			} // else Raft's next request meets it too
+			} // on error, Raft's next request fails too
 		}
 		p.mu.Unlock()
 	}
@@ -169,13 +172,14 @@ func (p *pipeline) Close() error {
 
 func (p *pipeline) end() error {
 	p.once.Do(func() { close(p.done) })
-	return p.AppendPipeline.Close() // a second close is none
+	return p.AppendPipeline.Close() // closing twice is harmless
 }
 
-// entryID tells an entry from every other that any log ever had.
+// entryID identifies an entry uniquely across all logs.
 type entryID struct{ index, term uint64 }
 
-// committedIn is the highest index that a request without entries can call committed.
+// committedIn returns the highest index that r, a request without entries, can announce as
+// committed.
 func (t *Transport) committedIn(r *raft.AppendEntriesRequest) uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -185,14 +189,15 @@ func (t *Transport) committedIn(r *raft.AppendEntriesRequest) uint64 {
 	return min(t.committed.index, r.PrevLogEntry)
 }
 
-// committedIndex is that of the newest entry that this node can have answered for.
+// committedIndex returns the index of the newest entry that this node may have acknowledged to a
+// client.
 func (t *Transport) committedIndex() uint64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return t.committed.index
 }
 
-// AnnounceCommit has every follower told that an entry is committed. It does not wait.
+// AnnounceCommit tells every follower that an entry is committed. It does not block.
 func (t *Transport) AnnounceCommit(index, term uint64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -200,12 +205,12 @@ func (t *Transport) AnnounceCommit(index, term uint64) {
 	for p := range t.pipelines {
 		select {
 		case p.wake <- struct{}{}:
-		default: // it has yet to look
+		default: // a wakeup is already pending
 		}
 	}
 }
 
-// closePipelines closes all there are, and all there will be.
+// closePipelines closes all pipelines and prevents new ones.
 func (t *Transport) closePipelines() {
 	t.mu.Lock()
 	open := t.pipelines

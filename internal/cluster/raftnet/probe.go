@@ -10,14 +10,14 @@ import (
 	"time"
 )
 
-// ErrHandshake: a port answers, but not with TLS that both ends trust.
+// ErrHandshake means that a port responds, but the mutual TLS handshake fails.
 var ErrHandshake = errors.New("no handshake")
 
-// Probe dials Raft ports as a node would, and says nothing to them.
+// Probe dials Raft ports as a node would, without sending a request.
 type Probe struct{ tls *raftTLS }
 
-// NewProbe reads the files, nil for plaintext, and holds the certificate to what peers with the
-// same CA file ask of it at either end of a connection. chain leads from it to its CA.
+// NewProbe reads the TLS files (nil for plaintext) and verifies the certificate as a peer with the
+// same CA file would, for both client and server use. chain leads from the certificate to its CA.
 func NewProbe(files *TLS, now time.Time) (_ *Probe, chain []*x509.Certificate, err error) {
 	t, err := loadTLS(files)
 	if err != nil {
@@ -45,7 +45,7 @@ func NewProbe(files *TLS, now time.Time) (_ *Probe, chain []*x509.Certificate, e
 	return &Probe{t}, chain, nil
 }
 
-// Dial connects, and hangs up.
+// Dial connects to addr and closes the connection.
 func (p *Probe) Dial(addr string, timeout time.Duration) error {
 	conn, err := net.DialTimeout("tcp", addr, timeout)
 	if err != nil {
@@ -60,14 +60,14 @@ func (p *Probe) Dial(addr string, timeout time.Duration) error {
 		}
 	}
 	if secure, ok := conn.(*tls.Conn); ok {
-		return awaitVerdict(secure, timeout)
+		return awaitRejection(secure, timeout)
 	}
 	return conn.Close()
 }
 
-// awaitVerdict hangs up, and waits for the peer to do so: under TLS 1.3 a client learns only by
-// reading that its certificate was refused.
-func awaitVerdict(conn *tls.Conn, timeout time.Duration) error {
+// awaitRejection closes the write side and waits for the peer to close. With TLS 1.3, a client
+// learns that its certificate was rejected only by reading.
+func awaitRejection(conn *tls.Conn, timeout time.Duration) error {
 	defer conn.Close()
 	limit, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()

@@ -13,21 +13,22 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// errNoVote is what a node without vote answers to whoever hands it the leadership.
+// errNoVote is the response to a leadership transfer from a node that may not vote yet.
 var errNoVote = errors.New("this node started with an empty volume and has not caught up yet")
 
-// AllowVotes lets this node vote, and stand for election. Until then its votes are all refusals.
+// AllowVotes lets this node vote and stand for election. Until then, it denies every vote.
 func (t *Transport) AllowVotes() { t.mayVote.Store(true) }
 
-// WithholdVotes has this node elect nobody in the first d of its life, unless a leader hands over: the process
-// before it may have answered a leader just now, and Raft would not have voted for as long. Call it before Start.
+// WithholdVotes makes this node deny votes for d after it starts, except in a leadership transfer.
+// The previous process may have just responded to a leader, and Raft would have denied votes for
+// that long. Call it before Start.
 func (t *Transport) WithholdVotes(d time.Duration) { t.withheld = d }
 
 // MayVote reports whether this node may vote.
 func (t *Transport) MayVote() bool { return t.mayVote.Load() }
 
-// Cluster is the id of the cluster this node is of, zero while the node may not vote: a replica
-// that is still being built shows the past, and with it an id from before a recovery.
+// Cluster returns this node's cluster id, or zero while the node may not vote. A replica that is
+// still being rebuilt holds old state, which may include an id from before a recovery.
 func (t *Transport) Cluster() model.ID {
 	if !t.mayVote.Load() {
 		return model.ID{}
@@ -35,14 +36,15 @@ func (t *Transport) Cluster() model.ID {
 	return t.cluster()
 }
 
-// Caller is a member of a cluster that sent a node a request before that was of any.
+// Caller is a cluster member that sent this node a request before this node belonged to a cluster.
 type Caller struct {
 	ID, Addr string
 	Cluster  model.ID
 	at       int64 // since contact.start
 }
 
-// Called is who sent the last such request, nil if nobody has, and for how long there was none.
+// Called returns the last Caller, or nil if there was none, and the time since that request or
+// since the start.
 func (t *Transport) Called() (by *Caller, ago time.Duration) {
 	if by = t.called.Load(); by != nil {
 		return by, time.Duration(t.contact.now() - by.at)
@@ -50,25 +52,26 @@ func (t *Transport) Called() (by *Caller, ago time.Duration) {
 	return nil, time.Duration(t.contact.now())
 }
 
-// refuse answers what must not reach this node's Raft: requests that are meant for another cluster
-// or server, the question who answers here, and whatever asks a node without vote to elect somebody.
-func (t *Transport) refuse(rpc raft.RPC) bool {
+// intercept responds to requests that must not reach Raft, and reports whether it did. These are
+// requests for another cluster or server, the identity check of Confirm, and election requests
+// while this node may not vote.
+func (t *Transport) intercept(rpc raft.RPC) bool {
 	if err := t.checkHeader(rpc.Command); err != nil {
 		if rpc.Reader == nil {
 			rpc.Respond(nil, err)
 			return true
 		}
-		t.wg.Go(func() { // a snapshot takes its time; the other requests do not wait for its end
-			_, _ = io.Copy(io.Discard, rpc.Reader) // what follows in the stream are other requests
+		t.wg.Go(func() { // reading a snapshot is slow and must not block other requests
+			_, _ = io.Copy(io.Discard, rpc.Reader) // other requests follow it in the stream
 			rpc.Respond(nil, err)
 		})
 		return true
 	}
 	if r, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && r.Term == 0 {
-		rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: r.RPCHeader}, nil) // it is this server: see Confirm
+		rpc.Respond(&raft.AppendEntriesResponse{RPCHeader: r.RPCHeader}, nil) // the caller reached the right server; see Confirm
 		return true
 	}
-	if t.mayVote.Load() && (t.contact.now() >= int64(t.withheld) || handsOver(rpc.Command)) {
+	if t.mayVote.Load() && (t.contact.now() >= int64(t.withheld) || isLeadershipTransfer(rpc.Command)) {
 		return false
 	}
 	switch r := rpc.Command.(type) {
@@ -84,8 +87,8 @@ func (t *Transport) refuse(rpc raft.RPC) bool {
 	return true
 }
 
-// handsOver reports whether a request is part of an election that the leader asked for.
-func handsOver(command any) bool {
+// isLeadershipTransfer reports whether a request is part of an election that the leader asked for.
+func isLeadershipTransfer(command any) bool {
 	if vote, ok := command.(*raft.RequestVoteRequest); ok {
 		return vote.LeadershipTransfer
 	}
@@ -132,21 +135,21 @@ func (t *Transport) TimeoutNow(id raft.ServerID, addr raft.ServerAddress, req *r
 	return t.call(addr, func() error { return t.NetworkTransport.TimeoutNow(id, addr, &to, resp) })
 }
 
-// StandForElection tells this node what a leader that hands over tells its successor: time out
-// now. The node must be the only server.
+// StandForElection starts an election immediately by sending this node a TimeoutNow, as in a
+// leadership transfer. The node must be the only server.
 func (t *Transport) StandForElection() error {
 	defer t.CloseStreams() // nothing else will use the connection to itself
 	return t.TimeoutNow(raft.ServerID(t.nodeID), t.stream.loopback(), &raft.TimeoutNowRequest{RPCHeader: t.header()}, &raft.TimeoutNowResponse{})
 }
 
-// header is that of a request of this node's own, as Raft makes it.
+// header returns the header that Raft would put on a request from this node.
 func (t *Transport) header() raft.RPCHeader {
 	id := raft.ServerID(t.nodeID)
 	return raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(id), Addr: t.EncodePeer(id, t.LocalAddr())}
 }
 
-// Confirm asks who answers at an address whether it is this server. The question is a request of term 0, which
-// no leader has.
+// Confirm checks that the server at addr has the given id. It sends an append with term 0, which no
+// leader uses.
 func (t *Transport) Confirm(id, addr string) error {
 	question := &raft.AppendEntriesRequest{RPCHeader: t.header()}
 	question.Addr = addressed(question.RPCHeader, raft.ServerID(id))
@@ -156,9 +159,9 @@ func (t *Transport) Confirm(id, addr string) error {
 	})
 }
 
-// headerEnd ends a sender's address in the header that every Raft request has: the id of its
-// cluster follows, zero while it has none to name, and the id of the server that is meant. An
-// address holds no such byte.
+// headerEnd terminates the sender's address in the header of every Raft request. It is followed by
+// the sender's cluster id (zero while unknown) and the id of the target server. Addresses never
+// contain this byte.
 const headerEnd = 0
 
 // EncodePeer implements raft.Transport.
@@ -167,7 +170,8 @@ func (t *Transport) EncodePeer(id raft.ServerID, addr raft.ServerAddress) []byte
 	return append(append(t.NetworkTransport.EncodePeer(id, addr), headerEnd), cluster[:]...)
 }
 
-// addressed is a request's header for one server. Raft sends one request to many.
+// addressed returns the header's address field with the target's id appended. It copies the field,
+// because Raft sends one request to many servers.
 func addressed(h raft.RPCHeader, to raft.ServerID) []byte {
 	return append(slices.Clip(h.Addr), to...)
 }
@@ -178,9 +182,10 @@ func (t *Transport) DecodePeer(b []byte) raft.ServerAddress {
 	return t.NetworkTransport.DecodePeer(addr)
 }
 
-// checkHeader is an error for a request that is not for this node: of another cluster, whose
-// members were given addresses that were this one's or that went on after this one was
-// recovered; or for the server that had this address before.
+// checkHeader returns an error for a request that is not meant for this node. The request may be
+// for the server that had this address before, or it may come from another cluster: one whose
+// members got this cluster's former addresses, or one that kept running after this cluster was
+// recovered.
 func (t *Transport) checkHeader(command any) error {
 	r, ok := command.(raft.WithRPCHeader)
 	if !ok {
@@ -189,7 +194,7 @@ func (t *Transport) checkHeader(command any) error {
 	header := r.GetRPCHeader()
 	_, rest, _ := bytes.Cut(header.Addr, []byte{headerEnd})
 	if len(rest) < len(model.ID{}) {
-		return nil // a release that names neither
+		return nil // an older release, which sends neither id
 	}
 	cluster, to := model.ID(rest[:len(model.ID{})]), string(rest[len(model.ID{}):])
 	var err error

@@ -12,7 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// errNotAdvertisable: the listener's own address is no address a peer could dial.
+// errNotAdvertisable means that peers cannot dial the listener's bound address.
 var errNotAdvertisable = errors.New("local bind address is not advertisable")
 
 // stream is Raft's TCP listener and dialer. It advertises a host:port as given, so
@@ -24,9 +24,9 @@ type stream struct {
 	tls       *raftTLS // nil = plaintext
 
 	peers map[string]string         // addresses by server id, as configured
-	raft  atomic.Pointer[raft.Raft] // has the recorded ones; nil until it runs
+	raft  atomic.Pointer[raft.Raft] // holds the recorded addresses; nil until Start
 
-	confirm func(id, addr string) error // nil if that server answers there
+	confirm func(id, addr string) error // returns nil if server id responds at addr
 
 	dialled connections
 	ctx     context.Context // of dials; ends with closeDialled
@@ -83,7 +83,7 @@ func (s *stream) Dial(addr raft.ServerAddress, timeout time.Duration) (net.Conn,
 	return s.tls.dial(conn, timeout)
 }
 
-// closeDialled ends every dial, and closes what was dialled, for good.
+// closeDialled cancels all dials, closes the dialled connections and prevents new ones.
 func (s *stream) closeDialled() {
 	s.cancel()
 	s.dialled.close()
@@ -95,7 +95,7 @@ func (s *stream) Close() error {
 	return s.Listener.Close()
 }
 
-// loopback is an address this process reaches its own listener at, whatever it
+// loopback returns an address at which this process reaches its own listener, whatever it
 // advertises.
 func (s *stream) loopback() raft.ServerAddress {
 	tcp, ok := s.Listener.Addr().(*net.TCPAddr)

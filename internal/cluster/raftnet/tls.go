@@ -14,26 +14,26 @@ import (
 	"github.com/narad-mq/narad/internal/base/userfile"
 )
 
-// clusterName is the DNS name every Raft certificate carries: a certificate of the
-// CA is the identity, so one may serve all nodes (TLS-1).
+// clusterName is the DNS name in every Raft certificate. Any certificate from the CA with this name
+// identifies a member, so all nodes may share one (TLS-1).
 const clusterName = "narad-cluster.local"
 
-// TLS names the PEM files of Raft's mutual TLS. They are read once, when the store
-// opens; a restart is the reload.
+// TLS names the PEM files for Raft's mutual TLS. They are read once, when the store opens;
+// reloading them takes a restart.
 type TLS struct {
 	CertFile string // leaf first, then any intermediates
 	KeyFile  string
 	CAFile   string // bundle every peer's certificate must chain to
 }
 
-// raftTLS is what the files hold.
+// raftTLS is the parsed content of the TLS files.
 type raftTLS struct {
 	server, client *tls.Config
 	leaf           *x509.Certificate
 	cas            []*x509.Certificate
 }
 
-// loadTLS reads the files; nil stays nil.
+// loadTLS reads the files. It returns nil if files is nil.
 func loadTLS(files *TLS) (*raftTLS, error) {
 	if files == nil {
 		return nil, nil
@@ -88,7 +88,7 @@ func parseCertificates(bundle []byte) (out []*x509.Certificate, err error) {
 	return out, nil
 }
 
-// verifyPeerName holds a client to the name too; its chain is verified already.
+// verifyPeerName checks that a client's certificate has clusterName. Its chain is already verified.
 func verifyPeerName(state tls.ConnectionState) error {
 	return state.PeerCertificates[0].VerifyHostname(clusterName)
 }
@@ -104,7 +104,7 @@ func (t *raftTLS) dial(conn net.Conn, timeout time.Duration) (net.Conn, error) {
 	return secure, nil
 }
 
-// earliestCA is the CA that expires first, and whether every one of them has by now.
+// earliestCA returns the CA that expires first, and whether all CAs have expired.
 func (t *raftTLS) earliestCA(now time.Time) (first *x509.Certificate, allExpired bool) {
 	first, allExpired = t.cas[0], true
 	for _, ca := range t.cas {

@@ -18,7 +18,7 @@ import (
 const (
 	ioTimeout        = 10 * time.Second // of a dial, and of a request
 	idleConnsPerPeer = 3
-	refusedLineEvery = time.Minute // per server whose requests are refused
+	refusedLineEvery = time.Minute // between log lines about one server's rejected requests
 )
 
 // Options configures a Transport.
@@ -26,11 +26,11 @@ type Options struct {
 	NodeID    string            // Raft server id
 	BindAddr  string            // host:port to listen on
 	Advertise string            // host:port peers dial; "" = the bound address
-	Peers     map[string]string // addresses of other servers by id, as configured now; they come before the recorded ones
+	Peers     map[string]string // configured addresses by server id; tried before the recorded ones
 	TLS       *TLS              // nil = plaintext
 
-	Cluster func() model.ID         // that the replica shows
-	Shows   func(index uint64) bool // whether the replica shows all that was committed up to there
+	Cluster func() model.ID         // the cluster id in the metadata replica
+	Shows   func(index uint64) bool // whether the replica has applied all commits up to index
 
 	Clock   clock.Clock
 	Logger  *slog.Logger
@@ -39,19 +39,19 @@ type Options struct {
 	Dial func(addr string, timeout time.Duration) (net.Conn, error) // nil = TCP; for tests
 }
 
-// Transport is Raft's transport of one node.
+// Transport is a node's Raft transport.
 type Transport struct {
 	*raft.NetworkTransport
 	stream   *stream
 	nodeID   string
-	cluster  func() model.ID // that the replica shows
+	cluster  func() model.ID // the cluster id in the metadata replica
 	mayVote  atomic.Bool
 	withheld time.Duration // see WithholdVotes
 	clock    clock.Clock
 	log      *slog.Logger
-	refused  *telemetry.Limiter // lines, by server
+	refused  *telemetry.Limiter // rate-limits log lines per server
 	contact  Contact
-	pace     *pace
+	pacer    *pacer
 	received chan raft.RPC // for Raft
 
 	logWrite     writeTimer
@@ -67,7 +67,7 @@ type Transport struct {
 
 	mu         sync.Mutex // guards all below
 	heartbeats map[raft.ServerID]heartbeats
-	committed  entryID                // newest one that was handed to this node's state machine
+	committed  entryID                // the newest entry passed to this node's state machine
 	pipelines  map[*pipeline]struct{} // open
 	closed     bool                   // no more pipelines or heartbeats
 }
@@ -89,8 +89,8 @@ func Listen(o Options) (*Transport, error) {
 func newTransport(o Options) *Transport {
 	return &Transport{
 		nodeID: o.NodeID, cluster: o.Cluster, clock: o.Clock, log: o.Logger, refused: telemetry.NewLimiter(o.Clock, refusedLineEvery),
-		contact: Contact{clock: o.Clock, start: o.Clock.Now(), shows: o.Shows, silent: make(chan struct{}, 1)}, received: make(chan raft.RPC), quit: make(chan struct{}),
-		heartbeats: map[raft.ServerID]heartbeats{}, pipelines: map[*pipeline]struct{}{}, pace: newPace(o.Clock),
+		contact: Contact{clock: o.Clock, start: o.Clock.Now(), hasApplied: o.Shows, silent: make(chan struct{}, 1)}, received: make(chan raft.RPC), quit: make(chan struct{}),
+		heartbeats: map[raft.ServerID]heartbeats{}, pipelines: map[*pipeline]struct{}{}, pacer: newPacer(o.Clock),
 	}
 }
 
@@ -98,18 +98,18 @@ func newTransport(o Options) *Transport {
 func (t *Transport) Start(r *raft.Raft) {
 	t.stream.raft.Store(r)
 	t.wg.Go(t.receive)
-	t.wg.Go(func() { t.pace.run(r) })
+	t.wg.Go(func() { t.pacer.run(r) })
 	if secure := t.stream.tls; secure != nil {
 		t.wg.Go(func() { secure.watchCertificates(t.clock, t.log, t.quit) })
 	}
 }
 
-// receive hands requests on to Raft. Heartbeats do not come this way.
+// receive passes requests to Raft. Heartbeats bypass it; see SetHeartbeatHandler.
 func (t *Transport) receive() {
 	for {
 		select {
 		case rpc := <-t.NetworkTransport.Consumer():
-			if t.refuse(rpc) {
+			if t.intercept(rpc) {
 				continue
 			}
 			t.observe(rpc.Command)
@@ -136,12 +136,12 @@ func (t *Transport) observe(command any) {
 	if request.LeaderCommitIndex > t.leaderCommit.Load() {
 		t.leaderCommit.Store(request.LeaderCommitIndex)
 	}
-	t.contact.told(t.leaderCommit.Load())
+	t.contact.noteCommit(t.leaderCommit.Load())
 }
 
-// limitCommit has a request commit nothing past its own end, as the Raft paper says. The library
-// commits up to the end of the follower's log, where entries of a deposed leader may lie that the
-// request has not replaced yet: the follower would apply what the cluster never committed.
+// limitCommit caps a request's commit index at the request's last entry, as the Raft paper
+// specifies. The library commits up to the end of the follower's log, which may still hold entries
+// of a deposed leader. The follower would then apply entries that the cluster never committed.
 func limitCommit(command any) {
 	if r, ok := command.(*raft.AppendEntriesRequest); ok {
 		r.LeaderCommitIndex = min(r.LeaderCommitIndex, r.PrevLogEntry+uint64(len(r.Entries)))
@@ -154,21 +154,22 @@ func (t *Transport) Consumer() <-chan raft.RPC { return t.received }
 // SetHeartbeatHandler implements raft.Transport.
 func (t *Transport) SetHeartbeatHandler(handle func(raft.RPC)) {
 	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
-		if !t.enter() {
+		if !t.beginHeartbeat() {
 			rpc.Respond(nil, raft.ErrTransportShutdown)
 			return
 		}
 		defer t.wg.Done()
-		if !t.refuse(rpc) {
+		if !t.intercept(rpc) {
 			t.observeHeartbeat(rpc.Command)
 			t.answerHeartbeat(rpc, handle)
 		}
 	})
 }
 
-// enter has Close wait for a heartbeat; false = too late. Raft handles it on the goroutine of its
-// connection, which no shutdown waits for, and panics if it cannot store a new term.
-func (t *Transport) enter() bool {
+// beginHeartbeat makes Close wait for a heartbeat, or returns false if the transport is closed.
+// Raft handles a heartbeat on its connection's goroutine, which its shutdown does not wait for, and
+// panics if it cannot store a new term.
+func (t *Transport) beginHeartbeat() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if !t.closed {
@@ -180,25 +181,25 @@ func (t *Transport) enter() bool {
 // LeaderCommit is the highest commit index that a leader told this node.
 func (t *Transport) LeaderCommit() uint64 { return t.leaderCommit.Load() }
 
-// Contact is this node's with the others.
+// Contact returns the record of this node's contact with other nodes.
 func (t *Transport) Contact() *Contact { return &t.contact }
 
 // Listening is the host:port the listener is bound to; peers dial LocalAddr.
 func (t *Transport) Listening() string { return t.stream.Listener.Addr().String() }
 
-// Disconnect closes, for good, every connection this node dialled. What Raft waits for then, it
-// stops waiting for: a peer that is cut off, or was stopped, costs a shutdown nothing.
+// Disconnect permanently closes every connection that this node dialled. That ends Raft's pending
+// requests, so an unreachable or stopped peer does not delay a shutdown.
 func (t *Transport) Disconnect() {
 	t.closePipelines()
 	t.stream.closeDialled()
-	t.pace.end()
+	t.pacer.stop()
 }
 
 // Close implements raft.WithClose.
 func (t *Transport) Close() error {
 	t.closeOnce.Do(func() {
 		close(t.quit)
-		t.pace.end()
+		t.pacer.stop()
 		t.closePipelines()
 		t.closeErr = t.NetworkTransport.Close()
 		t.CloseStreams()

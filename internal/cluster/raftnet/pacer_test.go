@@ -33,9 +33,9 @@ func (l *leading) VerifyLeader() raft.Future {
 // ended while it waited.
 func TestHeartbeatsKeepTheBeat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p, r, began := newPace(clock.Real()), &leading{loop: make(chan struct{})}, time.Now()
+		p, r, began := newPacer(clock.Real()), &leading{loop: make(chan struct{})}, time.Now()
 		go p.run(r)
-		defer p.end()
+		defer p.stop()
 		defer close(r.loop)
 		for _, step := range []struct {
 			to        raft.ServerID

@@ -8,7 +8,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 )
 
-// Catalog is this node's replica, for reading: topics and members from memory, everything
+// Catalog reads this node's replica of the metadata: topics and members from memory, everything
 // else from the database. All methods are safe for concurrent use.
 type Catalog struct {
 	*views // topics and members, in memory

@@ -12,8 +12,8 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/boltfile"
 )
 
-// Contents is what of a catalog means something in another cluster. It names no node, and no
-// remote: a cluster that is made of it knows nobody whom the first one talks to.
+// Contents is the part of a catalog that can be restored into another cluster. It names no nodes
+// and no remotes, so the new cluster does not contact anything that the original one talks to.
 type Contents struct {
 	Topics []TopicContents
 	Users  []model.Account
@@ -25,7 +25,8 @@ type TopicContents struct {
 	Schemas map[int][]byte `json:"schemas,omitempty"` // by version
 }
 
-// Contents reads them as of one moment, and names the remote children that it leaves out.
+// Contents reads a consistent snapshot of the contents. It also returns the names of the remote
+// children, which it omits.
 func (c *Catalog) Contents() (all Contents, remote []string, err error) {
 	err = c.view(func(tx *bbolt.Tx) error {
 		topics, err := readJSON[model.Topic](tx, bucketTopics, "")
@@ -52,7 +53,7 @@ func (c *Catalog) Contents() (all Contents, remote []string, err error) {
 	return all, remote, err
 }
 
-// Drop takes out topics that have no children.
+// Drop removes the named topics, which must have no children.
 func (c *Contents) Drop(names []string) {
 	gone := make(map[string]bool, len(names))
 	for _, name := range names {
@@ -64,7 +65,7 @@ func (c *Contents) Drop(names []string) {
 	}
 }
 
-// Check refuses a topic that no catalog's contents hold.
+// Check returns an error if the topic could not be part of a catalog's Contents.
 func (t *TopicContents) Check() error {
 	_, err := model.ParseIncarnation(string(t.ID))
 	switch err = errors.Join(err, model.PathElement(t.Name)); {
@@ -87,7 +88,7 @@ func (t *TopicContents) Check() error {
 	return nil
 }
 
-// Check refuses users without a name, and links that only one side knows or that form a chain.
+// Check rejects users with an invalid name, links that only one side records, and chains of links.
 func (c *Contents) Check() error {
 	for _, u := range c.Users {
 		if err := checkID("username", u.Username); err != nil {
@@ -114,16 +115,16 @@ func (c *Contents) Check() error {
 	return nil
 }
 
-// Seed is what a cluster begins with that does not begin with nothing.
+// Seed is the initial metadata of a cluster that is created from existing data.
 type Seed struct {
 	Contents
 	Cluster model.ID
-	Newest  EntryType             // that it takes to understand the contents
-	Members []model.Member        // all that hold a partition with several copies
+	Newest  EntryType             // the newest entry type needed to understand the contents
+	Members []model.Member        // every member that holds a replicated partition
 	Copies  map[string][][]string // members by topic and partition, the leader first; all are in sync
 }
 
-// Write makes the database of a directory, as of the entry at an index of the first term.
+// Write creates the database in dir, as of the given index in term 1.
 func (s *Seed) Write(dir string, index uint64) error {
 	path := filepath.Join(dir, File)
 	if err := boltfile.Create(path, filepath.Join(dir, restoreName)); err != nil {
@@ -153,7 +154,7 @@ func (s *Seed) Write(dir string, index uint64) error {
 
 func (t *txn) seedTopic(topic TopicContents, copies [][]string) error {
 	n := len(copies[0])
-	if err := setCopies(&topic.Topic, n, min(topic.MinInSync, n)); err != nil {
+	if err := setReplicas(&topic.Topic, n, min(topic.MinInSync, n)); err != nil {
 		return err
 	}
 	if err := t.putTopic(topic.Topic); err != nil {

@@ -40,7 +40,7 @@ func filledImage(t *testing.T) (image []byte, rows map[string]string) {
 	var used int64
 	must(t, m.db.View(func(tx *bbolt.Tx) error { used = tx.Size(); return nil }))
 	must(t, m.Close())
-	image, err := os.ReadFile(filepath.Join(m.self.Dir, File))
+	image, err := os.ReadFile(filepath.Join(m.opts.Dir, File))
 	must(t, err)
 	return image[:used], rows
 }

@@ -1,16 +1,19 @@
-// Package catalog is what the whole cluster agrees on: topics, placement, members, users,
-// schemas, fan-out links and remotes. It is a deterministic state machine on bbolt that Raft
-// drives, and every node holds a full replica and reads it locally: topics and members from
-// immutable values in memory, everything else from the database. Package metastore keeps Raft.
+// Package catalog holds the cluster's replicated metadata: topics, placement, members, users,
+// schemas, fan-out links and remotes. It is a deterministic Raft state machine on bbolt. Every
+// node has a full replica and reads it locally: topics and members from immutable values in
+// memory, everything else from the database. Package metastore runs Raft.
+//
+// In exported names and stored fields, a partition's "owner" is its leader, its "copies" are its
+// replicas, and a "volume" or "instance" is a data directory. A topic's owner is a user.
 //
 // # Files
 //
-// In the directory handed to Open:
+// In the directory passed to Open:
 //
 //	fsm.db               the replica, one bbolt database
 //	fsm.db.snapshot-<r>  copy being streamed into a snapshot; transient
 //	fsm.db.restore       image being installed, or a database being created; transient
-//	fsm.db.stale[.<ns>]  a database set aside because the log rebuilds it; never removed
+//	fsm.db.stale[.<ns>]  a quarantined database, rebuilt from the log; never removed
 //
 // # fsm.db
 //
@@ -32,28 +35,29 @@
 //	| u8 = 3  | u8     | u64 BE | u64 BE | 16 bytes | u64 BE | u64 BE | u32 BE  |
 //	+---------+--------+--------+--------+----------+--------+--------+---------+
 //
-// index is the newest Raft entry whose effects the file holds, term the one it was
-// proposed in, cluster the id of the cluster it is an entry of, newest the highest
-// entry type it ever applied, txid the bbolt transaction that wrote the value, rows
-// the sum of all rows (a CRC-32C over lengths, bucket, key and value of each, counted
-// in the upper half), and the CRC covers the 50 bytes before it. All of an entry's
-// effects and its index commit in one transaction, so a restart skips what is held.
-// The index is trusted only while txid is still the file's last transaction: any other
-// writer (a tool, an older release) moves it. A value that does not decode, or a sum
-// that is not that of the rows, refuses the start.
+// index and term identify the newest Raft entry that the file has applied, and cluster is
+// the id of that entry's cluster. newest is the highest entry type ever applied. txid is
+// the bbolt transaction that wrote the value. rows is a checksum of all rows: the sum of
+// a CRC-32C over each row's lengths, bucket, key and value, plus the row count in the
+// upper half. The final CRC covers the 50 bytes before it.
+//
+// An entry's effects and its index commit in one transaction, so a restart skips the
+// entries that are already applied. The index is trusted only while txid is the file's
+// last transaction; any other writer, such as a tool or an older release, advances that.
+// The node fails to start if the value does not decode or the rows do not match it.
 //
 // # Entries
 //
-// A Raft command is one envelope: the entry type (one byte, never 0) and a JSON
-// payload. entries.go lists the types; each family has its own file. Apply
-// functions read and write one bbolt transaction and nothing else: no clock, no
-// randomness, no configuration, so every node computes the same. They check first
-// and write after: a refusal leaves the transaction as it was, and is a result, not
-// an error. What is not a refusal (bbolt could not write, the entry type is
-// unknown) is local to this node, which stops rather than skip the entry.
+// A Raft command is an entry type (one byte, never 0) followed by a JSON payload.
+// entries.go lists the types, and each family has its own file. Apply functions use only
+// their bbolt transaction, never a clock, randomness or configuration, so every node
+// computes the same result. They check first and write afterwards. A rejection therefore
+// leaves the transaction unchanged, and is a normal result of the entry. Any other error,
+// such as a failed write or an unknown entry type, is local to this node, which stops
+// rather than skip the entry.
 //
 // # Not detected
 //
-// Damage that the rows' sum happens to agree with, one in 2^32; and damage to a file
-// whose index is not trusted, which has no sum to agree with.
+// Corruption that happens to match the row checksum (one in 2^32), and corruption of a
+// file whose index is not trusted, because its checksum is not compared.
 package catalog

@@ -15,8 +15,8 @@ import (
 // meaning: a log written by one release is replayed by the next.
 type EntryType uint8
 
-// EntryBytesMax bounds one encoded entry. The largest payload is a schema document
-// (256 KiB, LIM-14) with room to spare.
+// EntryBytesMax limits one encoded entry. That is ample for the largest payload, a schema document
+// (256 KiB, LIM-14).
 const EntryBytesMax = 4 << 20
 
 var (
@@ -27,16 +27,16 @@ var (
 // Command is a change of the replicated state. The commands of this package are
 // its only implementations.
 type Command interface {
-	// apply performs the change inside t, or refuses it before writing anything.
+	// apply performs the change inside t, or rejects it before writing anything.
 	apply(t *txn) error
 }
 
-// entryInfo is an entry type: the command it carries, and how log lines name it.
+// entryInfo describes an entry type: its command and its name in log lines.
 type entryInfo struct {
 	name    string
 	command reflect.Type
 	decode  func(payload []byte) (Command, error)
-	format  model.DataFormat // that the entry type starts; zero unless its command is RaiseFormat
+	format  model.DataFormat // the data format that the type enables; zero except for RaiseFormat
 }
 
 func entry[C Command](name string) entryInfo {
@@ -76,7 +76,7 @@ var registry = [...]entryInfo{
 	21: entry[DeleteUser]("delete user"),
 	22: entry[PlacePartitions]("place partitions"),
 
-	// Since release 3.1; each carries what it was checked against.
+	// Added in release 3.1. Each carries the state that its proposer checked.
 	23: entry[CreateLinkedTopic]("create topic with schema and link"),
 	24: entry[AlterTopic]("compare-and-set topic update"),
 	25: entry[RemoveTopic]("compare-and-set topic delete"),
@@ -88,14 +88,14 @@ var registry = [...]entryInfo{
 	31: entry[MarkSilent]("dead mark from an observed heartbeat"),
 	32: entry[RemoveUser]("user delete that releases its topics"),
 
-	// Since release 3.2. They have nothing to fall back to.
+	// Added in release 3.2. These have no fallback for older releases.
 	33: entry[AttachRemote]("remote child attach"),
 	34: entry[ChangeRemoteChild]("remote child state change"),
 	35: entry[CreateRemote]("remote create"),
 	36: entry[ChangeRemote]("remote change"),
 	37: entry[DeleteRemote]("remote delete"),
 
-	// Written by Recover alone, never proposed.
+	// Type 38 is written only by Recover and is never proposed.
 	38: entry[RecoverCluster]("cluster recovery"),
 
 	39: entry[ChangeReplicas]("compare-and-set replica sets"),
@@ -108,7 +108,7 @@ var registry = [...]entryInfo{
 // NewestType is the highest type this build applies.
 const NewestType = EntryType(len(registry) - 1)
 
-// TypeOf is the type a command is logged as; 0 of none.
+// TypeOf returns the entry type of a command, or 0 if it has none.
 func TypeOf(c Command) EntryType {
 	is := reflect.TypeOf(c)
 	raise, _ := c.(RaiseFormat)
@@ -126,7 +126,7 @@ func (t EntryType) String() string {
 func Encode(c Command) ([]byte, error) {
 	buf := bytes.NewBuffer([]byte{byte(TypeOf(c))})
 	enc := json.NewEncoder(buf)
-	enc.SetEscapeHTML(false) // a schema document is stored as it is, not six times as long
+	enc.SetEscapeHTML(false) // escaping could make a schema document six times as long
 	if err := enc.Encode(c); err != nil {
 		return nil, fmt.Errorf("encode %s: %w", TypeOf(c), err)
 	}
@@ -137,8 +137,8 @@ func Encode(c Command) ([]byte, error) {
 	return b, nil
 }
 
-// Decode is the inverse of Encode. The error is errUndecodable, which
-// every node's log holds alike, or errUnknownType, which stops this node.
+// Decode is the inverse of Encode. It returns errUndecodable for an entry that no node can decode,
+// or errUnknownType, which stops this node.
 func Decode(b []byte, newest EntryType) (Command, error) {
 	if len(b) == 0 || b[0] == 0 {
 		return nil, fmt.Errorf("%w: no entry type", errUndecodable)

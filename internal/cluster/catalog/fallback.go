@@ -1,7 +1,7 @@
 package catalog
 
-// Base is what a command of release 3.1 falls back to while a member runs 3.0: entries that
-// every release applies, in their order; nil = nothing.
+// Base returns the fallback for a command of release 3.1 while a member runs 3.0: commands that
+// every release applies, in order. It returns nil if there is no fallback.
 func Base(c Command) []Command {
 	switch c := c.(type) {
 	case CreateLinkedTopic:
@@ -30,5 +30,5 @@ func Base(c Command) []Command {
 	case RemoveUser:
 		return []Command{DeleteUser(c)}
 	}
-	return nil // of PrunePlacement too: the row stays until every member can prune it
+	return nil // also for PrunePlacement: the row stays until every member can prune it
 }

@@ -18,18 +18,17 @@ import (
 // File is the database's name in its directory; see the package comment.
 const File = "fsm.db"
 
-// Names beside it.
+// Names of the other files in the directory.
 const (
 	restoreName = "fsm.db.restore"
 	copyPrefix  = "fsm.db.snapshot-"
 	staleName   = "fsm.db.stale"
 )
 
-// volume is where the database lives: bbolt needs real files.
+// volume is the file system of the database; bbolt needs real files.
 var volume = disk.OS{}
 
-// openFSM opens fsm.db for writing and makes sure its buckets are there. Only a
-// database that lacks one is written to.
+// openFSM opens fsm.db for writing and creates any missing buckets. It writes nothing if all exist.
 func openFSM(path string) (*bbolt.DB, error) {
 	db, err := boltfile.Open(path)
 	if err != nil {
@@ -70,18 +69,18 @@ func ensureBuckets(db *bbolt.DB) error {
 	})
 }
 
-// Facts is what a database says of itself before anybody opens it.
+// Facts is what Inspect reads from a database before it is opened for use.
 type Facts struct {
 	Holds   bool // some bucket holds a row, or an index is recorded
-	Trusted bool // nothing but the state machine has written the file since it noted its index
+	Trusted bool // only the state machine has written the file since it recorded its index
 	Index   uint64
 	Term    uint64
 	Cluster model.ID
 	Past    []Recovery
 }
 
-// Inspect reads a database without writing a byte to it. One that applied an entry type
-// past knows is refused, and so is a damaged one.
+// Inspect reads a database without modifying it. It returns an error if the database is corrupt or
+// has applied an entry type newer than knows.
 func Inspect(path string, knows EntryType) (facts Facts, err error) {
 	ok, err := boltfile.Exists(path)
 	if err != nil || !ok {
@@ -110,11 +109,11 @@ func Inspect(path string, knows EntryType) (facts Facts, err error) {
 	return facts, err
 }
 
-// errNewerDatabase: the file applied an entry type this build does not know.
+// errNewerDatabase means that the file has applied an entry type that this build does not know.
 var errNewerDatabase = fmt.Errorf("%w: written by a newer Narad release than this build", model.ErrFormatVersion)
 
-// Transient reports whether a file of the directory is a copy or a half-installed image of an
-// earlier process, which holds nothing that the database does not.
+// Transient reports whether a file is a snapshot copy or a partly installed image left by an
+// earlier process. Such a file holds nothing that the database lacks.
 func Transient(name string) bool {
 	return name == restoreName || strings.HasPrefix(name, copyPrefix)
 }

@@ -9,9 +9,8 @@ import (
 	"strings"
 )
 
-// sameJSON reports whether two documents are the same JSON value: key order,
-// whitespace and the spelling of numbers do not matter. What does not decode is
-// compared byte by byte.
+// sameJSON reports whether two documents are the same JSON value, ignoring key order, whitespace
+// and the spelling of numbers. Invalid JSON is compared byte by byte.
 func sameJSON(a, b []byte) bool {
 	x, okA := decodeValue(a)
 	y, okB := decodeValue(b)
@@ -54,14 +53,14 @@ func sameValue(a, b any) bool {
 	return a == b
 }
 
-// decimal is a JSON number as 0.digits times ten to the exponent, digits without
-// zeros at either end, so that equal numbers are equal values however they were
-// spelled. Nothing is computed, so a number may be as large as it likes.
+// decimal is a JSON number normalized to 0.digits × 10^exponent, without leading or trailing zeros,
+// so that equal numbers compare equal however they were written. The value is never computed, so
+// its size is unlimited.
 type decimal struct {
 	negative bool
 	digits   string // "" = zero
 	exponent int64
-	odd      string // the text itself, of an exponent out of range
+	odd      string // the original text, if the exponent is out of range
 }
 
 func decimalOf(text string) decimal {

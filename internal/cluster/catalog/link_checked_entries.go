@@ -2,9 +2,9 @@ package catalog
 
 import "github.com/narad-mq/narad/internal/base/model"
 
-// LinkChild (type 27) is AttachChild for the incarnations it was checked against.
-// Histories are compared as JSON values, and one the child adopts must fit its
-// budgets. Refused with ErrTopicChanged, ErrConflict, and as AttachChild.
+// LinkChild (type 27) is AttachChild for specific incarnations. Schema histories are compared as
+// JSON values, and a history that the child adopts must fit the byte budgets. It is rejected with
+// ErrTopicChanged, ErrConflict or the errors of AttachChild.
 type LinkChild struct {
 	Parent   string            `json:"parent"`
 	ParentID model.Incarnation `json:"parent_id"`
@@ -23,12 +23,12 @@ func (c LinkChild) apply(t *txn) error {
 	return t.link(parent, child, c.attach(), sameJSON, true)
 }
 
-// attach is the same link as a base entry.
+// attach returns the equivalent command that every release applies.
 func (c LinkChild) attach() AttachChild {
 	return AttachChild{Parent: c.Parent, Child: c.Child, Epoch: c.Epoch, DelayMS: c.DelayMS, Offsets: c.Offsets}
 }
 
-// pair reads both ends of a link, of exactly these lives.
+// pair reads the given incarnations of both ends of a link.
 func (t *txn) pair(parent string, parentID model.Incarnation, child string, childID model.Incarnation) (p, c model.Topic, err error) {
 	if p, err = t.topicOf(parent, parentID); err != nil {
 		return p, c, err
@@ -37,7 +37,7 @@ func (t *txn) pair(parent string, parentID model.Incarnation, child string, chil
 	return p, c, err
 }
 
-// UnlinkChild (type 28) is DetachChild for the incarnations it was checked against.
+// UnlinkChild (type 28) is DetachChild for specific incarnations.
 type UnlinkChild struct {
 	Parent   string            `json:"parent"`
 	ParentID model.Incarnation `json:"parent_id"`

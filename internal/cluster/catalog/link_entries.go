@@ -10,9 +10,8 @@ import (
 // childrenMax bounds the children of one parent (LIM-12).
 const childrenMax = 108
 
-// AttachChild (type 6) links a standalone topic under a parent. The child adopts
-// the parent's schema history when it has none. Refused with ErrConflict when
-// either end cannot take the link.
+// AttachChild (type 6) links a standalone topic to a parent. A child without a schema history
+// adopts the parent's. It is rejected with ErrConflict if either topic cannot be linked.
 type AttachChild struct {
 	Parent  string  `json:"parent"`
 	Child   string  `json:"child"`
@@ -33,8 +32,8 @@ func (c AttachChild) apply(t *txn) error {
 	return t.link(parent, child, c, bytes.Equal, false)
 }
 
-// link links two topics, if the child's schema history is the parent's, or empty: then it
-// adopts the parent's, within its budgets where they count.
+// link links two topics if the child's schema history is empty or equal to the parent's. A child
+// with an empty history adopts the parent's, subject to the byte budgets if budgets is set.
 func (t *txn) link(parent, child model.Topic, c AttachChild, same func(a, b []byte) bool, budgets bool) error {
 	if err := linkable(&parent, &child); err != nil {
 		return err
@@ -61,19 +60,19 @@ func (t *txn) link(parent, child model.Topic, c AttachChild, same func(a, b []by
 	return t.putTopic(child)
 }
 
-// linkable refuses a link that would nest, repeat or overfill.
+// linkable rejects a link that would be nested or duplicated, or would exceed childrenMax.
 func linkable(parent, child *model.Topic) error {
 	switch {
 	case parent.Name == child.Name:
-		return refusef(model.ErrConflict, "%q cannot be its own child", child.Name)
+		return rejectf(model.ErrConflict, "%q cannot be its own child", child.Name)
 	case parent.Parent != "":
-		return refusef(model.ErrConflict, "%q is itself a child of %q", parent.Name, parent.Parent)
+		return rejectf(model.ErrConflict, "%q is itself a child of %q", parent.Name, parent.Parent)
 	case child.Parent != "":
-		return refusef(model.ErrConflict, "%q is already a child of %q", child.Name, child.Parent)
+		return rejectf(model.ErrConflict, "%q is already a child of %q", child.Name, child.Parent)
 	case len(child.Children) > 0:
-		return refusef(model.ErrConflict, "%q has %d children of its own", child.Name, len(child.Children))
+		return rejectf(model.ErrConflict, "%q has %d children of its own", child.Name, len(child.Children))
 	case len(parent.Children) >= childrenMax:
-		return refusef(model.ErrConflict, "%q has %d children, at most %d", parent.Name, len(parent.Children), childrenMax)
+		return rejectf(model.ErrConflict, "%q has %d children, at most %d", parent.Name, len(parent.Children), childrenMax)
 	}
 	return nil
 }
@@ -96,13 +95,13 @@ func (c DetachChild) apply(t *txn) error {
 	return t.unlink(parent, child)
 }
 
-// unlink ends a link, refused with ErrConflict when there is none.
+// unlink removes a link, or rejects with ErrConflict if there is none.
 func (t *txn) unlink(parent, child model.Topic) error {
 	if child.Remote != nil {
-		return refusef(model.ErrConflict, "remote child %q is deleted, not detached", child.Name)
+		return rejectf(model.ErrConflict, "remote child %q is deleted, not detached", child.Name)
 	}
 	if child.Parent != parent.Name || !slices.Contains(parent.Children, child.Name) {
-		return refusef(model.ErrConflict, "%q is not a child of %q", child.Name, parent.Name)
+		return rejectf(model.ErrConflict, "%q is not a child of %q", child.Name, parent.Name)
 	}
 	if err := t.forgetChild(parent.Name, child.Name); err != nil {
 		return err

@@ -43,16 +43,16 @@ func (t *txn) readView(name string, what touch) (*model.TopicView, error) {
 	v := newView(rec)
 	v.SchemaVersion = latestSchema(t.tx, name)
 	old, _ := t.before.Topic(name)
-	v.Versions = t.before.next(old, what)
+	v.Versions = t.before.nextVersions(old, what)
 	err = rows(t.tx, bucketAssignments, name, func(p int, key, value []byte) error {
 		return setPlacement(v, p, key, value, t.before.intern)
 	})
 	return v, err
 }
 
-// next is the counters of a view that replaces old. They are those of the domains
-// when the view is published, so that no later life of the name repeats one.
-func (vs *views) next(old *model.TopicView, what touch) model.ViewVersions {
+// nextVersions returns the version counters for a view that replaces old. They are the domain
+// versions at the time the view is published, so a later incarnation of the name never repeats one.
+func (vs *views) nextVersions(old *model.TopicView, what touch) model.ViewVersions {
 	var v model.ViewVersions
 	if old != nil {
 		v = old.Versions
@@ -76,8 +76,7 @@ func newView(rec model.Topic) *model.TopicView {
 	return &model.TopicView{Topic: rec, Owners: make([]string, rec.Partitions)}
 }
 
-// setPlacement enters one assignment row; a row past the partition count belongs
-// to no partition and is left out (TG-8).
+// setPlacement adds one assignment row to a view. It skips a row past the partition count (TG-8).
 func setPlacement(v *model.TopicView, p int, key, value []byte, intern func(string) string) error {
 	a, err := decodeJSON[placement](bucketAssignments, key, value)
 	if err != nil {
@@ -102,9 +101,8 @@ func setPlacement(v *model.TopicView, p int, key, value []byte, intern func(stri
 	return nil
 }
 
-// readAll builds every view in one pass over three cursors that run side by side:
-// topics, assignments and schemas sort alike, since 0x00 sorts below every byte of
-// a name.
+// readAll builds every view in one merged pass over three cursors. Topics, assignments and schemas
+// sort in the same order, because 0x00 sorts below every byte of a name.
 func readAll(tx *bbolt.Tx, vs *views) (changes, error) {
 	ch := changes{topics: topicMap{}}
 	for d := range ch.moved {
@@ -120,14 +118,14 @@ func readAll(tx *bbolt.Tx, vs *views) (changes, error) {
 		if err != nil {
 			return err
 		}
-		view.Versions = vs.next(nil, touchAll)
+		view.Versions = vs.nextVersions(nil, touchAll)
 		ch.topics[view.Name] = view
-		if err := placements.of(k, func(p int, key, value []byte) error {
+		if err := placements.forTopic(k, func(p int, key, value []byte) error {
 			return setPlacement(view, p, key, value, vs.intern)
 		}); err != nil {
 			return err
 		}
-		return schemas.of(k, func(n int, _, _ []byte) error {
+		return schemas.forTopic(k, func(n int, _, _ []byte) error {
 			view.SchemaVersion = n
 			return nil
 		})
@@ -135,7 +133,7 @@ func readAll(tx *bbolt.Tx, vs *views) (changes, error) {
 	if err != nil {
 		return changes{}, err
 	}
-	// Rows of no topic count too: they go, and are counted out, when the name is used.
+	// Orphaned rows count too. They are deleted and subtracted when their name is reused.
 	err = tx.Bucket(bucketSchemas).ForEach(func(_, doc []byte) error {
 		ch.schemaBytes += int64(len(doc))
 		return nil
@@ -143,7 +141,7 @@ func readAll(tx *bbolt.Tx, vs *views) (changes, error) {
 	return ch, err
 }
 
-// rowCursor walks the numbered rows of topics that are asked for in order.
+// rowCursor iterates over the numbered rows of topics, which must be requested in ascending order.
 type rowCursor struct {
 	cursor     *bbolt.Cursor
 	key, value []byte
@@ -155,8 +153,8 @@ func newRowCursor(tx *bbolt.Tx, bucket []byte) *rowCursor {
 	return r
 }
 
-// of calls f with every row of a topic, ascending; rows of no topic are passed over.
-func (r *rowCursor) of(topic []byte, f func(n int, key, value []byte) error) error {
+// forTopic calls f with every row of a topic in ascending order, and skips orphaned rows.
+func (r *rowCursor) forTopic(topic []byte, f func(n int, key, value []byte) error) error {
 	for ; r.key != nil; r.key, r.value = r.cursor.Next() {
 		name, n, ok := splitNumbered(r.key)
 		switch order := bytes.Compare(name, topic); {

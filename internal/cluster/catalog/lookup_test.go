@@ -38,10 +38,10 @@ func TestLookupsAllocateNothing(t *testing.T) {
 func TestFailedCopyIsCountedAndTriedAgain(t *testing.T) {
 	m := newMachine(t, t.TempDir())
 	var log bytes.Buffer
-	m.self.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	m.opts.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	m.ok(create("a"))
-	dir := m.self.Dir
-	m.self.Dir = filepath.Join(dir, "full")
+	dir := m.opts.Dir
+	m.opts.Dir = filepath.Join(dir, "full")
 	if _, err := m.Snapshot(); err == nil {
 		t.Fatal("a snapshot without a place for its copy")
 	}
@@ -52,7 +52,7 @@ func TestFailedCopyIsCountedAndTriedAgain(t *testing.T) {
 		t.Errorf("said %s", log.String())
 	}
 	m.ok(create("b"))
-	m.self.Dir = dir
+	m.opts.Dir = dir
 	snap, err := m.Snapshot()
 	must(t, err)
 	snap.Release()

@@ -21,52 +21,52 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/boltfile"
 )
 
-// Retries of a write the disk refuses (META-1). One that is full has all the time there is.
+// Retries of a failed disk write (META-1). If the disk is full, there is no time limit.
 const (
 	writeRetryFirst  = 100 * time.Millisecond
 	writeRetryMax    = 5 * time.Second
 	writeRetryBudget = 30 * time.Second
 )
 
-// ErrStopped: this node stopped applying entries and must be restarted. It is an
-// ErrUnavailable for every caller.
+// ErrStopped means that this node has stopped applying entries and must be restarted. It matches
+// model.ErrUnavailable.
 var ErrStopped = fmt.Errorf("%w: the metastore stopped applying raft entries", model.ErrUnavailable)
 
 // Options configures a Machine.
 type Options struct {
 	Dir    string    // that holds File; it must exist
-	Build  string    // release, for the line that says that it stopped
+	Build  string    // the release, for the log line that reports a stop
 	Knows  EntryType // newest entry type it applies
 	Clock  clock.Clock
 	Logger *slog.Logger
 	Quit   <-chan struct{} // closed when the node stops: ends a retry and the subscriptions
 }
 
-// Machine is the state machine that Raft drives, and alone changes the catalog. Its Raft
-// methods run on one goroutine, Raft's, which alone writes the database and swaps it.
+// Machine is the Raft state machine and the only writer of the catalog. Its raft.FSM methods run on
+// a single Raft goroutine, and only that goroutine writes or replaces the database.
 type Machine struct {
 	*Catalog
-	self    Options
+	opts    Options
 	metrics *metrics
 
-	// Announce is told the index and term of what Raft hands over, before it is applied. It is
-	// set before Raft starts; nil = nobody is told.
+	// Announce is called with the index and term of each batch's last entry, before the batch is
+	// applied. Set it before Raft starts. It may be nil.
 	Announce func(index, term uint64)
 
-	// Full is called every few seconds while the disk has no room, and must not block. It is set
-	// before Raft starts; nil = nobody is told.
+	// Full is called every few seconds while the disk is full, and must not block. Set it before
+	// Raft starts. It may be nil.
 	Full func()
-	// Writing is called when a write begins, and what it returns when it has ended. Set like Full.
+	// Writing is called when a write starts, and the function it returns when the write ends. Set
+	// it like Full.
 	Writing func() (done func())
 
-	// update runs one synced transaction on db; a field so that a test can be the
-	// disk that refuses.
+	// update runs one synced transaction on db. It is a field so that tests can inject disk errors.
 	update func(func(*bbolt.Tx) error) error
 
-	full   atomic.Bool   // the write that is being tried again found no room
-	newest atomic.Uint32 // newest entry type the database has applied
-	rows   uint64        // what all rows add up to; Raft's goroutine only
-	handed uint64        // newest index Raft handed over since the start; Raft's goroutine only
+	full     atomic.Bool   // the write being retried failed because the disk is full
+	newest   atomic.Uint32 // newest entry type the database has applied
+	rows     uint64        // the checksum of all rows; Raft's goroutine only
+	received uint64        // newest index received from Raft since the start; Raft's goroutine only
 }
 
 // Open opens the database of a directory, creating it when missing, and reads every view.
@@ -85,7 +85,7 @@ func Open(o Options) (*Machine, error) {
 	}
 	m := &Machine{
 		Catalog: &Catalog{views: newViews(), clock: o.Clock, db: db, halt: halt{stopped: make(chan struct{})}},
-		self:    o,
+		opts:    o,
 	}
 	m.metrics, m.update = newMetrics(&m.applied), m.commit
 	if err := m.load(); err != nil {
@@ -94,26 +94,26 @@ func Open(o Options) (*Machine, error) {
 	return m, nil
 }
 
-// halt is the end of applying.
+// halt records that the node has stopped applying entries, and why.
 type halt struct {
 	stopOnce sync.Once
 	stopped  chan struct{} // closed once err is set
 	err      error
 }
 
-// Outcome is the response to one entry: nil or a refusal once the entry counts as
-// applied, otherwise an ErrStopped.
+// Outcome is the result of one entry. If the entry counts as applied, Err is nil or the reason it
+// was rejected. Otherwise Err is ErrStopped.
 type Outcome struct {
 	Err error
 }
 
-// pending is one entry of a batch on its way into a transaction.
+// pending is an entry of a batch that is about to be applied.
 type pending struct {
-	slot  int // in the batch
+	slot  int // position in the batch
 	index uint64
 	term  uint64
 	cmd   Command // nil = undecodable, only its index is recorded
-	err   error   // of the decoding
+	err   error   // the decoding error
 }
 
 // Apply implements raft.FSM.
@@ -139,38 +139,38 @@ func (m *Machine) ApplyBatch(logs []*raft.Log) []any {
 		}
 	}
 	if unknown < len(logs) {
-		_, err := Decode(logs[unknown].Data, m.self.Knows)
+		_, err := Decode(logs[unknown].Data, m.opts.Knows)
 		m.Stop("unknown_entry_type", logs[unknown].Index, EntryType(logs[unknown].Data[0]), err)
 		return m.fail(out, logs, unknown)
 	}
 	if len(logs) > 0 {
-		m.handed = logs[len(logs)-1].Index
+		m.received = logs[len(logs)-1].Index
 	}
 	return out
 }
 
-// prepare decodes the entries that are not held yet, up to the first one of an
-// unknown type, whose place it returns.
+// prepare decodes the entries that are not applied yet, up to the first one of an unknown type. It
+// returns that entry's position, or len(logs) if there is none.
 func (m *Machine) prepare(logs []*raft.Log) (todo []pending, unknown int) {
 	todo = make([]pending, 0, len(logs))
 	for i, l := range logs {
 		if l.Type != raft.LogCommand || l.Index <= m.applied.Load() {
 			continue
 		}
-		cmd, err := Decode(l.Data, m.self.Knows)
+		cmd, err := Decode(l.Data, m.opts.Knows)
 		if errors.Is(err, errUnknownType) {
 			return todo, i
 		}
 		if err != nil {
 			m.metrics.applyErrors.WithLabelValues("undecodable").Inc()
-			m.self.Logger.Error("metastore: raft entry does not decode; every node refuses it", "index", l.Index, "err", err)
+			m.opts.Logger.Error("metastore: raft entry does not decode; every node refuses it", "index", l.Index, "err", err)
 		}
 		todo = append(todo, pending{slot: i, index: l.Index, term: l.Term, cmd: cmd, err: err})
 	}
 	return todo, len(logs)
 }
 
-// fail answers every entry from slot on with ErrStopped.
+// fail sets the outcome of every entry from slot on to ErrStopped.
 func (m *Machine) fail(out []any, logs []*raft.Log, slot int) []any {
 	for i := slot; i < len(logs); i++ {
 		out[i] = Outcome{ErrStopped}
@@ -178,7 +178,7 @@ func (m *Machine) fail(out []any, logs []*raft.Log, slot int) []any {
 	return out
 }
 
-// writeRetrying is write with the retries of a disk that refuses for a while.
+// writeRetrying calls write, and retries disk errors with backoff.
 func (m *Machine) writeRetrying(todo []pending, out []any) error {
 	deadline := m.clock.Now().Add(writeRetryBudget)
 	defer m.metrics.applyStalled.Store(false)
@@ -190,7 +190,7 @@ func (m *Machine) writeRetrying(todo []pending, out []any) error {
 		}
 		m.metrics.applyErrors.WithLabelValues("storage").Inc()
 		if !m.metrics.applyStalled.Swap(true) {
-			m.self.Logger.Warn("metastore: could not write raft entry; retrying", "index", todo[0].index, "err", err)
+			m.opts.Logger.Warn("metastore: could not write raft entry; retrying", "index", todo[0].index, "err", err)
 		}
 		m.full.Store(DiskFull(err))
 		if DiskFull(err) {
@@ -204,21 +204,21 @@ func (m *Machine) writeRetrying(todo []pending, out []any) error {
 		timer := m.clock.NewTimer(wait)
 		select {
 		case <-timer.C():
-		case <-m.self.Quit:
+		case <-m.opts.Quit:
 			timer.Stop()
 			return err
 		}
 	}
 }
 
-// DiskFull reports whether a volume or a quota has no room. It goes by the text, for bbolt keeps
-// no more of some errors.
+// DiskFull reports whether err means that the disk or a quota is full. It matches the error text,
+// because bbolt keeps only the text of some errors.
 func DiskFull(err error) bool {
 	return strings.Contains(err.Error(), syscall.ENOSPC.Error()) || strings.Contains(err.Error(), syscall.EDQUOT.Error())
 }
 
-// write applies the entries in one transaction and, once it is durable, publishes
-// the views it changed. Nothing is published, and no outcome set, before.
+// write applies the entries in one transaction. It publishes the changed views and sets the
+// outcomes only after the transaction is durable.
 func (m *Machine) write(todo []pending, out []any) error {
 	var t *txn
 	var ch changes
@@ -238,7 +238,7 @@ func (m *Machine) write(todo []pending, out []any) error {
 			}
 			newest = max(newest, TypeOf(p.cmd))
 			err := p.cmd.apply(t)
-			var r *refusal
+			var r *rejection
 			if err != nil && !errors.As(err, &r) {
 				return fmt.Errorf("apply %s at index %d: %w", TypeOf(p.cmd), p.index, err)
 			}
@@ -258,14 +258,14 @@ func (m *Machine) write(todo []pending, out []any) error {
 	m.rows += t.rowSum
 	m.metrics.fsmBytes.Store(size)
 	m.publish(ch)
-	m.progress.set(last.index, isChange(todo, errs)) // after the views: who waits for the index reads them
+	m.progress.set(last.index, isChange(todo, errs)) // after the views, which waiters for the index will read
 	for i, p := range todo {
 		out[p.slot] = Outcome{errs[i]}
 	}
 	return nil
 }
 
-// isChange reports whether any entry did more than keep a member's record fresh.
+// isChange reports whether any entry other than a member's heartbeat took effect.
 func isChange(todo []pending, errs []error) bool {
 	for i, p := range todo {
 		if _, heartbeat := p.cmd.(RegisterMember); errs[i] == nil && !heartbeat {
@@ -275,18 +275,18 @@ func isChange(todo []pending, errs []error) bool {
 	return false
 }
 
-// Stop ends applying for good: the entry is not counted as applied, so a restart
-// meets it again. The Store shuts Raft down when stopped closes.
+// Stop permanently stops applying entries. The failed entry does not count as applied, so it is
+// tried again after a restart. The metastore shuts Raft down when Stopped is closed.
 func (m *Machine) Stop(kind string, index uint64, t EntryType, cause error) {
 	m.stopOnce.Do(func() {
 		select {
-		case <-m.self.Quit: // shutting down in the middle of a retry is not a failure
+		case <-m.opts.Quit: // shutting down in the middle of a retry is not a failure
 		default:
 			if kind != "storage" {
 				m.metrics.applyErrors.WithLabelValues(kind).Inc()
 			}
-			m.self.Logger.LogAttrs(context.Background(), slog.LevelError, "metastore: stopped applying raft entries",
-				slog.Uint64("index", index), slog.Int("entry_type", int(t)), slog.String("build", m.self.Build), slog.Any("error", cause))
+			m.opts.Logger.LogAttrs(context.Background(), slog.LevelError, "metastore: stopped applying raft entries",
+				slog.Uint64("index", index), slog.Int("entry_type", int(t)), slog.String("build", m.opts.Build), slog.Any("error", cause))
 		}
 		m.metrics.applyStopped.Store(true)
 		m.err = fmt.Errorf("%w at index %d: %w", ErrStopped, index, cause)
@@ -294,7 +294,7 @@ func (m *Machine) Stop(kind string, index uint64, t EntryType, cause error) {
 	})
 }
 
-// Err is why the node stopped applying entries, nil while it applies.
+// Err returns why the node stopped applying entries, or nil if it has not stopped.
 func (h *halt) Err() error {
 	select {
 	case <-h.stopped:
@@ -304,10 +304,10 @@ func (h *halt) Err() error {
 	}
 }
 
-// Stalled reports whether a write that the disk refused is being tried again.
+// Stalled reports whether a failed disk write is being retried.
 func (m *Machine) Stalled() bool { return m.metrics.applyStalled.Load() }
 
-// WaitsForRoom reports whether it is Stalled by a disk that is full.
+// WaitsForRoom reports whether the machine is Stalled because the disk is full.
 func (m *Machine) WaitsForRoom() bool { return m.full.Load() }
 
 // Stopped is closed once the node has stopped applying entries.
@@ -319,7 +319,7 @@ func (m *Machine) Applied() uint64 { return m.applied.Load() }
 // Newest is the newest entry type the database has applied.
 func (m *Machine) Newest() EntryType { return EntryType(m.newest.Load()) }
 
-// Cluster is the id of the cluster that the replica is of, zero when it was not founded yet.
+// Cluster returns the replica's cluster id, or zero if the cluster has not been created yet.
 func (m *Machine) Cluster() model.ID { return *m.cluster.Load() }
 
 // view runs a read transaction on the current database.
@@ -329,7 +329,7 @@ func (c *Catalog) view(fn func(*bbolt.Tx) error) error {
 	return c.db.View(fn)
 }
 
-// commit is update on the real database.
+// commit is the default implementation of update.
 func (m *Machine) commit(fn func(*bbolt.Tx) error) error { return m.db.Update(fn) }
 
 // Close closes the database.
@@ -339,12 +339,12 @@ func (m *Machine) Close() error {
 	return m.db.Close()
 }
 
-// Check is what the leader checks of a command that older members cannot check: it runs on
-// this replica without writing. Commands check first and write after, so one that meets the
-// read-only transaction has passed its checks.
+// Check does a dry run of a command on this replica. The leader uses it for the checks that older
+// members cannot make. Commands check first and write afterwards, so ErrTxNotWritable from the
+// read-only transaction means that the command has passed its checks.
 func (m *Machine) Check(c Command) error {
 	err := m.view(func(tx *bbolt.Tx) error { return c.apply(newTxn(tx, m.views)) })
-	var r *refusal
+	var r *rejection
 	switch {
 	case err == nil, errors.Is(err, bolterrors.ErrTxNotWritable):
 		return nil

@@ -33,7 +33,7 @@ func refusingMachine(t *testing.T, why error) (*machine, *clock.Fake, *atomic.Bo
 	var log bytes.Buffer
 	var refuse atomic.Bool
 	m.clock = clk
-	m.self.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	m.opts.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	m.update = func(fn func(*bbolt.Tx) error) error {
 		if !refuse.Load() {
 			return m.commit(fn)
@@ -158,7 +158,7 @@ func TestRefusedWriteStopsAfterItsBudget(t *testing.T) {
 		t.Error("metrics do not show the stop")
 	}
 	must(t, m.Close())
-	again := newMachine(t, m.self.Dir)
+	again := newMachine(t, m.opts.Dir)
 	if _, ok := again.Topic("t"); ok || again.applied.Load() != 1 {
 		t.Fatalf("a refused entry counts as applied: index %d", again.applied.Load())
 	}
@@ -170,7 +170,7 @@ func TestRefusedWriteStopsAfterItsBudget(t *testing.T) {
 func TestCloseEndsARetry(t *testing.T) {
 	m, clk, refuse, log := refusingMachine(t, syscall.ENOSPC)
 	quit := make(chan struct{})
-	m.self.Quit = quit
+	m.opts.Quit = quit
 	refuse.Store(true)
 	done := make(chan struct{})
 	l := m.logOf(create("t"))
@@ -228,8 +228,8 @@ func TestUndecodableEntryIsRefused(t *testing.T) {
 func TestConfigurationEntriesAreNotCommands(t *testing.T) {
 	m := newMachine(t, t.TempDir())
 	out := m.ApplyBatch([]*raft.Log{{Index: 7, Type: raft.LogConfiguration, Data: []byte{200}}})
-	if out[0] != nil || m.handed != 7 || m.applied.Load() != 0 || m.Err() != nil {
-		t.Errorf("%v, handed %d, applied %d", out, m.handed, m.applied.Load())
+	if out[0] != nil || m.received != 7 || m.applied.Load() != 0 || m.Err() != nil {
+		t.Errorf("%v, handed %d, applied %d", out, m.received, m.applied.Load())
 	}
 }
 
@@ -261,7 +261,7 @@ func TestSnapshotAndRestore(t *testing.T) {
 	must(t, snap.Persist(&s))
 	snap.Release()
 	snap.Release()
-	if left, _ := filepath.Glob(filepath.Join(from.self.Dir, copyPrefix+"*")); len(left) != 0 {
+	if left, _ := filepath.Glob(filepath.Join(from.opts.Dir, copyPrefix+"*")); len(left) != 0 {
 		t.Errorf("left %v", left)
 	}
 	if from.metrics.snapshotBytes.Load() != int64(s.buf.Len()) {
@@ -281,13 +281,13 @@ func TestSnapshotAndRestore(t *testing.T) {
 	if to.applied.Load() != 5 {
 		t.Errorf("applied index %d, the image was cut at 5", to.applied.Load())
 	}
-	if _, err := os.Stat(filepath.Join(to.self.Dir, restoreName)); !errors.Is(err, os.ErrNotExist) {
+	if _, err := os.Stat(filepath.Join(to.opts.Dir, restoreName)); !errors.Is(err, os.ErrNotExist) {
 		t.Error("the image is still beside the database")
 	}
 	to.next = 6
 	to.ok(create("after"))
 	must(t, to.Close())
-	if facts, err := Inspect(filepath.Join(to.self.Dir, File), NewestType); err != nil || !facts.Trusted || facts.Index != 6 {
+	if facts, err := Inspect(filepath.Join(to.opts.Dir, File), NewestType); err != nil || !facts.Trusted || facts.Index != 6 {
 		t.Errorf("%+v, %v", facts, err)
 	}
 }
@@ -331,7 +331,7 @@ func TestRestoreRefusesBadImages(t *testing.T) {
 		return writeFSMMeta(tx, fsmMeta{newest: NewestType + 1, index: 1})
 	}))
 	must(t, newer.Close())
-	image, err := os.ReadFile(filepath.Join(newer.self.Dir, File))
+	image, err := os.ReadFile(filepath.Join(newer.opts.Dir, File))
 	must(t, err)
 	for _, c := range []struct {
 		name  string

@@ -2,9 +2,9 @@ package catalog
 
 import "github.com/narad-mq/narad/internal/base/model"
 
-// RegisterMember (type 12) writes a member's record: its first registration and
-// every heartbeat. It turns the member alive and keeps the marks Draining and Secured;
-// the rest of the record is replaced. A tombstoned id is refused with ErrMemberRemoved.
+// RegisterMember (type 12) writes a member's record, for its first registration and for every
+// heartbeat. It marks the member alive, keeps the Draining and Secured flags, and replaces the rest
+// of the record. A tombstoned id is rejected with ErrMemberRemoved.
 type RegisterMember struct {
 	ID         string `json:"id"`
 	Addr       string `json:"addr"`                // API address
@@ -13,8 +13,8 @@ type RegisterMember struct {
 	Build      string `json:"build,omitempty"`
 	EntryTypes int    `json:"entry_types,omitempty"` // newest type it applies
 
-	// Cluster is the one the member's replica is of. The first leader's registration,
-	// the first entry there is, founds it; one of another cluster is refused.
+	// Cluster is the cluster id in the member's replica. The first leader's registration, which is
+	// the first entry, sets the cluster's id. A registration from another cluster is rejected.
 	Cluster  model.ID `json:"cluster,omitzero"`
 	Instance model.ID `json:"instance,omitzero"` // its data directory
 	Zone     string   `json:"zone,omitempty"`
@@ -26,14 +26,14 @@ func (c RegisterMember) apply(t *txn) error {
 		return err
 	}
 	if t.tx.Bucket(bucketRemoved).Get([]byte(c.ID)) != nil {
-		return refusef(model.ErrMemberRemoved, "%q cannot register", c.ID)
+		return rejectf(model.ErrMemberRemoved, "%q cannot register", c.ID)
 	}
 	past, err := recoveries(t.tx)
 	if err != nil {
 		return err
 	}
 	if !SameCluster(t.cluster, c.Cluster, past) {
-		return refusef(model.ErrOtherCluster, "%q is of cluster %s, this is cluster %s", c.ID, c.Cluster, t.cluster)
+		return rejectf(model.ErrOtherCluster, "%q is of cluster %s, this is cluster %s", c.ID, c.Cluster, t.cluster)
 	}
 	old, _, err := getJSON[model.Member](t.tx, bucketMembers, []byte(c.ID))
 	if err != nil {
@@ -54,11 +54,11 @@ func (t *txn) putMember(m model.Member) error {
 	return t.put(bucketMembers, []byte(m.ID), m)
 }
 
-// member reads a record, or refuses with ErrMemberNotFound.
+// member reads a member's record, or rejects with ErrMemberNotFound.
 func (t *txn) member(id string) (model.Member, error) {
 	m, ok, err := getJSON[model.Member](t.tx, bucketMembers, []byte(id))
 	if err == nil && !ok {
-		err = refusef(model.ErrMemberNotFound, "%q", id)
+		err = rejectf(model.ErrMemberNotFound, "%q", id)
 	}
 	return m, err
 }
@@ -73,7 +73,7 @@ func (t *txn) editMember(id string, edit func(*model.Member)) error {
 	return t.putMember(m)
 }
 
-// MarkDead (type 13) marks a member dead; its partitions stay its own.
+// MarkDead (type 13) marks a member dead. It does not reassign the member's partitions.
 type MarkDead struct {
 	ID string `json:"id"`
 }
@@ -82,7 +82,7 @@ func (c MarkDead) apply(t *txn) error {
 	return t.editMember(c.ID, func(m *model.Member) { m.Status = model.MemberDead })
 }
 
-// MarkDraining (type 14) takes a member out of placement; it survives heartbeats.
+// MarkDraining (type 14) excludes a member from placement. Heartbeats do not clear the flag.
 type MarkDraining struct {
 	ID string `json:"id"`
 }
@@ -100,8 +100,8 @@ func (c CancelDraining) apply(t *txn) error {
 	return t.editMember(c.ID, func(m *model.Member) { m.Draining = false })
 }
 
-// RemoveMember (type 16) deletes a member's record and tombstones its id and its volume. A member
-// that still owns a partition, or has to do with its copies, is refused with ErrConflict.
+// RemoveMember (type 16) deletes a member's record and tombstones its id and its data directory. It
+// is rejected with ErrConflict if the member still leads a partition or appears in a replica set.
 type RemoveMember struct {
 	ID string `json:"id"`
 }
@@ -111,7 +111,7 @@ func (c RemoveMember) apply(t *txn) error {
 	if err != nil {
 		return err
 	}
-	if err := t.ownsNothing(c.ID); err != nil {
+	if err := t.checkUnassigned(c.ID); err != nil {
 		return err
 	}
 	t.moved[DomainMembers] = true
@@ -126,29 +126,30 @@ func (c RemoveMember) apply(t *txn) error {
 	return t.store(bucketRemoved, []byte(c.ID), []byte{1})
 }
 
-// volumeTombstone is the key of a removed volume, which no id has. It is never lifted. No entry's outcome depends
-// on it, for older releases do not write it: the leader looks at it before it admits or registers.
+// volumeTombstone returns the key for a removed data directory, which cannot collide with a member
+// id. This tombstone is never deleted. No entry's outcome depends on it, because older releases do
+// not write it. Instead, the leader checks it before admitting or registering a node.
 func volumeTombstone(instance model.ID) []byte { return append([]byte{0}, instance[:]...) }
 
-// ownsNothing refuses a member that some assignment names as owner. It walks every
-// row: a removal happens a few times in a cluster's life.
-func (t *txn) ownsNothing(id string) error {
+// checkUnassigned rejects a member that leads a partition or appears in a replica set. It scans
+// every row, which is acceptable because removals are rare.
+func (t *txn) checkUnassigned(id string) error {
 	return t.tx.Bucket(bucketAssignments).ForEach(func(k, v []byte) error {
 		a, err := decodeJSON[placement](bucketAssignments, k, v)
 		topic, p, ok := splitNumbered(k)
 		switch {
 		case err != nil || !ok:
 		case a.Owner == id:
-			err = refusef(model.ErrConflict, "member %q still owns %s/%d", id, topic, p)
+			err = rejectf(model.ErrConflict, "member %q still owns %s/%d", id, topic, p)
 		case a.Set != nil && a.Set.Names(id):
-			err = refusef(model.ErrConflict, "member %q is still one of the copies of %s/%d", id, topic, p)
+			err = rejectf(model.ErrConflict, "member %q is still one of the copies of %s/%d", id, topic, p)
 		}
 		return err
 	})
 }
 
-// ReadmitMember (type 17) lifts the tombstone of an id, for a node that comes back
-// with an empty volume.
+// ReadmitMember (type 17) deletes the tombstone of an id, for a node that returns with an empty
+// data directory.
 type ReadmitMember struct {
 	ID string `json:"id"`
 }
@@ -158,7 +159,7 @@ func (c ReadmitMember) apply(t *txn) error {
 		return err
 	}
 	if t.tx.Bucket(bucketRemoved).Get([]byte(c.ID)) == nil {
-		return refusef(model.ErrMemberNotFound, "%q was not removed", c.ID)
+		return rejectf(model.ErrMemberNotFound, "%q was not removed", c.ID)
 	}
 	return t.remove(bucketRemoved, []byte(c.ID))
 }

@@ -13,11 +13,11 @@ import (
 // fsmMeta is the bookkeeping of fsm.db; see the package comment for its bytes.
 type fsmMeta struct {
 	newest  EntryType // highest entry type ever applied
-	index   uint64    // newest Raft entry whose effects are held
-	term    uint64    // and its term: another one at that index is another history
-	cluster model.ID  // whose history it is; zero = not founded yet
+	index   uint64    // newest Raft entry whose effects are stored
+	term    uint64    // that entry's term; a different term means a different history
+	cluster model.ID  // the cluster id; zero = not created yet
 	txid    uint64    // bbolt transaction that wrote this value
-	rows    uint64    // sum of the rows of all data buckets; see summer
+	rows    uint64    // checksum of the rows of all data buckets; see summer
 }
 
 const (
@@ -25,8 +25,9 @@ const (
 	fsmMetaSize    = 54
 	fsmMetaFormat1 = 2 // the version in data format 1
 
-	// fsmMetaVersionMax tells a version from the first byte of garbage, since there is no magic. A
-	// higher one counts only if the record ends with its checksum.
+	// fsmMetaVersionMax distinguishes a version from the first byte of garbage, because the record
+	// has no magic number. A higher version is accepted as one only if the record's checksum is
+	// valid.
 	fsmMetaVersionMax = 31
 )
 
@@ -46,8 +47,9 @@ func (m fsmMeta) encode() []byte {
 	return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
 }
 
-// metaFormatError returns a *model.FormatError if b has another version, which decides its length and
-// checksum. Bytes whose checksum holds with this version in place of their own are damaged.
+// metaFormatError returns a *model.FormatError if b has a different version, which may have another
+// length and checksum. If the checksum is valid with the current version in the first byte, b is
+// corrupt instead, and the result is nil.
 func metaFormatError(b []byte) error {
 	if len(b) == 0 || b[0] == 0 || b[0] == fsmMetaVersion {
 		return nil
@@ -87,8 +89,8 @@ func decodeFSMMeta(b []byte) (fsmMeta, error) {
 	}, nil
 }
 
-// readFSMMeta reads the bookkeeping; trusted says that nothing but this state
-// machine has written the file since. A file without it is {} and not trusted.
+// readFSMMeta reads the bookkeeping record. trusted means that only this state machine has written
+// the file since. A file without the record gives the zero value and is not trusted.
 func readFSMMeta(tx *bbolt.Tx) (m fsmMeta, trusted bool, err error) {
 	bucket := tx.Bucket(bucketMeta)
 	if bucket == nil {
@@ -108,13 +110,13 @@ func writeFSMMeta(tx *bbolt.Tx, m fsmMeta) error {
 	return tx.Bucket(bucketMeta).Put(keyApplied, m.encode())
 }
 
-// summer computes sums of rows; its room keeps each of them from allocating.
+// summer computes row checksums. Its scratch space avoids an allocation per row.
 type summer struct{ lengths [8]byte }
 
-// rowSum is what a row adds to the sum of all rows: its bucket's name and its key,
-// each with its length before it, and its value; 0 for no row. The sum tells that a
-// row changed, came or went behind the state machine's back, of which bbolt, whose
-// pages carry no checksum, knows nothing.
+// rowSum returns a row's contribution to the checksum of all rows, or 0 for a missing row. It
+// covers the lengths of the bucket name and key, the name, the key and the value. The total detects
+// rows that were changed, added or removed outside the state machine, which bbolt cannot do because
+// its pages have no checksums.
 func (s *summer) rowSum(bucket, key, value []byte) uint64 {
 	if value == nil {
 		return 0
@@ -147,5 +149,5 @@ func sumRows(tx *bbolt.Tx) (sum uint64, err error) {
 	return sum, nil
 }
 
-// errRowsChanged: the rows are not the ones this state machine wrote.
+// errRowsChanged means that the rows differ from those that this state machine wrote.
 var errRowsChanged = fmt.Errorf("%w: its rows do not add up to the recorded sum; restore the metastore directory from a backup", model.ErrCorrupt)

@@ -7,8 +7,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// metrics is what the state machine counts. Gauges are atomics that a scrape reads;
-// nothing is looked up by label while applying.
+// metrics holds the state machine's metrics. Gauges are atomics that are read at scrape time, so a
+// successful apply needs no label lookup.
 type metrics struct {
 	applyErrors      *prometheus.CounterVec
 	snapshotFailures prometheus.Counter

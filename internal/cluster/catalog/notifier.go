@@ -6,9 +6,9 @@ import (
 	"sync"
 )
 
-// notifier hands the names of changed topics to subscribers on one goroutine. A
-// name that changes again before it was handed over is handed over once, so what
-// waits is bounded by the number of topics, however slow a subscriber is.
+// notifier delivers the names of changed topics to subscribers on one goroutine. Repeated changes
+// to a queued name are coalesced, so the queue is bounded by the number of topics, however slow a
+// subscriber is.
 type notifier struct {
 	mu      sync.Mutex // guards all below
 	queue   []string   // in the order of their first change
@@ -67,12 +67,12 @@ func (n *notifier) take() (names []string, subs []func(string)) {
 	return names, subs
 }
 
-// Notify tells the subscribers of changes until the node stops.
+// Notify delivers changes to the subscribers until the node stops.
 func (m *Machine) Notify() {
 	n := m.notify
 	for {
 		select {
-		case <-m.self.Quit:
+		case <-m.opts.Quit:
 			return
 		case <-n.wake:
 		}

@@ -2,15 +2,14 @@ package catalog
 
 import "github.com/narad-mq/narad/internal/base/model"
 
-// InsertPlacement (type 29) places partitions First, First+1 and so on of the
-// incarnation it was computed for. It never replaces an owner: partitions that have
-// one are passed over, and an entry that would place nothing is refused with
-// ErrConflict. Refused also with ErrTopicChanged, ErrMemberRemoved and ErrInvalid.
+// InsertPlacement (type 29) places partitions First, First+1 and so on of a specific incarnation.
+// It skips partitions that already have a leader, and is rejected with ErrConflict if it would
+// place none. It can also be rejected with ErrTopicChanged, ErrMemberRemoved or ErrInvalid.
 type InsertPlacement struct {
 	Topic  string            `json:"topic"`
 	ID     model.Incarnation `json:"id"`
 	First  int               `json:"first,omitempty"`
-	Owners []string          `json:"owners"` // "" passes a partition over
+	Owners []string          `json:"owners"` // "" skips a partition
 }
 
 func (c InsertPlacement) apply(t *txn) error {
@@ -19,7 +18,7 @@ func (c InsertPlacement) apply(t *txn) error {
 		return err
 	}
 	if c.First < 0 || c.First >= rec.Partitions {
-		return refusef(model.ErrInvalid, "first partition %d of %q, want 0 to %d", c.First, c.Topic, rec.Partitions-1)
+		return rejectf(model.ErrInvalid, "first partition %d of %q, want 0 to %d", c.First, c.Topic, rec.Partitions-1)
 	}
 	if err := t.checkOwners(c.Owners, rec.Partitions-c.First); err != nil {
 		return err
@@ -35,14 +34,13 @@ func (c InsertPlacement) apply(t *txn) error {
 		}
 	}
 	if free == 0 {
-		return refusef(model.ErrConflict, "no partition of %q from %d on is without owner", c.Topic, c.First)
+		return rejectf(model.ErrConflict, "no partition of %q from %d on is without owner", c.Topic, c.First)
 	}
 	return t.place(c.Topic, c.First, c.Owners)
 }
 
-// PrunePlacement (type 30) deletes an assignment row that belongs to no partition:
-// its topic is gone, or its partition is past the topic's count. A row that belongs
-// to one is refused with ErrConflict.
+// PrunePlacement (type 30) deletes an orphaned assignment row: its topic is gone, or its partition
+// is past the topic's count. It is rejected with ErrConflict if the partition exists.
 type PrunePlacement struct {
 	Topic     string `json:"topic"`
 	Partition int    `json:"partition"`
@@ -54,19 +52,19 @@ func (c PrunePlacement) apply(t *txn) error {
 		return err
 	}
 	if ok && c.Partition >= 0 && c.Partition < rec.Partitions {
-		return refusef(model.ErrConflict, "%s/%d is a partition of the topic", c.Topic, c.Partition)
+		return rejectf(model.ErrConflict, "%s/%d is a partition of the topic", c.Topic, c.Partition)
 	}
 	if err := model.PathElement(c.Topic); err != nil || c.Partition < 0 {
-		return refusef(model.ErrInvalid, "no assignment row can be that of %q/%d", c.Topic, c.Partition)
+		return rejectf(model.ErrInvalid, "no assignment row can be that of %q/%d", c.Topic, c.Partition)
 	}
 	return t.remove(bucketAssignments, numbered(c.Topic, c.Partition))
 }
 
-// MarkSilent (type 31) marks a member dead, unless its record shows another
-// heartbeat than the one the decision was made from: refused with ErrConflict.
+// MarkSilent (type 31) marks a member dead. It is rejected with ErrConflict if the member's last
+// heartbeat is no longer the one that the decision was based on.
 type MarkSilent struct {
 	ID          string `json:"id"`
-	HeartbeatAt int64  `json:"heartbeat_at"` // Unix milliseconds, as on the record judged
+	HeartbeatAt int64  `json:"heartbeat_at"` // Unix milliseconds, from the record that was checked
 }
 
 func (c MarkSilent) apply(t *txn) error {
@@ -75,7 +73,7 @@ func (c MarkSilent) apply(t *txn) error {
 		return err
 	}
 	if m.HeartbeatAt != c.HeartbeatAt {
-		return refusef(model.ErrConflict, "member %q was heard at %d, not last at %d", c.ID, m.HeartbeatAt, c.HeartbeatAt)
+		return rejectf(model.ErrConflict, "member %q was heard at %d, not last at %d", c.ID, m.HeartbeatAt, c.HeartbeatAt)
 	}
 	m.Status = model.MemberDead
 	return t.putMember(m)

@@ -2,21 +2,20 @@ package catalog
 
 import "github.com/narad-mq/narad/internal/base/model"
 
-// assigned reads a partition of a topic with its placement, refusing one outside
-// the topic's range.
+// assigned reads a partition's placement, and rejects a partition outside the topic's range.
 func (t *txn) assigned(topic string, p int) (placement, error) {
 	rec, err := t.topic(topic)
 	if err != nil {
 		return placement{}, err
 	}
 	if p < 0 || p >= rec.Partitions {
-		return placement{}, refusef(model.ErrInvalid, "partition %d of %q, want 0 to %d", p, topic, rec.Partitions-1)
+		return placement{}, rejectf(model.ErrInvalid, "partition %d of %q, want 0 to %d", p, topic, rec.Partitions-1)
 	}
 	return t.placement(topic, p)
 }
 
-// AssignPartition (type 8) sets the owner of one partition, whoever owned it. A
-// move that was taking it to that owner is over.
+// AssignPartition (type 8) sets a partition's leader unconditionally. It ends any move to that
+// member.
 type AssignPartition struct {
 	Topic     string `json:"topic"`
 	Partition int    `json:"partition"`
@@ -38,8 +37,8 @@ func (c AssignPartition) apply(t *txn) error {
 	return t.putPlacement(c.Topic, c.Partition, a)
 }
 
-// SetTarget (type 9) records that a move takes the partition to a member. The
-// owner keeps serving it until the flip.
+// SetTarget (type 9) starts moving a partition to a member. The current leader keeps serving it
+// until FlipPartition.
 type SetTarget struct {
 	Topic     string `json:"topic"`
 	Partition int    `json:"partition"`
@@ -53,11 +52,11 @@ func (c SetTarget) apply(t *txn) error {
 	}
 	switch {
 	case c.Target == "":
-		return refusef(model.ErrInvalid, "move of %s/%d names no target", c.Topic, c.Partition)
+		return rejectf(model.ErrInvalid, "move of %s/%d names no target", c.Topic, c.Partition)
 	case a.Owner == "":
-		return refusef(model.ErrConflict, "%s/%d has no owner to move from", c.Topic, c.Partition)
+		return rejectf(model.ErrConflict, "%s/%d has no owner to move from", c.Topic, c.Partition)
 	case a.Owner == c.Target:
-		return refusef(model.ErrConflict, "%s/%d is owned by %q already", c.Topic, c.Partition, c.Target)
+		return rejectf(model.ErrConflict, "%s/%d is owned by %q already", c.Topic, c.Partition, c.Target)
 	}
 	if err := t.checkOwner(c.Target); err != nil {
 		return err
@@ -66,8 +65,7 @@ func (c SetTarget) apply(t *txn) error {
 	return t.putPlacement(c.Topic, c.Partition, a)
 }
 
-// ClearTarget (type 10) ends a move without a change of owner. With Target set,
-// only a move to that member is ended.
+// ClearTarget (type 10) cancels a move. If Target is set, it cancels only a move to that member.
 type ClearTarget struct {
 	Topic     string `json:"topic"`
 	Partition int    `json:"partition"`
@@ -80,14 +78,14 @@ func (c ClearTarget) apply(t *txn) error {
 		return err
 	}
 	if a.Target == "" || c.Target != "" && c.Target != a.Target {
-		return refusef(model.ErrConflict, "%s/%d moves to %q, not to %q", c.Topic, c.Partition, a.Target, c.Target)
+		return rejectf(model.ErrConflict, "%s/%d moves to %q, not to %q", c.Topic, c.Partition, a.Target, c.Target)
 	}
 	a.Target = ""
 	return t.putPlacement(c.Topic, c.Partition, a)
 }
 
-// FlipPartition (type 11) makes the move target the owner; refused with
-// ErrConflict unless Target is the target on record.
+// FlipPartition (type 11) makes the target of a move the partition's leader. It is rejected with
+// ErrConflict unless Target is the recorded target.
 type FlipPartition struct {
 	Topic     string `json:"topic"`
 	Partition int    `json:"partition"`
@@ -100,14 +98,13 @@ func (c FlipPartition) apply(t *txn) error {
 		return err
 	}
 	if c.Target == "" || a.Target != c.Target {
-		return refusef(model.ErrConflict, "%s/%d moves to %q, not to %q", c.Topic, c.Partition, a.Target, c.Target)
+		return rejectf(model.ErrConflict, "%s/%d moves to %q, not to %q", c.Topic, c.Partition, a.Target, c.Target)
 	}
 	return t.putPlacement(c.Topic, c.Partition, placement{Owner: c.Target})
 }
 
-// PlacePartitions (type 22) places partitions First, First+1 and so on that have
-// no owner yet; it never replaces one. With ID set, another life of the name is
-// refused with ErrTopicChanged.
+// PlacePartitions (type 22) places partitions First, First+1 and so on, and skips those that
+// already have a leader. If ID is set, a different incarnation is rejected with ErrTopicChanged.
 type PlacePartitions struct {
 	Topic  string            `json:"topic"`
 	ID     model.Incarnation `json:"id,omitempty"`
@@ -116,12 +113,12 @@ type PlacePartitions struct {
 }
 
 func (c PlacePartitions) apply(t *txn) error {
-	rec, err := t.topicLife(c.Topic, c.ID)
+	rec, err := t.topicMatching(c.Topic, c.ID)
 	if err != nil {
 		return err
 	}
 	if c.First < 0 || c.First > rec.Partitions {
-		return refusef(model.ErrInvalid, "first partition %d of %q, want 0 to %d", c.First, c.Topic, rec.Partitions)
+		return rejectf(model.ErrInvalid, "first partition %d of %q, want 0 to %d", c.First, c.Topic, rec.Partitions)
 	}
 	if err := t.checkOwners(c.Owners, rec.Partitions-c.First); err != nil {
 		return err

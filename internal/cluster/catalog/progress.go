@@ -12,26 +12,26 @@ import (
 // reachMax bounds the wait for a replica that is behind.
 const reachMax = time.Second
 
-// Index is the newest change this replica shows: what requests and answers between nodes
-// carry. Heartbeats of members are none.
+// Index returns the index of the newest change that this replica has applied, not counting member
+// heartbeats. Requests and responses between nodes carry it.
 func (c *Catalog) Index() uint64 { return c.changed.Load() }
 
-// Reach returns true once this replica shows what another one did at index; false when ctx
-// ends first, or after a second. A replica that has stood still for a second while somebody
-// waited is not waited for again before it moves: a node that Raft does not reach goes on
-// with what it knows.
+// Reach waits until this replica has applied index and returns true. It returns false if ctx ends
+// first, or after one second. Once the replica has made no progress during a second of waiting,
+// Reach fails immediately until it advances again, so a node that is cut off from Raft continues
+// with the metadata it has.
 func (c *Catalog) Reach(ctx context.Context, index uint64) bool {
 	return c.applied.Load() >= index || c.reach(ctx, c.clock, c.stopped, index)
 }
 
-// progress is how far a replica has come, and who waits for it to come further.
+// progress tracks the applied index and the goroutines that wait for it to advance.
 type progress struct {
 	applied atomic.Uint64 // newest index whose effects are stored
-	changed atomic.Uint64 // the newest of them that was more than a heartbeat
+	changed atomic.Uint64 // newest applied index that was not just a heartbeat
 
 	mu      sync.Mutex    // guards the rest
 	moved   chan struct{} // closed when applied moves; nil while nobody waits
-	waiting time.Time     // since when somebody has waited for it to move; zero = nobody
+	waiting time.Time     // when the first current waiter started; zero = no waiter
 }
 
 func (p *progress) set(index uint64, change bool) {
@@ -62,7 +62,7 @@ func (p *progress) reach(ctx context.Context, clk clock.Clock, stopped <-chan st
 		moved, since := p.moved, p.waiting
 		p.mu.Unlock()
 		if began.Before(since) {
-			since = began // it moves, but not far enough
+			since = began // the replica advances, but not far enough
 		}
 		until := since.Add(reachMax)
 		if !clk.Now().Before(until) {

@@ -210,12 +210,12 @@ func (p *replica) hand(n int) {
 // snapshot takes one, as Raft does: labelled with what was handed over.
 func (p *replica) snapshot() {
 	p.t.Helper()
-	label := p.m.handed
+	label := p.m.received
 	if meta := p.newestSnapshot(); label == 0 || meta != nil && meta.Index >= label {
 		return // nothing new
 	}
 	snap, err := p.m.Snapshot()
-	if p.m.handed < p.m.applied.Load() {
+	if p.m.received < p.m.applied.Load() {
 		if !errors.Is(err, errSnapshotEarly) {
 			p.t.Fatalf("a snapshot of index %d under label %d: %v", p.m.applied.Load(), label, err)
 		}
@@ -266,11 +266,11 @@ func (p *replica) install(from *replica) {
 // while it ran, without fsm.db, or with one that something else has written to.
 func (p *replica) crash() {
 	p.t.Helper()
-	dir, applied := p.m.self.Dir, p.m.applied.Load()
+	dir, applied := p.m.opts.Dir, p.m.applied.Load()
 	how := []string{"close", "copy", "copy", "lost", "foreign"}[p.r.IntN(5)]
 	if how == "copy" {
 		dir = p.newDir()
-		narad.CopySparse(p.t, p.m.self.Dir, dir)
+		narad.CopySparse(p.t, p.m.opts.Dir, dir)
 	}
 	must(p.t, p.m.Close())
 	switch how {

@@ -40,13 +40,13 @@ func (c *Catalog) Removed(id string) (removed bool, err error) {
 	return removed, err
 }
 
-// VolumeRemoved reports whether a data directory was that of a member when it was removed.
+// VolumeRemoved reports whether a data directory belonged to a member when that member was removed.
 func (c *Catalog) VolumeRemoved(instance model.ID) (bool, error) {
 	return c.Removed(string(volumeTombstone(instance)))
 }
 
-// UsersVersion moves after every change of a user is visible: what was read of the
-// users after loading a version is at least as new as it. One atomic load.
+// UsersVersion increases after each change to a user becomes visible, so users read after loading a
+// version are at least that new. It costs one atomic load.
 func (c *Catalog) UsersVersion() uint64 { return c.Version(DomainUsers) }
 
 // User reads one user's record.
@@ -95,8 +95,8 @@ func (c *Catalog) Remotes() (remotes []model.Remote, err error) {
 	return remotes, err
 }
 
-// RemoteKeys reads the cluster's salt and what each key has sealed; without salt no
-// remote was ever created.
+// RemoteKeys reads the cluster's salt and each key's usage. If there is no salt, no remote was ever
+// created.
 func (c *Catalog) RemoteKeys() (keys model.RemoteKeys, err error) {
 	err = c.view(func(tx *bbolt.Tx) (err error) {
 		keys, _, err = getJSON[model.RemoteKeys](tx, bucketRemotes, keyRemoteKeys)
@@ -116,7 +116,7 @@ func (c *Catalog) OrphanPlacements(limit int) (rows []model.PartitionKey, err er
 	return rows, err
 }
 
-// orphanRows walks topics and assignments side by side: both sort by name.
+// orphanRows merges topics and assignments, which both sort by name.
 func orphanRows(tx *bbolt.Tx, limit int) (rows []model.PartitionKey, err error) {
 	topics := tx.Bucket(bucketTopics).Cursor()
 	name, record := topics.First()

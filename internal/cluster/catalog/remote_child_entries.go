@@ -7,13 +7,14 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// AttachRemote (type 33) creates the stub of a remote child and links it to its
-// parent. Applied only if the parent is the checked life and no child itself, its
-// retention is at least 24 hours or forever, it has room for another (remote) child,
-// the name is free whatever its letter case, the remote is the one checked, and no
-// other remote child sends to the same topic through it. Refused with
-// ErrTopicNotFound, ErrTopicChanged, ErrTopicExists, ErrNameTaken, ErrRemoteNotFound,
-// ErrRemoteChanged, ErrConflict and ErrInvalid.
+// AttachRemote (type 33) creates the stub of a remote child and links it to its parent. The parent
+// must be the given incarnation, must not be a child itself, must retain messages for at least 24
+// hours or forever, and must have room for another child and another remote child. The name must be
+// unused in any letter case. The remote must have the given id, and no other remote child may send
+// to the same topic through it.
+//
+// It is rejected with ErrTopicNotFound, ErrTopicChanged, ErrTopicExists, ErrNameTaken,
+// ErrRemoteNotFound, ErrRemoteChanged, ErrConflict or ErrInvalid.
 type AttachRemote struct {
 	Parent   string            `json:"parent"`
 	ParentID model.Incarnation `json:"parent_id"`
@@ -50,7 +51,7 @@ func (c AttachRemote) apply(t *txn) error {
 	return t.putTopic(stub)
 }
 
-// stub is the record of the child, not linked yet.
+// stub returns the child's record without its parent.
 func (c AttachRemote) stub() model.Topic {
 	remote := c.Remote
 	remote.Paused, remote.PauseReason, remote.PausedBy, remote.PausedAtMS = false, "", "", 0
@@ -60,27 +61,27 @@ func (c AttachRemote) stub() model.Topic {
 	}
 }
 
-// checkStub refuses a remote child its parent cannot take.
+// checkStub rejects a remote child that is invalid or cannot be linked to its parent.
 func (t *txn) checkStub(parent, stub *model.Topic) error {
 	if err := model.PathElement(stub.Name); err != nil {
-		return refusef(model.ErrInvalid, "%w", err)
+		return rejectf(model.ErrInvalid, "%w", err)
 	}
 	if _, err := model.ParseIncarnation(string(stub.ID)); err != nil {
-		return refusef(model.ErrInvalid, "%w", err)
+		return rejectf(model.ErrInvalid, "%w", err)
 	}
 	if stub.Remote.Topic == "" || stub.Remote.Lanes < 1 || stub.Remote.Lanes > model.RemoteLanesMax {
-		return refusef(model.ErrInvalid, "remote child %q of topic %q with %d lanes, want 1 to %d", stub.Name, stub.Remote.Topic, stub.Remote.Lanes, model.RemoteLanesMax)
+		return rejectf(model.ErrInvalid, "remote child %q of topic %q with %d lanes, want 1 to %d", stub.Name, stub.Remote.Topic, stub.Remote.Lanes, model.RemoteLanesMax)
 	}
 	if t.tx.Bucket(bucketTopics).Get([]byte(stub.Name)) != nil {
-		return refuse(model.ErrTopicExists)
+		return reject(model.ErrTopicExists)
 	}
 	if twin, taken := t.caseTwin(stub.Name); taken {
-		return refusef(model.ErrNameTaken, "%q exists", twin)
+		return rejectf(model.ErrNameTaken, "%q exists", twin)
 	}
 	return checkRoom(parent, stub, t.eachStub)
 }
 
-// Fits refuses what apply would for the parent, and for the remote children there are.
+// Fits makes the checks of apply that concern the parent and the existing remote children.
 func (c AttachRemote) Fits(parent *model.Topic, stubs []*model.Topic) error {
 	return checkRoom(parent, new(c.stub()), func(f func(*model.Topic) error) error {
 		for _, other := range stubs {
@@ -97,7 +98,7 @@ func checkRoom(parent, stub *model.Topic, eachStub func(func(*model.Topic) error
 		return err
 	}
 	if parent.RetentionMS != 0 && parent.RetentionMS < model.RemoteRetentionMin {
-		return refusef(model.ErrConflict, "retention of %q is %d ms, a parent of remote children needs %d or forever", parent.Name, parent.RetentionMS, model.RemoteRetentionMin)
+		return rejectf(model.ErrConflict, "retention of %q is %d ms, a parent of remote children needs %d or forever", parent.Name, parent.RetentionMS, model.RemoteRetentionMin)
 	}
 	siblings := 0
 	return eachStub(func(other *model.Topic) error {
@@ -106,15 +107,15 @@ func checkRoom(parent, stub *model.Topic, eachStub func(func(*model.Topic) error
 		}
 		switch {
 		case siblings >= model.RemoteChildrenMax:
-			return refusef(model.ErrConflict, "%q has %d remote children, at most %d", parent.Name, siblings, model.RemoteChildrenMax)
+			return rejectf(model.ErrConflict, "%q has %d remote children, at most %d", parent.Name, siblings, model.RemoteChildrenMax)
 		case other.Remote.Name == stub.Remote.Name && other.Remote.Topic == stub.Remote.Topic:
-			return refusef(model.ErrConflict, "remote child %q sends to topic %q through remote %q already", other.Name, stub.Remote.Topic, stub.Remote.Name)
+			return rejectf(model.ErrConflict, "remote child %q sends to topic %q through remote %q already", other.Name, stub.Remote.Topic, stub.Remote.Name)
 		}
 		return nil
 	})
 }
 
-// eachStub calls f with every remote child there is, in no order, until it fails.
+// eachStub calls f with every remote child, in name order, until f returns an error.
 func (t *txn) eachStub(f func(stub *model.Topic) error) error {
 	candidates := map[string]struct{}{}
 	for name := range t.touched {
@@ -138,17 +139,16 @@ func (t *txn) eachStub(f func(stub *model.Topic) error) error {
 	return nil
 }
 
-// ChangeRemoteChild (type 34) pauses or resumes a remote child, or records that an
-// offset is skipped, while its link is of the epoch the change was checked against:
-// another is refused with ErrTopicChanged. Refused also with ErrTopicNotFound and
-// ErrInvalid.
+// ChangeRemoteChild (type 34) pauses or resumes a remote child, or marks an offset as skipped. It
+// is rejected with ErrTopicChanged if the link's epoch is not Epoch. It can also be rejected with
+// ErrTopicNotFound or ErrInvalid.
 type ChangeRemoteChild struct {
 	Parent   string     `json:"parent"`
 	Child    string     `json:"child"`
 	Epoch    string     `json:"epoch"`
 	Pause    *PauseMark `json:"pause,omitempty"`
 	Resume   bool       `json:"resume,omitempty"`
-	TargetID *string    `json:"target_id,omitempty"` // with Resume: the target accepted
+	TargetID *string    `json:"target_id,omitempty"` // with Resume: the id of the target to accept
 	Skip     *SkipMark  `json:"skip,omitempty"`
 }
 
@@ -163,7 +163,7 @@ func (p *PauseMark) put(on *model.RemoteChild) {
 	on.Paused, on.PauseReason, on.PausedBy, on.PausedAtMS = true, p.Reason, p.By, p.At
 }
 
-// SkipMark is a record of the parent that is not to be sent.
+// SkipMark identifies a record of the parent that must not be sent.
 type SkipMark struct {
 	Partition   int   `json:"partition"`
 	Offset      int64 `json:"offset"`
@@ -176,10 +176,10 @@ func (c ChangeRemoteChild) apply(t *txn) error {
 		return err
 	}
 	if rec.Remote == nil || rec.Parent != c.Parent {
-		return refuse(model.ErrTopicNotFound)
+		return reject(model.ErrTopicNotFound)
 	}
 	if rec.AttachEpoch != c.Epoch {
-		return refuse(model.ErrTopicChanged)
+		return reject(model.ErrTopicChanged)
 	}
 	parent, err := t.topic(c.Parent)
 	if err != nil {
@@ -193,16 +193,17 @@ func (c ChangeRemoteChild) apply(t *txn) error {
 		setIf(&rec.Remote.TargetID, c.TargetID)
 	case c.Skip != nil && c.Pause == nil && !c.Resume && c.TargetID == nil:
 		if c.Skip.Partition < 0 || c.Skip.Partition >= parent.Partitions || c.Skip.Offset < 0 {
-			return refusef(model.ErrInvalid, "no record %d in partition %d of %q", c.Skip.Offset, c.Skip.Partition, c.Parent)
+			return rejectf(model.ErrInvalid, "no record %d in partition %d of %q", c.Skip.Offset, c.Skip.Partition, c.Parent)
 		}
 		addSkip(rec.Remote, *c.Skip)
 	default:
-		return refusef(model.ErrInvalid, "a change of remote child %q pauses, resumes or skips", c.Child)
+		return rejectf(model.ErrInvalid, "a change of remote child %q pauses, resumes or skips", c.Child)
 	}
 	return t.putTopic(rec)
 }
 
-// addSkip adds a mark, in the place of an earlier one of its offset. Past the bound the lowest of the others goes.
+// addSkip adds a mark, replacing any earlier one for the same offset. At the limit, it drops the
+// lowest of the other marks.
 func addSkip(r *model.RemoteChild, s SkipMark) {
 	if r.SkipCommittedAt == nil {
 		r.Skip, r.SkipCommittedAt = map[int][]int64{}, map[int]map[int64]int64{}

@@ -13,10 +13,10 @@ var keyRemoteKeys = []byte("meta")
 
 func remoteKey(name string) []byte { return []byte(remotePrefix + name) }
 
-// CreateRemote (type 35) stores a remote with its sealed credential. The cluster's
-// first one also stores the salt its keys are derived with; a create that carries
-// another is refused with ErrConflict, as is one past the limit of remotes. Refused
-// also with ErrRemoteExists and ErrInvalid.
+// CreateRemote (type 35) stores a remote with its encrypted credential. The cluster's first remote
+// also stores the salt for key derivation. It is rejected with ErrConflict if it carries a
+// different salt or exceeds the limit of remotes. It can also be rejected with ErrRemoteExists or
+// ErrInvalid.
 type CreateRemote struct {
 	Remote model.Remote `json:"remote"` // versions are ignored: both start at 1
 	Salt   []byte       `json:"salt,omitempty"`
@@ -25,24 +25,24 @@ type CreateRemote struct {
 func (c CreateRemote) apply(t *txn) error {
 	rec := c.Remote
 	if _, err := model.ParseIncarnation(rec.ID); err != nil || model.ValidateRemoteName(rec.Name) != nil || rec.Sealed.KeyVersion == "" {
-		return refusef(model.ErrInvalid, "remote %q with id %q, sealed by key %q", rec.Name, rec.ID, rec.Sealed.KeyVersion)
+		return rejectf(model.ErrInvalid, "remote %q with id %q, sealed by key %q", rec.Name, rec.ID, rec.Sealed.KeyVersion)
 	}
 	if t.tx.Bucket(bucketRemotes).Get(remoteKey(rec.Name)) != nil {
-		return refuse(model.ErrRemoteExists)
+		return reject(model.ErrRemoteExists)
 	}
 	if n := t.countRemotes(); n >= model.RemotesMax {
-		return refusef(model.ErrConflict, "the cluster has %d remotes, at most %d", n, model.RemotesMax)
+		return rejectf(model.ErrConflict, "the cluster has %d remotes, at most %d", n, model.RemotesMax)
 	}
 	keys, err := t.remoteKeys()
 	switch {
 	case err != nil:
 		return err
 	case keys.Salt == nil && len(c.Salt) != model.RemoteSaltBytes:
-		return refusef(model.ErrInvalid, "salt of %d bytes, want %d", len(c.Salt), model.RemoteSaltBytes)
+		return rejectf(model.ErrInvalid, "salt of %d bytes, want %d", len(c.Salt), model.RemoteSaltBytes)
 	case keys.Salt == nil:
 		keys.Salt = c.Salt
 	case len(c.Salt) > 0 && !bytes.Equal(c.Salt, keys.Salt):
-		return refusef(model.ErrConflict, "another first remote was created at the same time; try again")
+		return rejectf(model.ErrConflict, "another first remote was created at the same time; try again")
 	}
 	rec.CredentialVersion, rec.Revision = 1, 1
 	if err := t.countSeal(keys, rec.Sealed.KeyVersion, rec.PasswordSetAtMS); err != nil {
@@ -64,7 +64,7 @@ func (t *txn) remoteKeys() (model.RemoteKeys, error) {
 	return keys, err
 }
 
-// countSeal stores the keys with one more ciphertext sealed by a key.
+// countSeal counts one more encryption with the given key version and stores the keys.
 func (t *txn) countSeal(keys model.RemoteKeys, version string, at int64) error {
 	if keys.Keys == nil {
 		keys.Keys = map[string]model.RemoteKey{}
@@ -83,7 +83,7 @@ func (t *txn) putRemote(rec model.Remote) error {
 	return t.put(bucketRemotes, remoteKey(rec.Name), rec)
 }
 
-// remote reads exactly this life of a remote, or refuses with ErrRemoteNotFound or
+// remote reads the remote with this name and id, or rejects with ErrRemoteNotFound or
 // ErrRemoteChanged.
 func (t *txn) remote(name, id string) (model.Remote, error) {
 	rec, ok, err := getJSON[model.Remote](t.tx, bucketRemotes, remoteKey(name))
@@ -91,14 +91,14 @@ func (t *txn) remote(name, id string) (model.Remote, error) {
 	case err != nil:
 		return rec, err
 	case !ok:
-		return rec, refuse(model.ErrRemoteNotFound)
+		return rec, reject(model.ErrRemoteNotFound)
 	case rec.ID != id:
-		return rec, refuse(model.ErrRemoteChanged)
+		return rec, reject(model.ErrRemoteChanged)
 	}
 	return rec, nil
 }
 
-// NewCredential is a ciphertext and what is told of its password.
+// NewCredential is an encrypted password and its metadata.
 type NewCredential struct {
 	Sealed      model.Sealed `json:"sealed"`
 	Fingerprint string       `json:"fingerprint"`
@@ -106,11 +106,11 @@ type NewCredential struct {
 	By          string       `json:"by,omitempty"`
 }
 
-// ChangeRemote (type 36) changes the fields that are set, of the remote with this id
-// at this revision. URL, username and CA are what a ciphertext is bound to, so a
-// change of them brings a new one. Reencrypt says that the ciphertext holds the same
-// password: it is bound to the credential version instead of the revision, and
-// changes nothing else. Refused with ErrRemoteNotFound, ErrRemoteChanged, ErrInvalid.
+// ChangeRemote (type 36) changes the fields that are set, if the remote has this id and revision.
+// The ciphertext is bound to the URL, username and CA, so changing any of them requires a new
+// Credential. Reencrypt means that the ciphertext holds the same password; the command then
+// compares the credential version instead of the revision, and may change nothing else. It is
+// rejected with ErrRemoteNotFound, ErrRemoteChanged or ErrInvalid.
 type ChangeRemote struct {
 	Name              string              `json:"name"`
 	ID                string              `json:"id"`
@@ -154,25 +154,25 @@ func (c ChangeRemote) apply(t *txn) error {
 	return t.putRemote(rec)
 }
 
-// checkAgainst refuses a change of another state than the one on record.
+// checkAgainst rejects a change that is invalid or based on a stale record.
 func (c ChangeRemote) checkAgainst(rec *model.Remote) error {
 	bound := c.URL != nil || c.Username != nil || c.CAPEM != nil
 	switch {
 	case c.Credential != nil && c.Credential.Sealed.KeyVersion == "":
-		return refusef(model.ErrInvalid, "the new credential of remote %q names no key", c.Name)
+		return rejectf(model.ErrInvalid, "the new credential of remote %q names no key", c.Name)
 	case c.Reencrypt && (c.Credential == nil || bound || c.Limits != nil):
-		return refusef(model.ErrInvalid, "a re-encrypt of remote %q brings a credential and nothing else", c.Name)
+		return rejectf(model.ErrInvalid, "a re-encrypt of remote %q brings a credential and nothing else", c.Name)
 	case c.Reencrypt && c.CredentialVersion != rec.CredentialVersion, !c.Reencrypt && c.Revision != rec.Revision:
-		return refuse(model.ErrRemoteChanged)
+		return reject(model.ErrRemoteChanged)
 	case bound && c.Credential == nil:
-		return refusef(model.ErrInvalid, "url, username and ca_pem of remote %q change with the password only", c.Name)
+		return rejectf(model.ErrInvalid, "url, username and ca_pem of remote %q change with the password only", c.Name)
 	}
 	return nil
 }
 
-// DeleteRemote (type 37) deletes a remote; while remote children name it only with
-// Force. The salt and the keys stay. Refused with ErrRemoteNotFound,
-// ErrRemoteChanged and ErrRemoteInUse.
+// DeleteRemote (type 37) deletes a remote. Deleting one that remote children use requires Force.
+// The salt and the keys are kept. It is rejected with ErrRemoteNotFound, ErrRemoteChanged or
+// ErrRemoteInUse.
 type DeleteRemote struct {
 	Name  string `json:"name"`
 	ID    string `json:"id"`
@@ -186,7 +186,7 @@ func (c DeleteRemote) apply(t *txn) error {
 	if !c.Force {
 		err := t.eachStub(func(stub *model.Topic) error {
 			if stub.Remote.Name == c.Name {
-				return refusef(model.ErrRemoteInUse, "%q sends through %q", stub.Name, c.Name)
+				return rejectf(model.ErrRemoteInUse, "%q sends through %q", stub.Name, c.Name)
 			}
 			return nil
 		})

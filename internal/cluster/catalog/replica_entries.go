@@ -15,24 +15,24 @@ type ReplicaChange struct {
 	Topic     string            `json:"topic"`
 	ID        model.Incarnation `json:"id"`
 	Partition int               `json:"partition"`
-	Epoch     uint64            `json:"epoch,omitempty"` // of the record it was made from; 0 = there was none
-	Set       model.ReplicaSet  `json:"set"`             // its epoch is ignored: it becomes the next one
+	Epoch     uint64            `json:"epoch,omitempty"` // the expected current epoch; 0 = no replica set yet
+	Set       model.ReplicaSet  `json:"set"`             // its epoch is ignored and set to Epoch+1
 }
 
-// ChangeReplicas (type 39) changes replica sets, each by itself: one whose record has another
-// epoch by now, whose partition is gone, or which is no replica set, is passed over. When that is
-// all of them the entry is refused, with the first reason.
+// ChangeReplicas (type 39) changes replica sets independently of each other. It skips a change if
+// the epoch is stale, the partition is gone or the set is invalid. If it skips all changes, the
+// entry is rejected with the first reason.
 type ChangeReplicas struct {
 	Changes []ReplicaChange `json:"changes"`
 }
 
 func (c ChangeReplicas) apply(t *txn) error {
 	if len(c.Changes) > ReplicaChangesMax {
-		return refusef(model.ErrInvalid, "%d changes of replica sets, at most %d", len(c.Changes), ReplicaChangesMax)
+		return rejectf(model.ErrInvalid, "%d changes of replica sets, at most %d", len(c.Changes), ReplicaChangesMax)
 	}
-	changed, first := false, refusef(model.ErrInvalid, "no changes of replica sets")
+	changed, first := false, rejectf(model.ErrInvalid, "no changes of replica sets")
 	for i := range c.Changes {
-		var refused *refusal
+		var refused *rejection
 		switch err := t.changeReplicas(&c.Changes[i]); {
 		case err == nil:
 			changed = true
@@ -48,7 +48,7 @@ func (c ChangeReplicas) apply(t *txn) error {
 	return first
 }
 
-// changeReplicas applies one change, or refuses it.
+// changeReplicas applies one change, or rejects it.
 func (t *txn) changeReplicas(c *ReplicaChange) error {
 	if err := t.checkReplicas(c); err != nil {
 		return err
@@ -58,7 +58,7 @@ func (t *txn) changeReplicas(c *ReplicaChange) error {
 		return err
 	}
 	if !ok || rec.ID != c.ID || c.Partition >= rec.Partitions {
-		return refusef(model.ErrConflict, "%s/%d of %s is gone", c.Topic, c.Partition, c.ID)
+		return rejectf(model.ErrConflict, "%s/%d of %s is gone", c.Topic, c.Partition, c.ID)
 	}
 	a, err := t.placement(c.Topic, c.Partition)
 	if err != nil {
@@ -69,7 +69,7 @@ func (t *txn) changeReplicas(c *ReplicaChange) error {
 		epoch = a.Set.Epoch
 	}
 	if epoch != c.Epoch {
-		return refusef(model.ErrConflict, "the replica set of %s/%d has epoch %d, not %d", c.Topic, c.Partition, epoch, c.Epoch)
+		return rejectf(model.ErrConflict, "the replica set of %s/%d has epoch %d, not %d", c.Topic, c.Partition, epoch, c.Epoch)
 	}
 	set := c.Set
 	set.Epoch = epoch + 1
@@ -78,7 +78,7 @@ func (t *txn) changeReplicas(c *ReplicaChange) error {
 	}
 	enough := rec.MinCopies()
 	if set.MinInSync > 1 && rec.MinInSync == 0 {
-		enough = min(enough+1, rec.Copies()) // three that are to be five go on without one of them meanwhile
+		enough = min(enough+1, rec.Copies()) // growing from three to five replicas tolerates one failure meanwhile
 	}
 	if len(set.InSync) >= enough {
 		set.MinInSync = 0
@@ -86,22 +86,22 @@ func (t *txn) changeReplicas(c *ReplicaChange) error {
 	return t.putPlacement(c.Topic, c.Partition, placement{Owner: set.Leader, Set: &set})
 }
 
-// checkReplicas refuses what is no replica set: the leader leads a volume in sync, nobody is
-// named twice, and nobody who was removed is named.
+// checkReplicas rejects an invalid replica set. The leader must be in sync, no member may appear
+// twice, and no replica may be on a removed member.
 func (t *txn) checkReplicas(c *ReplicaChange) error {
 	s := &c.Set
 	if _, ok := model.VolumeOf(s.InSync, s.Leader); !ok || c.Partition < 0 {
-		return refusef(model.ErrInvalid, "%s/%d: leader %q is not in sync", c.Topic, c.Partition, s.Leader)
+		return rejectf(model.ErrInvalid, "%s/%d: leader %q is not in sync", c.Topic, c.Partition, s.Leader)
 	}
 	if n := len(s.Replicas); n < 1 || n > model.ReplicasMax || len(s.InSync)+len(s.Eligible) > replicaVolumesMax {
-		return refusef(model.ErrInvalid, "%s/%d: %d replicas, want 1 to %d", c.Topic, c.Partition, n, model.ReplicasMax)
+		return rejectf(model.ErrInvalid, "%s/%d: %d replicas, want 1 to %d", c.Topic, c.Partition, n, model.ReplicasMax)
 	}
-	if twice(s.Replicas, func(id string) string { return id }) || twice(s.InSync, func(v model.Volume) string { return v.Node }) {
-		return refusef(model.ErrInvalid, "%s/%d: a member is named twice", c.Topic, c.Partition)
+	if hasDuplicate(s.Replicas, func(id string) string { return id }) || hasDuplicate(s.InSync, func(v model.Volume) string { return v.Node }) {
+		return rejectf(model.ErrInvalid, "%s/%d: a member is named twice", c.Topic, c.Partition)
 	}
 	for _, id := range s.Replicas {
 		if id == "" {
-			return refusef(model.ErrInvalid, "%s/%d: a replica without a member", c.Topic, c.Partition)
+			return rejectf(model.ErrInvalid, "%s/%d: a replica without a member", c.Topic, c.Partition)
 		}
 		if err := t.checkOwner(id); err != nil {
 			return err
@@ -110,11 +110,11 @@ func (t *txn) checkReplicas(c *ReplicaChange) error {
 	return nil
 }
 
-// replicaVolumesMax bounds the volumes that a record names: those of the old wish and of the
-// new, and blank ones that took the place of others.
+// replicaVolumesMax limits the data directories in a replica set: those of the old and new target
+// sets, plus empty ones that replaced others.
 const replicaVolumesMax = 4 * model.ReplicasMax
 
-func twice[T any](all []T, name func(T) string) bool {
+func hasDuplicate[T any](all []T, name func(T) string) bool {
 	for i := range all {
 		if slices.ContainsFunc(all[:i], func(other T) bool { return name(other) == name(all[i]) }) {
 			return true

@@ -9,17 +9,17 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Budgets of schema histories (LIM-14). Every child's copy counts against the child.
-// They are part of the entries' meaning and never change.
+// Limits of schema histories (LIM-14). A child's copy of a history counts against the child. The
+// limits are part of the entries' meaning and must never change.
 const (
 	schemaVersionsMax           = 1000
 	SchemaTopicBytesMax   int64 = 4 << 20   // of one topic's versions
 	SchemaClusterBytesMax int64 = 256 << 20 // of all versions of all topics
 )
 
-// PutSchema (type 4) appends a schema version to a topic and to each of its
-// children. Applied only when Version is exactly the latest plus one, there and on
-// every child; refused with ErrConflict and ErrVersionExists otherwise.
+// PutSchema (type 4) appends a schema version to a topic and to each of its local children. Version
+// must be the latest plus one for all of them; otherwise the error matches ErrConflict and
+// ErrVersionExists.
 type PutSchema struct {
 	Topic   string          `json:"topic"`
 	Version int             `json:"version"`
@@ -38,9 +38,8 @@ func (c PutSchema) apply(t *txn) error {
 	return t.appendVersion(names, c.Version, c.Schema)
 }
 
-// PutSchemaVersion (type 26) is PutSchema for the incarnation it was checked
-// against, within the byte budgets. Refused with ErrTopicChanged, ErrConflict, and
-// as PutSchema.
+// PutSchemaVersion (type 26) is PutSchema for a specific incarnation, and enforces the byte
+// budgets. It is rejected with ErrTopicChanged, ErrConflict or the errors of PutSchema.
 type PutSchemaVersion struct {
 	Topic   string            `json:"topic"`
 	ID      model.Incarnation `json:"id"`
@@ -63,14 +62,14 @@ func (c PutSchemaVersion) apply(t *txn) error {
 	return t.appendVersion(names, c.Version, c.Schema)
 }
 
-// nextVersion refuses a version that does not follow, and returns the topics that
-// get a copy: the topic and its children.
+// nextVersion rejects a version that is not the next one. It returns the topics that get the
+// version: the topic and its local children.
 func (t *txn) nextVersion(rec *model.Topic, version int, doc []byte) ([]string, error) {
 	if len(doc) == 0 || string(doc) == "null" {
-		return nil, refusef(model.ErrInvalid, "schema of %q is empty", rec.Name)
+		return nil, rejectf(model.ErrInvalid, "schema of %q is empty", rec.Name)
 	}
 	if version > schemaVersionsMax {
-		return nil, refusef(model.ErrConflict, "schema version %d of %q, at most %d", version, rec.Name, schemaVersionsMax)
+		return nil, rejectf(model.ErrConflict, "schema version %d of %q, at most %d", version, rec.Name, schemaVersionsMax)
 	}
 	names, err := t.withLocalChildren(rec)
 	if err != nil {
@@ -78,14 +77,14 @@ func (t *txn) nextVersion(rec *model.Topic, version int, doc []byte) ([]string, 
 	}
 	for _, name := range names {
 		if latest := latestSchema(t.tx, name); version != latest+1 {
-			return nil, refusef(model.ErrConflict, "%w: version %d of %q does not follow %d", model.ErrVersionExists, version, name, latest)
+			return nil, rejectf(model.ErrConflict, "%w: version %d of %q does not follow %d", model.ErrVersionExists, version, name, latest)
 		}
 	}
 	return names, nil
 }
 
-// withLocalChildren is a topic and its children but the remote ones, which have no
-// schema here.
+// withLocalChildren returns the names of a topic and its local children. Remote children have no
+// schema in this cluster.
 func (t *txn) withLocalChildren(rec *model.Topic) ([]string, error) {
 	names := []string{rec.Name}
 	for _, name := range rec.Children {
@@ -116,8 +115,8 @@ func (t *txn) putSchema(topic string, version int, doc []byte) error {
 	return t.store(bucketSchemas, numbered(topic, version), doc)
 }
 
-// checkBudgets refuses versions of add bytes in all for each of the topics, when
-// one of them or the cluster would hold too much.
+// checkBudgets rejects adding add bytes to each of the topics if a topic or the cluster would
+// exceed its budget.
 func (t *txn) checkBudgets(names []string, add int64) error {
 	for _, name := range names {
 		size, err := schemaSize(t.tx, name)
@@ -132,12 +131,12 @@ func (t *txn) checkBudgets(names []string, add int64) error {
 	return checkSchemaBudget("the cluster", total, add*int64(len(names)), SchemaClusterBytesMax)
 }
 
-// checkSchemaBudget refuses add bytes on top of held.
+// checkSchemaBudget rejects adding add bytes to held bytes if that exceeds limit.
 func checkSchemaBudget(whose string, held, add, limit int64) error {
 	if held+add <= limit {
 		return nil
 	}
-	return refusef(model.ErrConflict, "schema byte budget of %s: %d bytes are stored, %d more do not fit into %d", whose, held, add, limit)
+	return rejectf(model.ErrConflict, "schema byte budget of %s: %d bytes are stored, %d more do not fit into %d", whose, held, add, limit)
 }
 
 // DropSchemas (type 5) deletes a topic's whole schema history.
@@ -177,7 +176,7 @@ func latestSchema(tx *bbolt.Tx, topic string) int {
 	return 0
 }
 
-// schemaSize is what a topic's versions add up to.
+// schemaSize returns the total size of a topic's schema versions.
 func schemaSize(tx *bbolt.Tx, topic string) (size int64, err error) {
 	err = rows(tx, bucketSchemas, topic, func(_ int, _, v []byte) error {
 		size += int64(len(v))
@@ -195,8 +194,8 @@ func readSchemas(tx *bbolt.Tx, topic string) (out [][]byte, err error) {
 	return out, err
 }
 
-// adopt is what a child takes over of its parent's history: all of it when it has
-// none, nothing when its own is the same; any other is refused.
+// adopt returns the part of its parent's history that a child inherits: all of it if the child has
+// none, and nothing if the histories are equal. It rejects any other history.
 func (t *txn) adopt(parent, child string, have [][]byte, same func(a, b []byte) bool) ([][]byte, error) {
 	want, err := readSchemas(t.tx, parent)
 	if err != nil {
@@ -206,11 +205,11 @@ func (t *txn) adopt(parent, child string, have [][]byte, same func(a, b []byte) 
 		return want, nil
 	}
 	if len(have) != len(want) {
-		return nil, refusef(model.ErrConflict, "%q has %d schema versions, its parent %q has %d", child, len(have), parent, len(want))
+		return nil, rejectf(model.ErrConflict, "%q has %d schema versions, its parent %q has %d", child, len(have), parent, len(want))
 	}
 	for i := range have {
 		if !same(have[i], want[i]) {
-			return nil, refusef(model.ErrConflict, "schema version %d of %q differs from that of its parent %q", i+1, child, parent)
+			return nil, rejectf(model.ErrConflict, "schema version %d of %q differs from that of its parent %q", i+1, child, parent)
 		}
 	}
 	return nil, nil

@@ -18,25 +18,25 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// errSnapshotEarly: the replay has not handed over everything fsm.db holds, so the
-// image would run past the index Raft labels it with.
+// errSnapshotEarly means that Raft has not yet replayed every entry in fsm.db, so a snapshot would
+// contain entries past the index that Raft labels it with.
 var errSnapshotEarly = errors.New("metastore: fsm.db is ahead of the raft replay; no snapshot yet")
 
-// Snapshot implements raft.FSM. The copy is made here, under a read transaction
-// that ends with it, so the image is exactly the entries applied so far; Raft
-// streams it while applying goes on. Nothing of it is held in memory.
+// Snapshot implements raft.FSM. It copies the database to a file in one read transaction, so the
+// image contains exactly the entries applied so far. Raft streams the file while entries continue
+// to be applied. The image is never held in memory.
 func (m *Machine) Snapshot() (raft.FSMSnapshot, error) {
 	if err := m.Err(); err != nil {
 		return nil, err
 	}
-	if m.handed < m.applied.Load() {
+	if m.received < m.applied.Load() {
 		return nil, errSnapshotEarly
 	}
 	start := m.clock.Now()
-	path := filepath.Join(m.self.Dir, copyPrefix+rand.Text())
+	path := filepath.Join(m.opts.Dir, copyPrefix+rand.Text())
 	if err := m.copyTo(path); err != nil {
 		m.metrics.snapshotFailures.Inc()
-		m.self.Logger.Error("metastore: could not copy the database for a raft snapshot", "err", err)
+		m.opts.Logger.Error("metastore: could not copy the database for a raft snapshot", "err", err)
 		return nil, errors.Join(err, removeIfThere(path))
 	}
 	return &imageCopy{path: path, start: start, clock: m.clock, metrics: m.metrics}, nil
@@ -92,8 +92,7 @@ func Stream(to io.Writer, path string) (int64, error) {
 	return n, errors.Join(err, file.Close())
 }
 
-// Release implements raft.FSMSnapshot. A copy it cannot delete goes at the next
-// start.
+// Release implements raft.FSMSnapshot. A copy that it cannot delete is removed at the next start.
 func (c *imageCopy) Release() { _ = removeIfThere(c.path) }
 
 func removeIfThere(path string) error {
@@ -106,7 +105,7 @@ func removeIfThere(path string) error {
 // Restore implements raft.FSM: the image is streamed to fsm.db.restore, synced,
 // checked, and renamed over fsm.db. Until the rename the old database is untouched.
 func (m *Machine) Restore(image io.ReadCloser) error {
-	path := filepath.Join(m.self.Dir, restoreName)
+	path := filepath.Join(m.opts.Dir, restoreName)
 	facts, err := m.receive(path, image)
 	if errors.Is(err, model.ErrFormatVersion) {
 		m.Stop("newer_database", facts.Index, 0, err)
@@ -118,7 +117,7 @@ func (m *Machine) Restore(image io.ReadCloser) error {
 		m.Stop("storage", facts.Index, 0, err)
 		return fmt.Errorf("restore snapshot: %w", err)
 	}
-	m.handed = m.applied.Load()
+	m.received = m.applied.Load()
 	return nil
 }
 
@@ -133,7 +132,7 @@ func (m *Machine) receive(path string, image io.ReadCloser) (Facts, error) {
 	if err = errors.Join(err, file.Close()); err != nil {
 		return Facts{}, err
 	}
-	return Inspect(path, m.self.Knows)
+	return Inspect(path, m.opts.Knows)
 }
 
 // install swaps the database and rebuilds every view. Readers wait for the swap.
@@ -143,11 +142,11 @@ func (m *Machine) install(path string) error {
 	if err := m.db.Close(); err != nil {
 		return err
 	}
-	final := filepath.Join(m.self.Dir, File)
+	final := filepath.Join(m.opts.Dir, File)
 	if err := volume.Rename(path, final); err != nil {
 		return err
 	}
-	if err := disk.SyncDir(volume, m.self.Dir); err != nil {
+	if err := disk.SyncDir(volume, m.opts.Dir); err != nil {
 		return err
 	}
 	db, err := openFSM(final)
@@ -158,8 +157,8 @@ func (m *Machine) install(path string) error {
 	return m.load()
 }
 
-// load takes over what the open database holds: its index if that is trusted, and
-// every view. Topics it lacks vanish from the views.
+// load rebuilds every view from the open database, and restores the applied index if it is trusted.
+// Topics that the database lacks are removed from the views.
 func (m *Machine) load() (err error) {
 	defer boltfile.Recover(m.db.Path(), &err)
 	return m.db.View(func(tx *bbolt.Tx) error {

@@ -9,17 +9,16 @@ import (
 // ParentLink is the fan-out link a topic is created with.
 type ParentLink struct {
 	Name    string            `json:"name"`
-	ID      model.Incarnation `json:"id"`    // the life the create was checked against
+	ID      model.Incarnation `json:"id"`    // the incarnation that the proposer checked
 	Epoch   string            `json:"epoch"` // 16 hex, made by the proposer
 	DelayMS int64             `json:"delay_ms,omitempty"`
 	Offsets []int64           `json:"offsets,omitempty"` // start offset per parent partition
 }
 
-// CreateLinkedTopic (type 23) creates a topic, its first schema version and its
-// link to a parent, all or none. A topic without schema of its own adopts its
-// parent's history. Refused as CreateTopic, with ErrNameTaken for a name that
-// differs from another only by letter case, and with ErrTopicNotFound,
-// ErrTopicChanged or ErrConflict when the parent cannot take it.
+// CreateLinkedTopic (type 23) atomically creates a topic, its first schema version and its link to
+// a parent. A topic without its own schema adopts its parent's history. It is rejected with the
+// errors of CreateTopic, with ErrNameTaken for a name that differs from another only in letter
+// case, and with ErrTopicNotFound, ErrTopicChanged or ErrConflict if the parent cannot be linked.
 type CreateLinkedTopic struct {
 	Topic  model.Topic     `json:"topic"`            // links and role are ignored
 	Owners []string        `json:"owners,omitempty"` // by partition, "" or missing = unassigned
@@ -28,11 +27,11 @@ type CreateLinkedTopic struct {
 }
 
 func (c CreateLinkedTopic) apply(t *txn) error {
-	c.Topic = oneCopy(c.Topic)
+	c.Topic = unreplicated(c.Topic)
 	return c.create(t)
 }
 
-// create is apply of a topic whose number of copies is known to be right.
+// create implements apply for a topic whose replication factor is already validated.
 func (c CreateLinkedTopic) create(t *txn) error {
 	rec := unlinked(c.Topic)
 	rec.Children = nil
@@ -40,10 +39,10 @@ func (c CreateLinkedTopic) create(t *txn) error {
 		return err
 	}
 	if t.tx.Bucket(bucketUsers).Get([]byte(rec.Owner)) == nil {
-		rec.Owner = "" // deleted since the create was allowed: as if it had been after it
+		rec.Owner = "" // the user was deleted meanwhile; act as if that happened after the create
 	}
 	if twin, taken := t.caseTwin(rec.Name); taken {
-		return refusef(model.ErrNameTaken, "%q exists", twin)
+		return rejectf(model.ErrNameTaken, "%q exists", twin)
 	}
 	var history [][]byte
 	if len(c.Schema) > 0 {
@@ -123,10 +122,10 @@ func (t *txn) caseTwin(name string) (twin string, found bool) {
 	return twin, found
 }
 
-// AlterTopic (type 24) changes the fields that are set, of the incarnation it was
-// read from and no other. The partition count never shrinks; owner, creation time,
-// visibility timeout and links stay as stored. Refused with ErrTopicChanged or
-// ErrInvalid, and with ErrConflict where remote children forbid it.
+// AlterTopic (type 24) changes the fields that are set, for a specific incarnation. The partition
+// count never shrinks. The owner, creation time, visibility timeout and links are unchanged. It is
+// rejected with ErrTopicChanged or ErrInvalid, or with ErrConflict if remote children forbid the
+// change.
 type AlterTopic struct {
 	Name           string            `json:"name"`
 	ID             model.Incarnation `json:"id"`
@@ -146,7 +145,7 @@ func (c AlterTopic) apply(t *txn) error {
 	return t.alter(rec, c.update())
 }
 
-// update is the same change as a base entry.
+// update returns the equivalent command that every release applies.
 func (c AlterTopic) update() UpdateTopic {
 	return UpdateTopic{
 		Name: c.Name, ID: c.ID, RetentionMS: c.RetentionMS, MaxInFlight: c.MaxInFlight, MaxAckedAhead: c.MaxAckedAhead,
@@ -154,8 +153,9 @@ func (c AlterTopic) update() UpdateTopic {
 	}
 }
 
-// AlterVisibility (type 43) changes how long the leases of a topic last. It is no field of
-// AlterTopic, which an older release would apply without it. Refused as AlterReplicas is.
+// AlterVisibility (type 43) changes a topic's visibility timeout. It is not a field of AlterTopic,
+// because an older release would silently ignore that field. It is rejected with the same errors as
+// AlterReplicas.
 type AlterVisibility struct {
 	Name      string            `json:"name"`
 	ID        model.Incarnation `json:"id"`
@@ -171,14 +171,13 @@ func (c AlterVisibility) apply(t *txn) error {
 		return err
 	}
 	if c.TimeoutMS < 1 || c.TimeoutMS > model.VisibilityMSMax {
-		return refusef(model.ErrInvalid, "visibility timeout of %d ms, want 1 to %d", c.TimeoutMS, model.VisibilityMSMax)
+		return rejectf(model.ErrInvalid, "visibility timeout of %d ms, want 1 to %d", c.TimeoutMS, model.VisibilityMSMax)
 	}
 	rec.VisibilityTimeoutMS = c.TimeoutMS
 	return t.putTopic(rec)
 }
 
-// RemoveTopic (type 25) deletes a topic as DeleteTopic does, but only the
-// incarnation the delete was checked against.
+// RemoveTopic (type 25) is DeleteTopic for a specific incarnation.
 type RemoveTopic struct {
 	Name string            `json:"name"`
 	ID   model.Incarnation `json:"id"`

@@ -7,14 +7,14 @@ import (
 )
 
 // CreateTopic (type 1) creates a topic. Rows left under the name by an earlier
-// topic are dropped. Refused with ErrTopicExists, ErrMemberRemoved or ErrInvalid.
+// topic are dropped. It is rejected with ErrTopicExists, ErrMemberRemoved or ErrInvalid.
 type CreateTopic struct {
 	Topic  model.Topic `json:"topic"`            // links and role are ignored
 	Owners []string    `json:"owners,omitempty"` // by partition, "" or missing = unassigned
 }
 
 func (c CreateTopic) apply(t *txn) error {
-	rec := unlinked(oneCopy(c.Topic))
+	rec := unlinked(unreplicated(c.Topic))
 	rec.Children = nil
 	if err := t.checkNewTopic(&rec, c.Owners); err != nil {
 		return err
@@ -28,24 +28,25 @@ func (c CreateTopic) apply(t *txn) error {
 	return t.place(rec.Name, 0, c.Owners)
 }
 
-// checkNewTopic refuses a topic that cannot be created, or is there already.
+// checkNewTopic rejects a topic that cannot be created, or is there already.
 func (t *txn) checkNewTopic(rec *model.Topic, owners []string) error {
 	if err := model.PathElement(rec.Name); err != nil {
-		return refusef(model.ErrInvalid, "%w", err)
+		return rejectf(model.ErrInvalid, "%w", err)
 	}
 	if _, err := model.ParseIncarnation(string(rec.ID)); err != nil {
-		return refusef(model.ErrInvalid, "%w", err)
+		return rejectf(model.ErrInvalid, "%w", err)
 	}
 	if rec.Partitions < 1 || rec.Partitions > partitionsStoredMax {
-		return refusef(model.ErrInvalid, "partitions %d, want 1 to %d", rec.Partitions, partitionsStoredMax)
+		return rejectf(model.ErrInvalid, "partitions %d, want 1 to %d", rec.Partitions, partitionsStoredMax)
 	}
 	if t.tx.Bucket(bucketTopics).Get([]byte(rec.Name)) != nil {
-		return refuse(model.ErrTopicExists)
+		return reject(model.ErrTopicExists)
 	}
 	return t.checkOwners(owners, rec.Partitions)
 }
 
-// clearName drops the rows under a topic's name, for its end or a new beginning.
+// clearName deletes the assignment and schema rows under a name, when a topic is deleted or
+// created.
 func (t *txn) clearName(name string) error {
 	t.touch(name, touchAll)
 	if err := t.dropRows(bucketAssignments, name); err != nil {
@@ -54,10 +55,10 @@ func (t *txn) clearName(name string) error {
 	return t.dropSchemas(name)
 }
 
-// checkOwners refuses more owners than partitions, and owners that may not own.
+// checkOwners rejects a list with more leaders than partitions, or with a member that may not lead.
 func (t *txn) checkOwners(owners []string, partitions int) error {
 	if len(owners) > partitions {
-		return refusef(model.ErrInvalid, "%d owners for %d partitions", len(owners), partitions)
+		return rejectf(model.ErrInvalid, "%d owners for %d partitions", len(owners), partitions)
 	}
 	for i, id := range owners {
 		if i > 0 && id == owners[i-1] {
@@ -70,8 +71,7 @@ func (t *txn) checkOwners(owners []string, partitions int) error {
 	return nil
 }
 
-// place writes the owners of partitions first, first+1 and so on; it never
-// replaces an owner.
+// place writes the leaders of partitions first, first+1 and so on. It never replaces a leader.
 func (t *txn) place(topic string, first int, owners []string) error {
 	for i, id := range owners {
 		if id == "" {
@@ -92,9 +92,9 @@ func (t *txn) place(topic string, first int, owners []string) error {
 	return nil
 }
 
-// UpdateTopic (type 2) changes the fields that are set and keeps the rest. With ID
-// set it is a compare-and-set: another life of the name, or a partition count that
-// is not PartitionsFrom, is refused with ErrTopicChanged. The count never shrinks.
+// UpdateTopic (type 2) changes the fields that are set. It is rejected with ErrTopicChanged if ID
+// is set and names a different incarnation, or if Partitions is set and the current count is not
+// PartitionsFrom. The count never shrinks.
 type UpdateTopic struct {
 	Name           string            `json:"name"`
 	ID             model.Incarnation `json:"id,omitempty"`
@@ -108,7 +108,7 @@ type UpdateTopic struct {
 }
 
 func (c UpdateTopic) apply(t *txn) error {
-	rec, err := t.topicLife(c.Name, c.ID)
+	rec, err := t.topicMatching(c.Name, c.ID)
 	if err != nil {
 		return err
 	}
@@ -123,17 +123,17 @@ func (t *txn) alter(rec model.Topic, c UpdateTopic) error {
 	before := rec.Partitions
 	if c.Partitions != nil {
 		if before != c.PartitionsFrom {
-			return refuse(model.ErrTopicChanged)
+			return reject(model.ErrTopicChanged)
 		}
 		if *c.Partitions <= before || *c.Partitions > partitionsStoredMax {
-			return refusef(model.ErrInvalid, "partitions %d, want %d to %d", *c.Partitions, before+1, partitionsStoredMax)
+			return rejectf(model.ErrInvalid, "partitions %d, want %d to %d", *c.Partitions, before+1, partitionsStoredMax)
 		}
 		if err := t.checkOwners(c.Owners, *c.Partitions-before); err != nil {
 			return err
 		}
 		rec.Partitions = *c.Partitions
 	} else if len(c.Owners) > 0 {
-		return refusef(model.ErrInvalid, "%d owners without new partitions", len(c.Owners))
+		return rejectf(model.ErrInvalid, "%d owners without new partitions", len(c.Owners))
 	}
 	setIf(&rec.RetentionMS, c.RetentionMS)
 	setIf(&rec.MaxInFlight, c.MaxInFlight)
@@ -145,11 +145,11 @@ func (t *txn) alter(rec model.Topic, c UpdateTopic) error {
 	return t.place(c.Name, before, c.Owners)
 }
 
-// checkRemoteRules refuses any change of a remote child's stub, and a retention too
+// checkRemoteRules rejects any change of a remote child's stub, and a retention too
 // short for the remote children a topic has.
 func (t *txn) checkRemoteRules(rec *model.Topic, retention *int64) error {
 	if rec.Remote != nil {
-		return refusef(model.ErrConflict, "remote child %q lives on remote %s", rec.Name, rec.Remote.Name)
+		return rejectf(model.ErrConflict, "remote child %q lives on remote %s", rec.Name, rec.Remote.Name)
 	}
 	if retention == nil || *retention == 0 || *retention >= model.RemoteRetentionMin || rec.RetentionMS != 0 && *retention >= rec.RetentionMS {
 		return nil
@@ -160,7 +160,7 @@ func (t *txn) checkRemoteRules(rec *model.Topic, retention *int64) error {
 			return err
 		}
 		if ok && child.Remote != nil {
-			return refusef(model.ErrConflict, "retention_ms %d of %q, a parent of remote children needs %d or 0", *retention, rec.Name, model.RemoteRetentionMin)
+			return rejectf(model.ErrConflict, "retention_ms %d of %q, a parent of remote children needs %d or 0", *retention, rec.Name, model.RemoteRetentionMin)
 		}
 	}
 	return nil
@@ -172,16 +172,16 @@ func setIf[T any](dst *T, src *T) {
 	}
 }
 
-// DeleteTopic (type 3) deletes a topic, its assignments and its schemas; children
-// become standalone, a parent loses the child. With ID set, another life of the
-// name is refused with ErrTopicChanged.
+// DeleteTopic (type 3) deletes a topic with its assignments and schemas, and unlinks it from its
+// parent. Local children become standalone, and remote children are deleted. If ID is set, a
+// different incarnation is rejected with ErrTopicChanged.
 type DeleteTopic struct {
 	Name string            `json:"name"`
 	ID   model.Incarnation `json:"id,omitempty"`
 }
 
 func (c DeleteTopic) apply(t *txn) error {
-	rec, err := t.topicLife(c.Name, c.ID)
+	rec, err := t.topicMatching(c.Name, c.ID)
 	if err != nil {
 		return err
 	}
@@ -204,7 +204,7 @@ func (t *txn) deleteTopic(rec model.Topic) error {
 			continue
 		}
 		if child.Remote != nil {
-			err = t.drop(name) // a stub is nothing without its parent
+			err = t.drop(name) // a remote child cannot exist without its parent
 		} else {
 			err = t.putTopic(unlinked(child))
 		}
@@ -223,7 +223,7 @@ func (t *txn) drop(name string) error {
 	return t.remove(bucketTopics, []byte(name))
 }
 
-// forgetChild takes a child out of its parent's list; an absent parent is fine.
+// forgetChild removes a child from its parent's list. A missing parent is not an error.
 func (t *txn) forgetChild(parent, child string) error {
 	rec, ok, err := getJSON[model.Topic](t.tx, bucketTopics, []byte(parent))
 	if err != nil || !ok {

@@ -26,24 +26,24 @@ var (
 	dataBuckets = [][]byte{bucketTopics, bucketAssignments, bucketSchemas, bucketMembers, bucketRemoved, bucketUsers, bucketRemotes, bucketRecoveries}
 )
 
-// Limits the state machine itself holds, whatever the proposer checked. They are
-// part of the entries' meaning and never change.
+// Limits that the state machine enforces, whatever the proposer checked. They are part of the
+// entries' meaning and must never change.
 const (
 	partitionsStoredMax = 100_000 // five digits in a partition directory's name
 	IDBytesMax          = 128     // member ids and usernames
 )
 
-// txn is one bbolt transaction being filled by a batch of entries, with what the
-// in-memory values must follow afterwards.
+// txn is the bbolt transaction of a batch of entries. It records what changed, so that the
+// in-memory views can be updated afterwards.
 type txn struct {
 	tx          *bbolt.Tx
 	before      *views           // as of the last transaction; read only
-	touched     map[string]touch // topics, by what of them changed
-	cluster     model.ID         // whose replica it is, so far
-	schemaBytes int64            // change of what all schema versions add up to
-	rowSum      uint64           // change of what all rows add up to
+	touched     map[string]touch // which parts of which topics changed
+	cluster     model.ID         // the cluster id, including this batch's changes
+	schemaBytes int64            // change in the total size of schemas
+	rowSum      uint64           // change in the checksum of all rows
 	sums        summer
-	moved       [domainCount]bool // domains besides those of the topics touched
+	moved       [domainCount]bool // changed domains, other than those implied by touched
 }
 
 func newTxn(tx *bbolt.Tx, before *views) *txn {
@@ -62,19 +62,18 @@ const (
 
 func (t *txn) touch(topic string, what touch) { t.touched[topic] |= what }
 
-// refusal is the outcome of an entry that every node refuses alike.
-type refusal struct{ err error }
+// rejection is the outcome of an entry that every node rejects in the same way.
+type rejection struct{ err error }
 
-func (r *refusal) Error() string { return r.err.Error() }
-func (r *refusal) Unwrap() error { return r.err }
+func (r *rejection) Error() string { return r.err.Error() }
+func (r *rejection) Unwrap() error { return r.err }
 
-// refuse makes a refusal whose text is the sentinel's alone, for the texts that
-// reach clients as they are.
-func refuse(sentinel error) error { return &refusal{sentinel} }
+// reject returns a rejection with only the sentinel's text, for errors that reach clients verbatim.
+func reject(sentinel error) error { return &rejection{sentinel} }
 
-// refusef makes a refusal that names its cause after the sentinel.
-func refusef(sentinel error, format string, args ...any) error {
-	return &refusal{fmt.Errorf("%w: %w", sentinel, fmt.Errorf(format, args...))}
+// rejectf returns a rejection whose text is the sentinel's, followed by the cause.
+func rejectf(sentinel error, format string, args ...any) error {
+	return &rejection{fmt.Errorf("%w: %w", sentinel, fmt.Errorf(format, args...))}
 }
 
 func (t *txn) put(bucket, key []byte, v any) error {
@@ -85,7 +84,8 @@ func (t *txn) put(bucket, key []byte, v any) error {
 	return t.store(bucket, key, b)
 }
 
-// store and remove are the only writers of rows: they keep the sum of all rows.
+// store and remove are the only functions that write rows, because they maintain the checksum of
+// all rows.
 func (t *txn) store(bucket, key, value []byte) error {
 	b := t.tx.Bucket(bucket)
 	t.rowSum += t.sums.rowSum(bucket, key, value) - t.sums.rowSum(bucket, key, b.Get(key))
@@ -98,8 +98,7 @@ func (t *txn) remove(bucket, key []byte) error {
 	return b.Delete(key)
 }
 
-// getJSON reads one value; a stored value that does not decode is damage, not a
-// refusal.
+// getJSON reads one value. A stored value that does not decode is corruption, not a rejection.
 func getJSON[T any](tx *bbolt.Tx, bucket, key []byte) (v T, ok bool, err error) {
 	b := tx.Bucket(bucket).Get(key)
 	if b == nil {
@@ -183,31 +182,31 @@ func (t *txn) dropRows(bucket []byte, topic string) error {
 	return nil
 }
 
-// topic reads a record, or refuses with ErrTopicNotFound.
+// topic reads a record, or rejects with ErrTopicNotFound.
 func (t *txn) topic(name string) (model.Topic, error) {
 	rec, ok, err := getJSON[model.Topic](t.tx, bucketTopics, []byte(name))
 	if err == nil && !ok {
-		err = refuse(model.ErrTopicNotFound)
+		err = reject(model.ErrTopicNotFound)
 	}
 	return rec, err
 }
 
-// topicLife is topic with a compare-and-set: with id known, another life of the
-// name is refused with ErrTopicChanged.
-func (t *txn) topicLife(name string, id model.Incarnation) (model.Topic, error) {
+// topicMatching is like topic, but if id is set, it rejects a different incarnation with
+// ErrTopicChanged.
+func (t *txn) topicMatching(name string, id model.Incarnation) (model.Topic, error) {
 	rec, err := t.topic(name)
 	if err == nil && id.Differs(rec.ID) {
-		err = refuse(model.ErrTopicChanged)
+		err = reject(model.ErrTopicChanged)
 	}
 	return rec, err
 }
 
-// topicOf is the record of exactly this life of a name, or a refusal with
-// ErrTopicNotFound or ErrTopicChanged.
+// topicOf reads exactly this incarnation of a topic, or rejects with ErrTopicNotFound or
+// ErrTopicChanged.
 func (t *txn) topicOf(name string, id model.Incarnation) (model.Topic, error) {
 	rec, err := t.topic(name)
 	if err == nil && rec.ID != id {
-		err = refuse(model.ErrTopicChanged)
+		err = reject(model.ErrTopicChanged)
 	}
 	return rec, err
 }
@@ -222,7 +221,7 @@ func (t *txn) putTopic(rec model.Topic) error {
 type placement struct {
 	Owner  string            `json:"owner,omitempty"`
 	Target string            `json:"target,omitempty"`
-	Set    *model.ReplicaSet `json:"set,omitempty"` // nil = one copy, that never went anywhere; else its leader is Owner
+	Set    *model.ReplicaSet `json:"set,omitempty"` // nil = a single replica that never moved; otherwise Owner is its leader
 }
 
 func (t *txn) placement(topic string, p int) (placement, error) {
@@ -235,15 +234,15 @@ func (t *txn) putPlacement(topic string, p int, a placement) error {
 	return t.put(bucketAssignments, numbered(topic, p), a)
 }
 
-// checkID refuses a member id or username no key can be made of.
+// checkID rejects a member id or username that cannot be used as a key.
 func checkID(what, id string) error {
 	if id == "" || len(id) > IDBytesMax {
-		return refusef(model.ErrInvalid, "%s of %d bytes, want 1 to %d", what, len(id), IDBytesMax)
+		return rejectf(model.ErrInvalid, "%s of %d bytes, want 1 to %d", what, len(id), IDBytesMax)
 	}
 	return nil
 }
 
-// checkOwner refuses a member that may not own partitions; "" (unassigned) may.
+// checkOwner rejects a member that may not hold partitions. The empty id (unassigned) is allowed.
 func (t *txn) checkOwner(id string) error {
 	if id == "" {
 		return nil
@@ -252,7 +251,7 @@ func (t *txn) checkOwner(id string) error {
 		return err
 	}
 	if t.tx.Bucket(bucketRemoved).Get([]byte(id)) != nil {
-		return refusef(model.ErrMemberRemoved, "%q cannot own partitions", id)
+		return rejectf(model.ErrMemberRemoved, "%q cannot own partitions", id)
 	}
 	return nil
 }

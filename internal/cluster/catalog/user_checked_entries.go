@@ -2,9 +2,9 @@ package catalog
 
 import "github.com/narad-mq/narad/internal/base/model"
 
-// RemoveUser (type 32) deletes a user and clears the owner of every topic it
-// owned, so that the topics fall to admins and never to the next user of the name.
-// Refused with ErrUserNotFound.
+// RemoveUser (type 32) deletes a user and clears the owner of every topic that the user owned, so
+// that the topics pass to admins and not to a later user with the same name. It is rejected with
+// ErrUserNotFound.
 type RemoveUser struct {
 	Username string `json:"username"`
 }

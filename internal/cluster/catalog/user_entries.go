@@ -2,9 +2,9 @@ package catalog
 
 import "github.com/narad-mq/narad/internal/base/model"
 
-// CreateUser (type 18) creates a user; refused with ErrUserExists. With Root set it
-// seeds the root admin, which is refused the same way as soon as any user exists:
-// of two leaders that both found none, one wins (ROOT-1).
+// CreateUser (type 18) creates a user, or is rejected with ErrUserExists. With Root set, it seeds
+// the root admin and is rejected if any user exists, so only one of two leaders that both found no
+// users succeeds (ROOT-1).
 type CreateUser struct {
 	Username     string        `json:"username"`
 	PasswordHash string        `json:"password_hash"` // bcrypt, never a password
@@ -19,10 +19,10 @@ func (c CreateUser) apply(t *txn) error {
 	}
 	users := t.tx.Bucket(bucketUsers)
 	if users.Get([]byte(c.Username)) != nil {
-		return refuse(model.ErrUserExists)
+		return reject(model.ErrUserExists)
 	}
 	if first, _ := users.Cursor().First(); c.Root && first != nil {
-		return refuse(model.ErrUserExists)
+		return reject(model.ErrUserExists)
 	}
 	return t.putUser(model.Account{
 		User:         model.User{Username: c.Username, Grants: c.Grants, Root: c.Root, CreatedAtMS: c.At, UpdatedAtMS: c.At},
@@ -35,14 +35,14 @@ func (t *txn) putUser(u model.Account) error {
 	return t.put(bucketUsers, []byte(u.Username), u)
 }
 
-// editUser changes a record that exists, or refuses with ErrUserNotFound.
+// editUser changes a record that exists, or rejects with ErrUserNotFound.
 func (t *txn) editUser(name string, at int64, edit func(*model.Account)) error {
 	u, ok, err := getJSON[model.Account](t.tx, bucketUsers, []byte(name))
 	if err != nil {
 		return err
 	}
 	if !ok {
-		return refuse(model.ErrUserNotFound)
+		return reject(model.ErrUserNotFound)
 	}
 	edit(&u)
 	u.UpdatedAtMS = at
@@ -71,14 +71,14 @@ func (c SetGrants) apply(t *txn) error {
 	return t.editUser(c.Username, c.At, func(u *model.Account) { u.Grants = c.Grants })
 }
 
-// DeleteUser (type 21) deletes a user; topics it owned keep naming it.
+// DeleteUser (type 21) deletes a user. The user's topics keep the name as their owner.
 type DeleteUser struct {
 	Username string `json:"username"`
 }
 
 func (c DeleteUser) apply(t *txn) error {
 	if c.Username == "" || t.tx.Bucket(bucketUsers).Get([]byte(c.Username)) == nil {
-		return refuse(model.ErrUserNotFound)
+		return reject(model.ErrUserNotFound)
 	}
 	t.moved[DomainUsers] = true
 	return t.remove(bucketUsers, []byte(c.Username))

@@ -20,8 +20,8 @@ type topicMap = map[string]*model.TopicView
 // Domain is one part of the replicated state with a version of its own.
 type Domain uint8
 
-// The domains. A change of a topic's schema or placement moves its own domain and
-// DomainTopics, because the topic's view changes with it.
+// The domains. A change to a topic's schema or placement bumps both its own domain and
+// DomainTopics, because the topic's view changes too.
 const (
 	DomainTopics      Domain = iota // views: records, placement, schema versions
 	DomainAssignments               // owners and move targets
@@ -33,43 +33,44 @@ const (
 	domainCount
 )
 
-// views holds the replica's topics and members as immutable values in memory.
-// One goroutine writes (the state machine's); any number reads without a lock.
+// views holds the replica's topics and members as immutable values in memory. Only the state
+// machine's goroutine writes them; readers need no lock.
 type views struct {
 	seed    maphash.Seed
 	shards  [shardCount]atomic.Pointer[topicMap] // a map is never written once stored
 	members atomic.Pointer[[]model.Member]       // ascending by id
 	names   atomic.Pointer[nameIndex]
-	domains [domainCount]atomic.Uint64 // moves after a change of the domain is visible
+	domains [domainCount]atomic.Uint64 // bumped after a change to the domain is visible
 
-	schemaBytes atomic.Int64                  // what all schema versions add up to
+	schemaBytes atomic.Int64                  // total size of all schema versions
 	cluster     atomic.Pointer[model.ID]      // never nil
-	remotesMove atomic.Pointer[chan struct{}] // closed and replaced when DomainRemotes has moved
+	remotesMove atomic.Pointer[chan struct{}] // closed and replaced when DomainRemotes changes
 
 	mu     sync.RWMutex        // guards folds, owned, copies and stubs
 	folds  map[string][]string // lower-cased name -> the names that fold to it
-	owned  map[string]int      // member id -> partitions it owns
-	copies map[string]int      // member id -> partitions it is meant to hold a copy of, beside those
+	owned  map[string]int      // member id -> partitions it leads
+	copies map[string]int      // member id -> partitions it is assigned to follow
 	stubs  map[string]struct{} // names of remote children
 
 	ids    map[string]string // interned member ids; writer only
 	notify *notifier
 }
 
-// nameIndex is the sorted list of names at one version, rebuilt when a listing
-// finds the version moved.
+// nameIndex is the sorted list of topic names at one version. A listing rebuilds it if the version
+// has changed.
 type nameIndex struct {
 	version uint64
 	names   []string
 }
 
-// changes is what one transaction did to the views: views by name, nil = deleted.
+// changes is a transaction's effect on the views. A nil topic view means that the topic was
+// deleted.
 type changes struct {
 	topics      topicMap
 	members     []model.Member
 	moved       [domainCount]bool // domains that changed
-	schemaBytes int64             // what all schema versions add up to, afterwards
-	cluster     model.ID          // afterwards
+	schemaBytes int64             // new total size of all schema versions
+	cluster     model.ID          // new cluster id
 }
 
 func newViews() *views {
@@ -83,12 +84,13 @@ func newViews() *views {
 	return vs
 }
 
-// Version moves after every change of a domain is visible: what was read after
-// loading a version is at least as new as it. One atomic load. Versions say nothing
-// on another node, or after a restart.
+// Version increases after each change to a domain becomes visible, so data read after loading a
+// version is at least that new. It costs one atomic load. Versions are not comparable across nodes
+// or restarts.
 func (vs *views) Version(d Domain) uint64 { return vs.domains[d].Load() }
 
-// TopicsVersion is Version of DomainTopics: while it stands, Topic answers as before.
+// TopicsVersion is the Version of DomainTopics. While it is unchanged, Topic returns the same
+// views.
 func (vs *views) TopicsVersion() uint64 { return vs.Version(DomainTopics) }
 
 func (vs *views) shard(name string) *atomic.Pointer[topicMap] {
@@ -158,11 +160,10 @@ func (vs *views) ListTopics(after string, limit int) (page []*model.TopicView, m
 	return page, false
 }
 
-// Subscribe calls f with every topic that changed, in the order of the changes, on
-// one goroutine of this node; v is the view at the time of the call, nil when the
-// topic is gone. Changes of one topic that pile up are told once, so a delete and
-// recreate may show as another incarnation only. f must not block for long: later
-// subscribers wait.
+// Subscribe calls f with every topic that changes, in the order of the changes, on one goroutine. v
+// is the view at the time of the call, or nil if the topic is gone. Pending changes to a topic are
+// coalesced, so a delete and recreate may appear only as a new incarnation. f must not block for
+// long, because it delays other subscribers.
 func (vs *views) Subscribe(f func(name string, v *model.TopicView)) (cancel func()) {
 	return vs.notify.subscribe(func(name string) {
 		v, _ := vs.Topic(name)
@@ -170,8 +171,8 @@ func (vs *views) Subscribe(f func(name string, v *model.TopicView)) (cancel func
 	})
 }
 
-// publish makes changes visible, then moves the version, then tells subscribers.
-// Writer only.
+// publish makes changes visible, then bumps the versions, then notifies subscribers. Only the
+// writer calls it.
 func (vs *views) publish(ch changes) {
 	if ch.moved[DomainMembers] {
 		vs.members.Store(&ch.members)
@@ -236,7 +237,7 @@ func (vs *views) replace(name string, v *model.TopicView) {
 	shard.Store(&next)
 }
 
-// count counts a topic's partitions in or out; caller holds mu.
+// count adds a topic's partitions to the per-member counts, or subtracts them. The caller holds mu.
 func (vs *views) count(v *model.TopicView, by int) {
 	for p, owner := range v.Owners {
 		add(vs.owned, owner, by)
@@ -330,14 +331,14 @@ func foldName(name string) string {
 // Members returns the member records, ascending by id; the slice is shared.
 func (vs *views) Members() []model.Member { return *vs.members.Load() }
 
-// OwnedPartitions is how many partitions a member owns.
+// OwnedPartitions returns how many partitions a member leads.
 func (vs *views) OwnedPartitions(id string) int {
 	vs.mu.RLock()
 	defer vs.mu.RUnlock()
 	return vs.owned[id]
 }
 
-// HeldCopies is how many partitions a member owns, or is meant to hold another copy of.
+// HeldCopies returns how many partitions a member leads or is assigned to follow.
 func (vs *views) HeldCopies(id string) int {
 	vs.mu.RLock()
 	defer vs.mu.RUnlock()

@@ -2,20 +2,21 @@ package catalog
 
 import "github.com/narad-mq/narad/internal/base/model"
 
-// CreateReplicatedTopic (type 40) is CreateLinkedTopic for a topic whose partitions have
-// several copies, and places all of them. Refused also with ErrMemberRemoved for a member
-// that has no record, and with ErrInvalid for what is no set of copies.
+// CreateReplicatedTopic (type 40) is CreateLinkedTopic for a topic with several replicas per
+// partition. It also places every replica. In addition to that command's errors, it is rejected
+// with ErrMemberRemoved for a member without a record, and with ErrInvalid for an invalid replica
+// set.
 type CreateReplicatedTopic struct {
 	CreateLinkedTopic            // without owners
 	Copies            [][]string `json:"copies"` // members by partition, the leader first
 }
 
 func (c CreateReplicatedTopic) apply(t *txn) error {
-	if err := setCopies(&c.Topic, c.Topic.Replicas, c.Topic.MinInSync); err != nil {
+	if err := setReplicas(&c.Topic, c.Topic.Replicas, c.Topic.MinInSync); err != nil {
 		return err
 	}
 	if len(c.Owners) > 0 || len(c.Copies) != c.Topic.Partitions {
-		return refusef(model.ErrInvalid, "%d owners and copies of %d partitions, want 0 and %d", len(c.Owners), len(c.Copies), c.Topic.Partitions)
+		return rejectf(model.ErrInvalid, "%d owners and copies of %d partitions, want 0 and %d", len(c.Owners), len(c.Copies), c.Topic.Partitions)
 	}
 	sets, err := t.newSets(c.Topic.Name, 0, c.Copies)
 	if err != nil {
@@ -27,15 +28,15 @@ func (c CreateReplicatedTopic) apply(t *txn) error {
 	return t.putSets(c.Topic.Name, 0, sets)
 }
 
-// AlterReplicas (type 41) changes how many copies the partitions of a topic are meant to have,
-// and how many have to be in sync. Their sets stay as they are: the controller's planner and
-// the partitions' leaders bring them there (RS-13). Refused with ErrTopicNotFound,
-// ErrTopicChanged, ErrInvalid and, for a remote child, ErrConflict.
+// AlterReplicas (type 41) changes a topic's replication factor and its minimum of in-sync replicas.
+// It does not change the replica sets; the controller's planner and the partition leaders do that
+// afterwards (RS-13). It is rejected with ErrTopicNotFound, ErrTopicChanged, ErrInvalid or, for a
+// remote child, ErrConflict.
 type AlterReplicas struct {
 	Name      string            `json:"name"`
 	ID        model.Incarnation `json:"id"`
 	Replicas  int               `json:"replicas"`
-	MinInSync int               `json:"min_in_sync,omitempty"` // 0 = most of Replicas
+	MinInSync int               `json:"min_in_sync,omitempty"` // 0 = a majority of Replicas
 }
 
 func (c AlterReplicas) apply(t *txn) error {
@@ -46,19 +47,19 @@ func (c AlterReplicas) apply(t *txn) error {
 	if err := t.checkRemoteRules(&rec, nil); err != nil {
 		return err
 	}
-	if err := setCopies(&rec, c.Replicas, c.MinInSync); err != nil {
+	if err := setReplicas(&rec, c.Replicas, c.MinInSync); err != nil {
 		return err
 	}
 	return t.putTopic(rec)
 }
 
-// GrowReplicatedTopic (type 42) adds partitions with all their copies. A topic that has not
-// First partitions any more is refused with ErrTopicChanged; else it is refused as the
-// others are.
+// GrowReplicatedTopic (type 42) adds partitions with all their replicas. It is rejected with
+// ErrTopicChanged if the topic no longer has exactly First partitions, and otherwise for the same
+// reasons as types 40 and 41.
 type GrowReplicatedTopic struct {
 	Name   string            `json:"name"`
 	ID     model.Incarnation `json:"id"`
-	First  int               `json:"first"`  // number of the first one added
+	First  int               `json:"first"`  // number of the first added partition
 	Copies [][]string        `json:"copies"` // members by added partition, the leader first
 }
 
@@ -71,10 +72,10 @@ func (c GrowReplicatedTopic) apply(t *txn) error {
 		return err
 	}
 	if rec.Partitions != c.First {
-		return refuse(model.ErrTopicChanged)
+		return reject(model.ErrTopicChanged)
 	}
 	if n := len(c.Copies); n < 1 || n > partitionsStoredMax-c.First {
-		return refusef(model.ErrInvalid, "%d partitions more, want 1 to %d", n, partitionsStoredMax-c.First)
+		return rejectf(model.ErrInvalid, "%d partitions more, want 1 to %d", n, partitionsStoredMax-c.First)
 	}
 	sets, err := t.newSets(c.Name, c.First, c.Copies)
 	if err != nil {
@@ -87,26 +88,28 @@ func (c GrowReplicatedTopic) apply(t *txn) error {
 	return t.putSets(c.Name, c.First, sets)
 }
 
-// setCopies changes a record's number of copies; one copy leaves no trace in it.
-func setCopies(rec *model.Topic, replicas, minInSync int) error {
+// setReplicas sets a topic's replication factor. A factor of one is stored as zero.
+func setReplicas(rec *model.Topic, replicas, minInSync int) error {
 	if replicas < 1 || replicas > model.ReplicasMax || minInSync < 0 || minInSync > replicas {
-		return refusef(model.ErrInvalid, "replicas %d and min_in_sync %d of %q, want 1 to %d and up to replicas", replicas, minInSync, rec.Name, model.ReplicasMax)
+		return rejectf(model.ErrInvalid, "replicas %d and min_in_sync %d of %q, want 1 to %d and up to replicas", replicas, minInSync, rec.Name, model.ReplicasMax)
 	}
 	rec.Replicas, rec.MinInSync = replicas, minInSync
 	if replicas == 1 {
-		*rec = oneCopy(*rec)
+		*rec = unreplicated(*rec)
 	}
 	return nil
 }
 
-// oneCopy is the record as the entries leave it that know of no copies.
-func oneCopy(rec model.Topic) model.Topic {
+// unreplicated returns rec without replication settings, as the entry types that predate
+// replication store it.
+func unreplicated(rec model.Topic) model.Topic {
 	rec.Replicas, rec.MinInSync = 0, 0
 	return rec
 }
 
-// newSets makes and checks the sets of new partitions. They are empty, so every copy is in
-// sync: on the volume that its member has on record now, not when the entry was proposed.
+// newSets builds and checks the replica sets of new partitions. The partitions are empty, so every
+// replica is in sync. Each replica uses the data directory in its member's record now, not the one
+// at the time of the proposal.
 func (t *txn) newSets(topic string, first int, copies [][]string) ([]model.ReplicaSet, error) {
 	volumes := map[string]model.Volume{}
 	sets := make([]model.ReplicaSet, len(copies))
@@ -120,7 +123,7 @@ func (t *txn) newSets(topic string, first int, copies [][]string) ([]model.Repli
 					return nil, err
 				}
 				if !ok {
-					return nil, refusef(model.ErrMemberRemoved, "%q has no record and cannot hold %s/%d", id, topic, first+i)
+					return nil, rejectf(model.ErrMemberRemoved, "%q has no record and cannot hold %s/%d", id, topic, first+i)
 				}
 				volumes[id] = model.Volume{Node: id, Instance: m.Instance}
 			}
@@ -136,7 +139,7 @@ func (t *txn) newSets(topic string, first int, copies [][]string) ([]model.Repli
 	return sets, nil
 }
 
-// putSets writes the first sets of partitions first, first+1 and so on.
+// putSets writes the initial replica sets of partitions first, first+1 and so on.
 func (t *txn) putSets(topic string, first int, sets []model.ReplicaSet) error {
 	for i := range sets {
 		sets[i].Epoch = 1

@@ -1,5 +1,5 @@
-// Package boltfile makes and opens the bbolt files of the metadata: a new one is born whole, and
-// one that may be damaged is looked at before anything opens it for good.
+// Package boltfile creates and opens the bbolt files that store metadata. It creates new files
+// atomically, and checks existing files for corruption before they are opened for use.
 package boltfile
 
 import (
@@ -18,15 +18,16 @@ import (
 
 const (
 	fileMode    = 0o600
-	lockTimeout = time.Second // a second process on the same file is refused after it
+	lockTimeout = time.Second // how long a second process waits for the file lock before failing
 
-	// mmapBytes is address space, not memory: growing a mapping waits for readers,
-	// so it starts larger than a database of some 100,000 topics.
+	// mmapBytes reserves address space, not memory. Growing the mapping blocks on readers, so it
+	// starts out large enough for about 100,000 topics.
 	mmapBytes = 256 << 20
 )
 
-// Options are those that every file is opened with. Every commit writes the free list: an open
-// that rebuilds it holds a record of every page, and installing a snapshot opens.
+// Options returns the options for opening any file. Every commit writes the free list, because
+// rebuilding the list on open needs memory for every page, and installing a snapshot reopens the
+// file.
 func Options() *bbolt.Options {
 	return &bbolt.Options{Timeout: lockTimeout, FreelistType: bbolt.FreelistMapType, InitialMmapSize: mmapBytes}
 }
@@ -40,8 +41,8 @@ func Open(path string) (*bbolt.DB, error) {
 	return db, nil
 }
 
-// Create makes an empty file durable under its final name: bbolt writes the first
-// pages of a new file one by one, so it is born under another name.
+// Create atomically creates an empty, durable database at path. bbolt does not write a new file's
+// first pages atomically, so the file is created as transient and then renamed.
 func Create(path, transient string) error {
 	db, err := Open(transient)
 	if err == nil {
@@ -65,9 +66,9 @@ func Exists(path string) (bool, error) {
 	return err == nil && info.Size > 0, err
 }
 
-// Inspect hands a read-only transaction on a database to look. What bbolt does with
-// pages that are missing or make no sense (fault, or panic) becomes an error here,
-// before anything opens the file that would not live through it.
+// Inspect checks the page structure of a database and calls look with a read-only transaction.
+// bbolt faults or panics on missing or corrupt pages. Inspect turns both into errors, so call it
+// before opening the file in code that would not survive them.
 func Inspect(path string, look func(*bbolt.Tx) error) (err error) {
 	defer Recover(path, &err)
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
@@ -90,8 +91,8 @@ func Inspect(path string, look func(*bbolt.Tx) error) (err error) {
 	})
 }
 
-// Recover turns a panic of bbolt, its answer to pages that make no sense,
-// into an error: bytes from disk never take the process down.
+// Recover converts a bbolt panic, which is how bbolt reports corrupt pages, into an error. Corrupt
+// data on disk must never crash the process.
 func Recover(path string, err *error) {
 	if r := recover(); r != nil {
 		*err = errors.Join(*err, fmt.Errorf("%s: %w: %v", path, model.ErrCorrupt, r))

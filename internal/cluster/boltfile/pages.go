@@ -12,7 +12,7 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// What this file knows of bbolt's format, whose integers have the machine's order.
+// The parts of bbolt's file format that the check needs. Integers use the machine's byte order.
 const (
 	pageHeaderSize   = 16 // id u64, flags u16, count u16, overflow u32
 	pageElementSize  = 16 // branch: pos, ksize u32, child u64; leaf: flags, pos, ksize, vsize u32
@@ -20,17 +20,17 @@ const (
 	pageLeaf         = 0x02
 	leafBucket       = 0x01 // the value is a bucket
 	bucketHeaderSize = 16   // root page u64, 0 = the bucket's only page follows; sequence u64
-	pagesFirst       = 2    // the two meta pages are no one's child
+	pagesFirst       = 2    // pages 0 and 1 are meta pages and are never children
 )
 
-// pageWalk checks the shape of a bbolt file: that every page reachable from the root
-// is a page, is inside the file, is reached once, and keeps its elements inside itself.
-// bbolt takes all of that for granted: it faults on pages that are missing and follows
-// a circle until memory runs out. What the elements hold is for others to judge.
+// pageWalk checks the structure of a bbolt file. Every page reachable from the root must have a
+// valid header, lie inside the file, be reached only once and contain its own elements. bbolt
+// assumes all of this: it faults on missing pages, and follows a cycle until memory runs out.
+// pageWalk does not check the content of keys and values.
 type pageWalk struct {
 	file  io.ReaderAt
 	size  int64  // of a page
-	pages uint64 // in use, from the first
+	pages uint64 // number of pages in use
 	seen  []bool // by page
 	todo  []uint64
 	head  [pageHeaderSize]byte
@@ -129,8 +129,8 @@ func (w *pageWalk) elements(b []byte) error {
 	return nil
 }
 
-// inside reports whether a position, relative to the element, and the lengths behind
-// it stay inside the page.
+// inside reports whether an element's data, given by its relative position and its lengths, lies
+// inside the page.
 func inside(b []byte, at int, fields ...[]byte) bool {
 	end := int64(at)
 	for _, f := range fields {
@@ -139,13 +139,13 @@ func inside(b []byte, at int, fields ...[]byte) bool {
 	return end <= int64(len(b))
 }
 
-// value is a leaf element's value, which inside has vouched for.
+// value returns a leaf element's value. The caller has checked the element with inside.
 func value(b []byte, at int, e []byte) []byte {
 	start := at + int(binary.NativeEndian.Uint32(e[4:])) + int(binary.NativeEndian.Uint32(e[8:]))
 	return b[start : start+int(binary.NativeEndian.Uint32(e[12:]))]
 }
 
-// bucket checks the value that stands for a bucket: a root page, or its only page.
+// bucket checks a bucket's value, which is either a root page id or an inline page.
 func (w *pageWalk) bucket(v []byte) error {
 	if len(v) < bucketHeaderSize {
 		return fmt.Errorf("bucket of %d bytes", len(v))

@@ -14,7 +14,7 @@ func TestAnOldBoundaryVouchesForNothing(t *testing.T) {
 	fsys := disktest.NewSim(1)
 	l := openTest(t, fsys)
 	commit(t, l, 3, 100)
-	closeLog(t, l) // vouched: 3
+	closeLog(t, l) // cleanly closed at 3
 	held, err := fsys.Dump(path.Join(testDir, hwmName))
 	if err != nil {
 		t.Fatal(err)

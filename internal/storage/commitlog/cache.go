@@ -27,7 +27,7 @@ const (
 // open files, and the scratch buffers. It is safe for concurrent use.
 type Cache struct {
 	limit    int64        // of blocks and sources together
-	pool     *memory.Pool // is told what they use
+	pool     *memory.Pool // accounts for their memory
 	sources  *memory.LRU  // the source indexes of all logs; half of limit at most
 	filesMax int64
 	files    atomic.Int64 // kept open
@@ -56,8 +56,8 @@ func newCache(limit int64, pool *memory.Pool, files int) *Cache {
 	return &Cache{limit: limit, pool: pool, sources: memory.NewLRU(pool, limit/2), filesMax: int64(files)}
 }
 
-// keepFile asks to keep one more file open between its uses. Where it may not, each use
-// opens the file, which costs little beside the fsync or the read that it is opened for.
+// keepFile reports whether one more file may stay open between uses, and counts it if so. Otherwise every
+// use reopens the file, which is cheap compared with the fsync or read that follows.
 func (c *Cache) keepFile() bool {
 	if c.files.Add(1) <= c.filesMax {
 		return true
@@ -77,7 +77,7 @@ func (c *Cache) Used() int64 {
 // only under the cache's lock.
 type block struct {
 	base int64
-	hot  atomic.Bool   // read since the cache last passed it over
+	hot  atomic.Bool   // read since the last eviction pass
 	at   *list.Element // its place in the cache, nil = none; guarded by Cache.mu
 
 	mu   sync.Mutex // guards recs and size; taken last
@@ -85,8 +85,8 @@ type block struct {
 	size int64
 }
 
-// copyTo gives records to a run that wants one of them next; false when the block
-// no longer holds it.
+// copyTo adds the block's records to r, starting at r.next. It returns false if the block no longer holds
+// that offset.
 func (b *block) copyTo(r *run) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -104,7 +104,7 @@ func (b *block) covers(offset int64) bool {
 	return offset >= b.base && offset < b.base+int64(len(b.recs))
 }
 
-// bytes is what the block counts for.
+// bytes returns the size that the block is charged in the cache.
 func (b *block) bytes() int64 {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -152,9 +152,8 @@ func (c *Cache) trim() {
 	c.evict(nil)
 }
 
-// evict drops blocks until the limit holds: the oldest that was not read since it
-// was last passed over, and never keeps grown, just changed, at another's cost
-// when it alone is over the limit. Caller holds mu.
+// evict drops blocks until the cache is within its limit, oldest first. A block that was read since the
+// last pass gets a second chance, except for grown, the block that was just changed. Caller holds mu.
 func (c *Cache) evict(grown *block) {
 	limit := c.limit - c.sources.Used()
 	for c.used > limit && c.blocks.Len() > 0 {

@@ -69,7 +69,7 @@ func (c Codec) encode(dst, raw []byte) ([]byte, uint8) {
 }
 
 // decode appends the uncompressed payload of a frame to dst, which must have room
-// for h.uncompressed bytes: a payload that decodes to more is refused, not grown for.
+// for h.uncompressed bytes: a payload that decodes to more is rejected.
 func (c Codec) decode(dst []byte, h frameHeader, stored []byte) ([]byte, error) {
 	if h.codec == codecNone {
 		return append(dst, stored...), nil
@@ -79,7 +79,7 @@ func (c Codec) decode(dst []byte, h frameHeader, stored []byte) ([]byte, error) 
 	}
 	z := c.dec
 	if z == nil {
-		z = new(zstdDecoder) // of a codec that nobody configured
+		z = new(zstdDecoder) // the zero Codec has no decoder
 	}
 	z.once.Do(func() {
 		z.dec, z.err = zstd.NewReader(nil, zstd.WithDecodeAllCapLimit(true), zstd.WithDecoderMaxMemory(maxFrameBytes))

@@ -11,7 +11,7 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// Commit is Append and Advance in one, for a log without copies.
+// Commit combines Append and Advance, for a log that is not replicated.
 func (l *Log) Commit(recs []Record) (first int64, err error) {
 	l.write.Lock()
 	defer l.write.Unlock()
@@ -21,19 +21,20 @@ func (l *Log) Commit(recs []Record) (first int64, err error) {
 	return first, err
 }
 
-// Append makes recs durable at consecutive offsets from first on, or fails as a whole: it
-// writes their frames and fsyncs. Nobody can read them before Advance. On failure the tail is
-// cut, so that a retry lands one copy at the same offsets, or the log is poisoned.
+// Append writes and fsyncs recs at consecutive offsets starting at first, or fails as a whole. Readers do
+// not see the records until Advance. On failure the partial write is truncated, so that a retry stores the
+// records once at the same offsets, or else the log is poisoned.
 //
-// recs stay the caller's, with CommittedAt raised to what was stored.
+// The caller keeps ownership of recs. Their CommittedAt is raised to the value that was stored.
 func (l *Log) Append(recs []Record) (first int64, err error) {
 	l.write.Lock()
 	defer l.write.Unlock()
 	return l.append(recs)
 }
 
-// Advance moves the high watermark up to an offset, as far as there are records, and announces
-// it. It never moves back, nor on a closed log. It waits for no disk, and is not for the time of a Cut.
+// Advance raises the high watermark to the given offset, capped at End, and calls Options.Changed. It
+// never lowers the high watermark, does nothing on a closed log and does no I/O. It must not run
+// concurrently with Cut.
 func (l *Log) Advance(to int64) {
 	if !l.closed.Load() {
 		l.advance(min(to, l.next.Load()))
@@ -48,12 +49,12 @@ func (l *Log) advance(to int64) {
 	}
 }
 
-// Begin has new frames carry epoch, or that of the newest frame if it is higher. With fresh the
-// next append goes into a new segment, of which no other node has anything.
+// Begin sets the epoch of new frames; if the newest frame has a higher epoch, that one is used. With
+// fresh, the next append starts a new segment, which no other replica has any part of.
 func (l *Log) Begin(epoch uint64, fresh bool) {
 	l.write.Lock()
 	defer l.write.Unlock()
-	l.tail.stint, l.tail.fresh = epoch, fresh
+	l.tail.leaderEpoch, l.tail.fresh = epoch, fresh
 }
 
 func (l *Log) append(recs []Record) (first int64, err error) {
@@ -81,7 +82,7 @@ func (l *Log) append(recs []Record) (first int64, err error) {
 	buf := l.opt.Cache.buffers.write()
 	defer l.opt.Cache.buffers.putWrite(buf)
 	*buf = slices.Grow((*buf)[:0], int(segmentHeaderSize+size+frameHeaderSize*(size/framePayloadMax*2+1)))
-	raise(recs, l.tail.floor)
+	clampCommitTimes(recs, l.tail.floor)
 	if l.tail.end == 0 {
 		h := l.newHeader(l.activeBase())
 		b := h.encode()
@@ -96,8 +97,8 @@ func (l *Log) append(recs []Record) (first int64, err error) {
 	return first, nil
 }
 
-// learnFloor takes the newest commit time from the record at last, which another node wrote.
-// What cannot be read costs no more than the order of two clocks.
+// learnFloor takes the newest commit time from the record at offset last, which another node wrote. If the
+// record cannot be read, commit times may go back by the clock skew between the two nodes.
 func (l *Log) learnFloor(last int64) {
 	if recs, err := l.load(last); err == nil {
 		l.tail.floor = max(l.tail.floor, recs[len(recs)-1].CommittedAt)
@@ -105,48 +106,49 @@ func (l *Log) learnFloor(last int64) {
 	l.tail.taken = false
 }
 
-// activeBase is the base of the active segment. Caller holds write, so it stays.
+// activeBase returns the base offset of the active segment. Caller holds write, so it cannot change.
 func (l *Log) activeBase() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.view.active().base
 }
 
-// writable refuses a log that was closed, or poisoned less than poisonRest ago.
+// writable returns an error if the log is closed or poisoned. It tries to recover a poisoned log once
+// poisonCooldown has passed.
 func (l *Log) writable() error {
 	if l.closed.Load() {
 		return fmt.Errorf("%s: %w", l.opt.Dir, model.ErrLogClosed)
 	}
-	if l.tail.poison != nil && !l.opt.Clock.Now().Before(l.tail.rested) {
+	if l.tail.poison != nil && !l.opt.Clock.Now().Before(l.tail.poisonedUntil) {
 		l.leavePoisoned()
 	}
 	return l.tail.poison
 }
 
-// poisonRest is how long a log refuses commits after a failed fsync. Whoever commits keeps
-// trying meanwhile, and a disk that is ill needs more than a moment.
-const poisonRest = 10 * time.Second
+// poisonCooldown is how long a log rejects commits after a failed fsync. Callers keep retrying in the
+// meantime, and a failing disk needs time to recover.
+const poisonCooldown = 10 * time.Second
 
-// leavePoisoned has a poisoned log go on in a file of its own. The old one keeps what was
-// confirmed, all of which had an fsync that succeeded; it is cut there, and never written or
-// synced again. Should the cut not last, the name of the new file hides what is behind it.
+// leavePoisoned lets a poisoned log continue in a new file. The old file keeps the confirmed records, all
+// of which were fsynced successfully. It is truncated after them and never written or synced again. If a
+// crash undoes the truncation, the base offset in the new file's name hides the extra bytes.
 func (l *Log) leavePoisoned() {
 	err := l.removeSurplus(true)
 	if err == nil {
 		err = l.truncateActive()
 	}
 	if err != nil {
-		l.tail.rested = l.opt.Clock.Now().Add(poisonRest)
-		l.warn("storage: cannot cut the log behind a failed fsync; it goes on refusing commits", "again_in", poisonRest, "err", err)
+		l.tail.poisonedUntil = l.opt.Clock.Now().Add(poisonCooldown)
+		l.warn("storage: cannot cut the log behind a failed fsync; it goes on refusing commits", "again_in", poisonCooldown, "err", err)
 		return
 	}
 	if l.tail.end > 0 {
 		l.mu.Lock()
-		l.view.active().spoiled = true
+		l.view.active().syncFailed = true
 		l.mu.Unlock()
 		l.roll(l.next.Load())
 	} else {
-		l.tail.entered = false // nothing of it was confirmed: create puts a new file under its name
+		l.tail.fileDurable = false // nothing of it was confirmed: create puts a new file under its name
 	}
 	l.tail.poison = nil
 	l.warn("storage: the log goes on in a new segment after a failed fsync", "segment", segmentName(l.activeBase()))
@@ -166,7 +168,7 @@ func (l *Log) truncateActive() error {
 
 // encode appends the frames of recs, which are one append.
 func (l *Log) encode(dst []byte, recs []Record, base int64) []byte {
-	h := frameHeader{base: base, epoch: max(l.tail.epoch, l.tail.stint)}
+	h := frameHeader{base: base, epoch: max(l.tail.epoch, l.tail.leaderEpoch)}
 	var raw *[]byte
 	if l.opt.Codec.enc != nil {
 		raw = l.opt.Cache.buffers.write()
@@ -215,21 +217,20 @@ func appendRecords(dst []byte, recs []Record) []byte {
 	return dst
 }
 
-// raise makes commit times never decrease: neither below the newest one the log
-// has committed, nor within the commit.
-func raise(recs []Record, floor int64) {
+// clampCommitTimes raises commit times so that they never decrease, neither below floor (the newest time
+// in the log) nor within the commit.
+func clampCommitTimes(recs []Record, floor int64) {
 	for i := range recs {
 		floor = max(floor, recs[i].CommittedAt)
 		recs[i].CommittedAt = floor
 	}
 }
 
-// persist makes buf durable at the end of the active segment, and the files say so: the
-// high watermark file, which may hold an older boundary, is emptied behind the fsync. On
-// failure nothing of buf stays.
+// persist writes buf at the end of the active segment and fsyncs it. It then empties the high watermark
+// file, which may hold an older value. On failure the write is truncated away.
 func (l *Log) persist(buf []byte) error {
 	base := l.activeBase()
-	if !l.tail.entered {
+	if !l.tail.fileDurable {
 		if err := l.create(base); err != nil {
 			return err
 		}
@@ -255,7 +256,7 @@ func (l *Log) persist(buf []byte) error {
 
 func (l *Log) releaseHWM() error {
 	began := l.opt.Clock.Now()
-	l.tail.vouched = 0
+	l.tail.storedHWM = 0
 	err := releaseHWM(l.opt.FS, l.opt.Dir)
 	l.tail.released = err == nil
 	l.series.hwmPersisted(l.opt.Clock.Now().Sub(began), err)
@@ -279,15 +280,14 @@ func (l *Log) sync(f disk.File) error {
 
 func (l *Log) poison(err error) {
 	l.tail.poison = fmt.Errorf("%s: %w: %w", l.opt.Dir, model.ErrLogPoisoned, err)
-	l.tail.rested = l.opt.Clock.Now().Add(poisonRest)
+	l.tail.poisonedUntil = l.opt.Clock.Now().Add(poisonCooldown)
 	l.opt.Logger.Error("storage: fsync failed; log poisoned",
-		"dir", l.opt.Dir, "durable_tail", l.next.Load(), "again_in", poisonRest, "err", err)
+		"dir", l.opt.Dir, "durable_tail", l.next.Load(), "again_in", poisonCooldown, "err", err)
 	l.series.failed("fsync_poisoned")
 }
 
-// cut removes what a failed commit wrote. After a failed fsync the cut is not synced,
-// only made: the bytes the kernel may have lost must not be taken for good ones by the
-// next open.
+// cut truncates what a failed commit wrote. After a failed fsync the truncation is not synced. It is still
+// needed, so that the next open does not accept bytes that the kernel may have lost.
 func (l *Log) cut(f disk.File) {
 	poisoned := l.tail.poison != nil
 	err := f.Truncate(l.tail.end)
@@ -299,8 +299,8 @@ func (l *Log) cut(f disk.File) {
 	}
 }
 
-// publish takes durable frames into the log; recs are their records, none if another node
-// wrote them. The high watermark stays.
+// publish adds durable frames to the in-memory state. recs are their records, or nil if the frames were
+// replicated from another node. The high watermark does not move.
 func (l *Log) publish(buf []byte, recs []Record) {
 	now := l.opt.Clock.Now().UnixNano()
 	l.mu.Lock()
@@ -330,10 +330,9 @@ func (l *Log) publish(buf []byte, recs []Record) {
 	l.next.Store(a.idx.scanned.base)
 }
 
-// roll seals the active segment and has the log go on in one at base. All of the old one is
-// durable already, and its successor's file is made before the first frame that goes there, so
-// there is nothing here that can fail: from now on no record gets into the old file, whatever
-// becomes of the new one.
+// roll seals the active segment and starts a new one at base. It cannot fail: the old segment is already
+// durable, and the new file is created later, before its first frame. No record goes into the old file
+// after this, even if the new file cannot be created.
 func (l *Log) roll(base int64) {
 	l.mu.Lock()
 	a := l.view.active()
@@ -341,11 +340,11 @@ func (l *Log) roll(base int64) {
 	if l.unread.Load() < unreadCommitsMax {
 		files = l.touch(a.base)
 	} else {
-		files = l.letGo(a)
+		files = l.dropHandle(a)
 		a.idx = nil
 	}
 	l.view.segs = append(l.view.segs, segment{base: base})
-	l.tail.end, l.tail.entered = 0, false
+	l.tail.end, l.tail.fileDurable = 0, false
 	l.mu.Unlock()
 	_ = closeAll(files) // synced by the last commit
 }

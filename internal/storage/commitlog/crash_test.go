@@ -240,7 +240,7 @@ func stubborn(d *driver) error {
 				break
 			}
 			if errors.Is(err, model.ErrLogPoisoned) && d.patient {
-				d.clk.Advance(poisonRest)
+				d.clk.Advance(poisonCooldown)
 				continue
 			}
 			if errors.Is(err, model.ErrLogPoisoned) {

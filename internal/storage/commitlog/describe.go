@@ -9,10 +9,10 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// Describe answers for a closed log from its directory, without opening it.
-// trusted reports that the high watermark is known: the log was closed cleanly, or holds
-// no records. When it is not, it is only the lower bound that the file names give, and
-// opening the log finds the true one. A missing directory is an empty log.
+// Describe returns the Stats of a closed log from its directory, without opening the log. trusted reports
+// that the high watermark is exact, because the log was closed cleanly or is empty. Otherwise it is a
+// lower bound derived from the file names, and only opening the log finds the true value. A missing
+// directory is an empty log.
 func Describe(fsys disk.FS, dir string) (s Stats, trusted bool, err error) {
 	segs, err := listSegments(fsys, dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -30,11 +30,11 @@ func Describe(fsys disk.FS, dir string) (s Stats, trusted bool, err error) {
 		s.HighWatermark = segs[len(segs)-1].base
 	}
 	s.HighWatermark = max(s.HighWatermark, b.value)
-	return s, b.vouched || s.SizeBytes == 0, nil
+	return s, b.cleanClose || s.SizeBytes == 0, nil
 }
 
-// CommittedAt is the commit time of one record, in Unix milliseconds. It is no
-// sign of a reader: nothing enters the cache for it, now or with later commits.
+// CommittedAt returns the commit time of one record, in Unix milliseconds. The call does not count as a
+// read: it caches no records and does not turn on write-through caching.
 func (l *Log) CommittedAt(offset int64) (int64, error) {
 	r := run{next: offset, end: l.hwm.Load(), records: 1}
 	if err := l.readable(offset, r.end); err != nil {
@@ -50,13 +50,13 @@ func (l *Log) CommittedAt(offset int64) (int64, error) {
 	defer l.release(p.file)
 	at, found, err := l.readTime(p.file.f, p, offset)
 	if err == nil {
-		l.learn(p, found)
+		l.mergeIndex(p, found)
 	}
 	return at, err
 }
 
-// CommittedAt is the method of that name for a closed log. It reads
-// that record's segment up to it, and neither writes nor keeps anything.
+// CommittedAt is Log.CommittedAt for a closed log. It reads the record's segment up to the record, and
+// neither writes nor caches anything.
 func CommittedAt(opt Options, offset int64) (int64, error) {
 	segs, err := listSegments(opt.FS, opt.Dir)
 	if err != nil {
@@ -81,7 +81,7 @@ func CommittedAt(opt Options, offset int64) (int64, error) {
 	return at, err
 }
 
-// readTime reads the commit time at offset from a segment, and answers what it found on the way.
+// readTime reads the commit time at offset from a segment. It also returns the index built on the way.
 func (l *Log) readTime(f disk.File, p plan, offset int64) (int64, *index, error) {
 	buf := l.opt.Cache.buffers.window()
 	defer l.opt.Cache.buffers.windows.Put(buf)

@@ -188,7 +188,7 @@ func TestAPoisonedLogGoesOnInAnotherFile_F12(t *testing.T) {
 			if _, err := l.Commit(records(next, 3, 700)); !errors.Is(err, model.ErrLogPoisoned) {
 				t.Fatal(err)
 			}
-			clk.Advance(poisonRest - 1)
+			clk.Advance(poisonCooldown - 1)
 			if _, err := l.Commit(records(next, 2, 50)); !errors.Is(err, model.ErrLogPoisoned) {
 				t.Fatalf("commit before the end of the rest: %v", err)
 			}
@@ -199,7 +199,7 @@ func TestAPoisonedLogGoesOnInAnotherFile_F12(t *testing.T) {
 				}
 			}
 			if _, err := l.Commit(records(next, 2, 50)); err != nil {
-				clk.Advance(poisonRest)
+				clk.Advance(poisonCooldown)
 				commit(t, l, 2, 50)
 			}
 			commit(t, l, 1, 50)

@@ -10,21 +10,22 @@ import (
 
 // Bounds of a search.
 const (
-	findRecordsMax = 1 << 18 // records gone through from its time on, and of the newest
-	findSlab       = 4096    // read at once
+	findRecordsMax   = 1 << 18 // records searched from the start time on, and again at the log end
+	findBatchRecords = 4096    // read at once
 )
 
-// Find answers the offsets of the records that came from sources, model.NotStored for each that is
-// not there. It goes through what was committed since a time (Unix milliseconds), findRecordsMax
-// records of it at most, and through what was in the skew before; what Walk passes over is not there.
-// A source may be much younger than that time, so it goes through as many of the newest records too.
-// What it has read, also before an error, no later search reads again (sourceIndex).
+// Find returns, for each of sources (dedup ids), the offset of its record, or model.NotStored.
+//
+// It searches at most findRecordsMax records committed from since on (Unix milliseconds), plus those
+// committed within skew before that time. A record may be much newer than since, so it also searches the
+// newest findRecordsMax records. Records that Walk skips count as not stored. What Find has read, even
+// before an error, stays in the sourceIndex for later searches.
 func (l *Log) Find(ctx context.Context, sources []model.Source, since int64, skew time.Duration) ([]int64, error) {
 	if l.closed.Load() {
 		return nil, model.ErrLogClosed
 	}
 	defer l.sources.use()()
-	spans, err := l.searched(ctx, since, skew)
+	spans, err := l.searchSpans(ctx, since, skew)
 	if err != nil {
 		return nil, err
 	}
@@ -56,10 +57,10 @@ func (l *Log) Find(ctx context.Context, sources []model.Source, since int64, ske
 	return offsets, nil
 }
 
-// searched is what a Find goes through.
-func (l *Log) searched(ctx context.Context, since int64, skew time.Duration) ([]span, error) {
+// searchSpans returns the offset ranges that Find searches.
+func (l *Log) searchSpans(ctx context.Context, since int64, skew time.Duration) ([]span, error) {
 	probe := func(offset, end int64) (first Stored, ok bool, err error) {
-		err = l.walk(ctx, span{offset, end}, 1, &l.sources.refused, func(r *Stored) bool {
+		err = l.walk(ctx, span{offset, end}, 1, &l.sources.unreadable, func(r *Stored) bool {
 			first, ok = *r, true
 			return false
 		})
@@ -74,7 +75,7 @@ func (l *Log) searched(ctx context.Context, since int64, skew time.Duration) ([]
 	if err != nil {
 		return nil, err
 	}
-	first, ok, err := probe(from, end) // what is passed over does not use the search up
+	first, ok, err := probe(from, end) // skipped records do not count toward the limit
 	if ok {
 		from = first.Offset
 	}
@@ -82,7 +83,8 @@ func (l *Log) searched(ctx context.Context, since int64, skew time.Duration) ([]
 	return []span{{early, bound}, {max(bound, end-findRecordsMax), end}}, err
 }
 
-// firstRun is the run with the first records of a span, from the index or else from the log.
+// firstRun returns the run that holds the first records of s, from the index if possible, else from the
+// log.
 func (l *Log) firstRun(ctx context.Context, s span) (run *sourceRun, err error) {
 	if run, s = l.sources.at(s); run == nil {
 		run, err = l.readRun(ctx, s)
@@ -92,17 +94,18 @@ func (l *Log) firstRun(ctx context.Context, s span) (run *sourceRun, err error) 
 	return run, err
 }
 
-// Walk calls f for the committed records from an offset up to another one, until it answers false. What
-// is gone, damaged or unreadable is passed over; any other failure, like a want of descriptors, is an
-// error. A record is f's for the time of the call.
+// Walk calls f for each committed record in [next, end) until f returns false. It skips records that are
+// expired, damaged or unreadable. Any other failure, such as running out of file descriptors, is returned.
+// The record is valid only during the call to f.
 func (l *Log) Walk(ctx context.Context, next, end int64, f func(*Stored) bool) error {
-	return l.walk(ctx, span{next, end}, findSlab, new(refusals), f)
+	return l.walk(ctx, span{next, end}, findBatchRecords, new(unreadableSpans), f)
 }
 
-// walk is Walk in slabs of so many records. It does not ask the disk for what that was slow to refuse, and adds to it.
-func (l *Log) walk(ctx context.Context, in span, records int64, refused *refusals, f func(*Stored) bool) error {
+// walk is Walk with a batch size of records. It skips the ranges in unreadable, and adds to unreadable any range
+// whose read was slow to fail.
+func (l *Log) walk(ctx context.Context, in span, records int64, unreadable *unreadableSpans, f func(*Stored) bool) error {
 	var recs []Stored
-	for next := refused.behind(in.from); next < in.to; next = refused.behind(next) {
+	for next := unreadable.skip(in.from); next < in.to; next = unreadable.skip(next) {
 		if err := ctx.Err(); err != nil {
 			return err
 		}
@@ -116,8 +119,8 @@ func (l *Log) walk(ctx context.Context, in span, records int64, refused *refusal
 			continue
 		case errors.As(err, &unread) && (unread.Unreadable() || errors.Is(err, model.ErrNotEnoughReplicas)): // no commit waits for a Lender
 			passed := span{next, max(next+1, unread.Next)}
-			if next = passed.to; unread.Unreadable() && l.opt.Clock.Now().Sub(asked) >= slowRefusal {
-				refused.add(passed)
+			if next = passed.to; unread.Unreadable() && l.opt.Clock.Now().Sub(asked) >= slowReadFailure {
+				unreadable.add(passed)
 			}
 			continue
 		case err != nil:
@@ -133,8 +136,8 @@ func (l *Log) walk(ctx context.Context, in span, records int64, refused *refusal
 	return nil
 }
 
-// Since is an offset before which all was committed earlier than a time: that of Search, or a lower one
-// where something cannot be read. It is for those who go through the records from there.
+// Since returns an offset such that all records below it were committed before the time at. This is the
+// result of Search, or a lower offset if some record cannot be read. Use it as the start of a scan.
 func (l *Log) Since(at int64) int64 {
 	from, _ := l.bisect(at, func(offset, _ int64) (Stored, bool, error) {
 		s, err := l.Read(offset)
@@ -143,14 +146,16 @@ func (l *Log) Since(at int64) int64 {
 	return from
 }
 
-// Search is the first offset that was committed at a time or later. What is damaged or unreadable counts
-// as committed with the next record that is not; any other failure, like a want of descriptors, is an error.
+// Search returns the first offset committed at or after the time at. A damaged or unreadable record is
+// treated as having the commit time of the next readable one. Any other failure, such as running out of
+// file descriptors, is returned.
 func (l *Log) Search(ctx context.Context, at int64) (int64, error) {
 	from, err := l.bisect(at, func(offset, end int64) (Stored, bool, error) { return l.firstReadable(ctx, offset, end) })
 	return max(from, l.OldestOffset()), err
 }
 
-// bisect finds a time by probe, which answers a record of [offset, end). Without one, offset counts as later.
+// bisect does a binary search for the time at. probe returns a record in [offset, end); if it finds none,
+// offset is treated as committed at or after that time.
 func (l *Log) bisect(at int64, probe func(offset, end int64) (Stored, bool, error)) (int64, error) {
 	from, to := l.OldestOffset(), l.HighWatermark()
 	for from < to {

@@ -123,7 +123,7 @@ func numbered(t *testing.T, n int, origin func(i int) uint64) (*Log, []Record) {
 // A dispatcher whose question failed asks for one record next, and then for another batch.
 func TestDSP9SearchThatOutlastsItsAskersEndsWhateverTheyAsk(t *testing.T) {
 	const slabs = 5
-	l, recs := numbered(t, slabs*findSlab, func(i int) uint64 { return uint64(1 + i%3) })
+	l, recs := numbered(t, slabs*findBatchRecords, func(i int) uint64 { return uint64(1 + i%3) })
 	find := func(i int) ([]int64, error) {
 		return l.Find(impatientAt(t, l), []model.Source{recs[i].Source, recs[len(recs)-1-i].Source, {Origin: 9}}, int64(i), 0)
 	}
@@ -168,12 +168,12 @@ func TestDSP9IndexOfSourcesAtItsBound(t *testing.T) {
 // refusingSlowly is a disk that takes its time over a bad sector.
 type refusingSlowly struct {
 	disk.FS
-	refuse func()
+	rejectForeign func()
 }
 
 type slowFile struct {
 	disk.File
-	refuse func()
+	rejectForeign func()
 }
 
 func (f refusingSlowly) Open(name string, flag int) (disk.File, error) {
@@ -181,19 +181,19 @@ func (f refusingSlowly) Open(name string, flag int) (disk.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slowFile{file, f.refuse}, nil
+	return slowFile{file, f.rejectForeign}, nil
 }
 
 func (f slowFile) ReadAt(b []byte, at int64) (int, error) {
 	n, err := f.File.ReadAt(b, at)
 	if disk.IsMediumError(err) {
-		f.refuse()
+		f.rejectForeign()
 	}
 	return n, err
 }
 
 // badSectors is a log with records that the disk refuses, where a bisection begins, until they are mended.
-func badSectors(t *testing.T, fake *clock.Fake, refuse func()) (l *Log, all []model.Source, mend func()) {
+func badSectors(t *testing.T, fake *clock.Fake, rejectForeign func()) (l *Log, all []model.Source, mend func()) {
 	const commits, size = 40, 10_000
 	fsys := disktest.NewSim(1)
 	l = openTest(t, fsys)
@@ -204,7 +204,7 @@ func badSectors(t *testing.T, fake *clock.Fake, refuse func()) (l *Log, all []mo
 		}
 	}
 	closeLog(t, l)
-	l = openTest(t, refusingSlowly{fsys, refuse}, func(o *Options) { o.Clock = fake })
+	l = openTest(t, refusingSlowly{fsys, rejectForeign}, func(o *Options) { o.Clock = fake })
 	bad := func(from, to int64) {
 		if err := fsys.Refuse(path.Join(l.opt.Dir, segmentName(0)), from, to); err != nil {
 			t.Fatal(err)
@@ -216,7 +216,7 @@ func badSectors(t *testing.T, fake *clock.Fake, refuse func()) (l *Log, all []mo
 
 // A quick refusal is not remembered; a slow one is, until the searches have ended.
 func TestDSP9WhenTheDiskIsAskedAgainForWhatItRefused(t *testing.T) {
-	for _, takes := range []time.Duration{0, slowRefusal} {
+	for _, takes := range []time.Duration{0, slowReadFailure} {
 		fake := clock.NewFake(time.Unix(0, 0))
 		l, all, mend := badSectors(t, fake, func() { fake.Advance(takes) })
 		find := func(whole bool) {
@@ -252,11 +252,11 @@ func TestDSP9SearchEndsOnADiskThatIsSlowerThanItsAskers(t *testing.T) {
 }
 
 func TestDSP9RefusalsAtTheirBound(t *testing.T) {
-	var r refusals
-	for i := range int64(refusalsMax + 1) {
+	var r unreadableSpans
+	for i := range int64(unreadableSpansMax + 1) {
 		r.add(span{i, i + 1})
 	}
-	if first, second := r.behind(0), r.behind(1); first != 0 || second != refusalsMax+1 {
+	if first, second := r.skip(0), r.skip(1); first != 0 || second != unreadableSpansMax+1 {
 		t.Errorf("behind 0: %d, behind 1: %d", first, second)
 	}
 }

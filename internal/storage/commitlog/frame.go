@@ -11,8 +11,8 @@ import (
 // Frame layout and limits; see DESIGN.md.
 const (
 	frameHeaderSize = 47        // bytes before the stored payload
-	frameSaltAt     = 2         // where the segment's salt stands, behind the magic
-	frameSumAt      = 43        // where the header's own checksum stands
+	frameSaltAt     = 2         // where the segment's salt is, after the magic
+	frameSumAt      = 43        // where the header's own checksum is
 	framePayloadMax = 1 << 20   // uncompressed bytes the writer puts in one frame of several records
 	maxFrameBytes   = 256 << 20 // bound of both length fields, on write and on read
 	recordLenSize   = 4         // bytes of the length before each record
@@ -60,9 +60,9 @@ func putFrameHeader(frame []byte, id identity, h frameHeader) {
 	binary.BigEndian.PutUint32(frame[frameSumAt:], disk.CRC32C(id.seed, frame[frameSaltAt:frameSumAt]))
 }
 
-// parseFrameHeader decodes the header at the start of b; ok is false for bytes that are
-// no frame header of this segment. Whatever it accepts was written by a log and is
-// bounded; that its payload is whole as well, only the payload's checksum says.
+// parseFrameHeader decodes the header at the start of b. ok is false if the bytes are not a frame header
+// of this segment. An accepted header was written by a log and has bounded lengths. The caller must still
+// verify the payload checksum.
 func parseFrameHeader(b []byte, id identity) (h frameHeader, ok bool) {
 	if len(b) < frameHeaderSize || b[0] != frameMagic0 || b[1] != frameMagic1 {
 		return h, false

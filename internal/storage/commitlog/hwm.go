@@ -13,17 +13,17 @@ import (
 
 const hwmName = "hwm"
 
-// hwmMagic marks the high watermark file, a small durable fact. It holds the boundary
-// while the log is closed, and nothing once a commit has passed it.
+// hwmMagic returns the magic of the high watermark file (see disk.EncodeFact). The file holds the high
+// watermark while the log is closed, and is emptied by the next commit.
 func hwmMagic() [4]byte { return [4]byte{'N', 'H', 'W', '1'} }
 
-// boundary is what the high watermark file says.
+// boundary is the decoded content of the high watermark file.
 type boundary struct {
-	value   int64 // 0 unless vouched
-	vouched bool  // the log was closed at value, and nothing was written since
-	missing bool
-	damaged bool // neither empty nor valid
-	refused bool // the disk does not give it: damaged, and it has to go before anything is written
+	value      int64 // 0 unless cleanClose
+	cleanClose bool  // the log was closed at value, and nothing was written since
+	missing    bool
+	damaged    bool // neither empty nor valid
+	unreadable bool // I/O error: counts as damaged, and the file must be removed before any write
 }
 
 func readHWM(fsys disk.FS, dir string) (b boundary, err error) {
@@ -42,10 +42,10 @@ func readHWM(fsys disk.FS, dir string) (b boundary, err error) {
 	if info.Size == 0 {
 		return boundary{}, nil
 	}
-	raw := make([]byte, min(info.Size, disk.FactSize+1)) // one more tells a longer file
+	raw := make([]byte, min(info.Size, disk.FactSize+1)) // one extra byte detects a longer file
 	n, err := f.ReadAt(raw, 0)
 	if disk.IsMediumError(err) {
-		return boundary{damaged: true, refused: true}, nil
+		return boundary{damaged: true, unreadable: true}, nil
 	}
 	if n < len(raw) {
 		return b, fmt.Errorf("read %s: %w", hwmName, err)
@@ -57,11 +57,11 @@ func readHWM(fsys disk.FS, dir string) (b boundary, err error) {
 	if !ok || v < 0 || v > offsetMax {
 		return boundary{damaged: true}, nil
 	}
-	return boundary{value: v, vouched: true}, nil
+	return boundary{value: v, cleanClose: true}, nil
 }
 
-// releaseHWM empties the file durably. It writes to it first: an fsync that failed has
-// let go of the change it did not write, so a second try needs one of its own.
+// releaseHWM durably empties the file. It writes to the file first, because a failed fsync discards the
+// pending change and a retry needs a new one to sync.
 func releaseHWM(fsys disk.FS, dir string) error {
 	f, err := fsys.Open(path.Join(dir, hwmName), os.O_RDWR)
 	if err != nil {

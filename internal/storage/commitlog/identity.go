@@ -14,34 +14,34 @@ import (
 // segmentHeaderSize is the bytes before the first frame of a segment.
 const segmentHeaderSize = 36
 
-// segmentMagic begins every segment, segmentVersion says how the rest of its header and
-// its frames look.
+// Every segment begins with segmentMagic. segmentVersion determines the layout of the rest of the header
+// and of the frames.
 const (
 	segmentMagic   = "NSG"
 	segmentVersion = '1'
 )
 
-// segmentHeader says whose a segment is. Nothing in it names a node, so a copy of the
-// segment elsewhere is the same, byte for byte.
+// segmentHeader identifies the partition that a segment belongs to. It names no node, so the segment is
+// byte for byte the same on every replica.
 type segmentHeader struct {
-	incarnation model.Incarnation // life of the topic; "" = by name
+	incarnation model.Incarnation // of the topic; "" = identified by name only
 	partition   int
 	base        int64  // offset of the first record, which the file's name says too
 	salt        uint64 // random, never 0; repeated in every frame
 }
 
-// identity tells the frames of one segment from all other bytes.
+// identity holds what is needed to recognise the frames of one segment.
 type identity struct {
-	segmentHeader        // its salt is 0 while unknown, because it is damaged: the first good frame tells
+	segmentHeader        // salt is 0 if the header is damaged, until the first valid frame supplies it
 	seed          uint32 // where the checksums of frame headers begin: the CRC of incarnation, partition and base
 }
 
 // encode lays the header out; see DESIGN.md.
 func (h segmentHeader) encode() (b [segmentHeaderSize]byte) {
-	life := h.incarnation.Bytes()
+	inc := h.incarnation.Bytes()
 	copy(b[:3], segmentMagic)
 	b[3] = segmentVersion
-	copy(b[4:12], life[:])
+	copy(b[4:12], inc[:])
 	binary.BigEndian.PutUint32(b[12:], uint32(h.partition))
 	binary.BigEndian.PutUint64(b[16:], uint64(h.base))
 	binary.BigEndian.PutUint64(b[24:], h.salt)
@@ -49,8 +49,7 @@ func (h segmentHeader) encode() (b [segmentHeaderSize]byte) {
 	return b
 }
 
-// parseSegmentHeader decodes the header at the start of b; version is 0 for bytes that are
-// none.
+// parseSegmentHeader decodes the header at the start of b. version is 0 if b has no valid header.
 func parseSegmentHeader(b []byte) (h segmentHeader, version byte) {
 	if len(b) < segmentHeaderSize || string(b[:3]) != segmentMagic || binary.BigEndian.Uint32(b[32:]) != disk.CRC32C(0, b[:32]) {
 		return h, 0
@@ -68,13 +67,13 @@ func (h segmentHeader) identity() identity {
 	return identity{segmentHeader: h, seed: disk.CRC32C(0, b[4:24])}
 }
 
-// header is what a segment of this log at base carries, its salt aside.
+// header returns the header of this log's segment at base, without a salt.
 func (l *Log) header(base int64) segmentHeader {
 	return segmentHeader{incarnation: l.opt.Incarnation, partition: l.opt.Partition, base: base}
 }
 
-// newHeader is the header of a segment that is about to get its first frame. Whoever
-// can write records must not be able to guess the salt.
+// newHeader returns the header for a segment that is about to get its first frame. Producers must not be
+// able to guess the salt.
 func (l *Log) newHeader(base int64) segmentHeader {
 	h := l.header(base)
 	for h.salt == 0 {
@@ -85,12 +84,12 @@ func (l *Log) newHeader(base int64) segmentHeader {
 	return h
 }
 
-// errForeign: a file under one of the log's names holds a segment of something else.
+// errForeign means that a segment file in this log's directory belongs to another log or base offset.
 var errForeign = errors.New("segment is not of this log")
 
-// identify reads whose the segment in f is. A damaged header costs no record: the frames
-// are then held to what this log expects. errForeign: it is another's, or was renamed.
-// A segment of another version is a *model.FormatError.
+// identify reads the identity of the segment in f. A damaged header loses no records: the frames are then
+// checked against the identity that this log expects. It returns errForeign if the segment belongs to
+// another log or was renamed, and a *model.FormatError if it has another version.
 func (l *Log) identify(f io.ReaderAt, base int64) (identity, error) {
 	var b [segmentHeaderSize]byte
 	n, err := f.ReadAt(b[:], 0)

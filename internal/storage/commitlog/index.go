@@ -11,16 +11,16 @@ type framePos struct {
 	pos  int64
 }
 
-// damage is a range of bytes that holds no valid frame, and the offsets [from,
-// next) that are lost with it; or that the disk did not give, and a later read may.
+// damage is a byte range without a valid frame, and the offsets [from, next) that are lost with it. If
+// readErr is set, reading the range failed and a later read may succeed.
 type damage struct {
 	from, next   int64
 	pos, nextPos int64
-	refused      error // what the disk said; nil = the bytes are bad
+	readErr      error // the I/O error; nil = the bytes were read and are corrupt
 }
 
-// index finds frames of one segment. Entries and damage only ever grow, ascending,
-// up to the place scanned: what lies before it was walked and checked once.
+// index locates the frames of one segment. entries and damage are ascending and only grow. They cover the
+// segment up to scanned; everything before that position was verified once.
 type index struct {
 	base     int64    // of the segment
 	id       identity // zero until the segment's header was read
@@ -53,7 +53,7 @@ func (x *index) skip(bound int64) {
 	x.scanned.base = bound
 }
 
-// start is the nearest known place at or before offset.
+// start returns the nearest known frame boundary at or before offset.
 func (x *index) start(offset int64) framePos {
 	if x.scanned.base <= offset {
 		return x.scanned
@@ -63,30 +63,29 @@ func (x *index) start(offset int64) framePos {
 		at = x.entries[i-1]
 	}
 	if x.appended.base <= offset && x.appended.pos > at.pos {
-		at = x.appended // what other nodes want next
+		at = x.appended // followers usually read this next
 	}
-	// Not through what the disk refuses: that takes it seconds.
+	// Start after any unreadable range: a failing read can take seconds.
 	if i := sort.Search(len(x.damage), func(i int) bool { return x.damage[i].next > offset }); i > 0 && x.damage[i-1].nextPos > at.pos {
 		at = framePos{x.damage[i-1].next, x.damage[i-1].nextPos}
 	}
 	return at
 }
 
-// begin is where the segment's first frame stands.
+// begin returns the position of the segment's first frame.
 func (x *index) begin() framePos { return framePos{base: x.base, pos: segmentHeaderSize} }
 
 // lost reports the known damage that offset fell into.
 func (x *index) lost(offset int64) (damage, bool) {
 	i := sort.Search(len(x.damage), func(i int) bool { return x.damage[i].next > offset })
-	if i < len(x.damage) && x.damage[i].from <= offset && x.damage[i].refused == nil {
+	if i < len(x.damage) && x.damage[i].from <= offset && x.damage[i].readErr == nil {
 		return x.damage[i], true
 	}
 	return damage{}, false
 }
 
-// merge takes over what a walk from start found, unless that walk began behind
-// what is known. Walks of the same segment may overlap; what they agree on is
-// taken once.
+// merge adds what a walk from start found, unless the walk began beyond the scanned part. Walks of the
+// same segment may overlap; the overlap is added only once.
 func (x *index) merge(start framePos, found *index) {
 	if start.pos > x.scanned.pos || found.scanned.pos <= x.scanned.pos {
 		return

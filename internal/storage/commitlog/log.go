@@ -15,13 +15,13 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// Options configure a log. All are required but those with a zero value said here.
+// Options configure a log. Every field is required unless its comment describes the zero value.
 type Options struct {
 	FS           disk.FS
 	Dir          string            // partition directory
 	Topic        string            // for log lines and series
-	Partition    int               // with Incarnation: whose segments these are
-	Incarnation  model.Incarnation // life of the topic; "" = by name
+	Partition    int               // with Incarnation, identifies the log's segments
+	Incarnation  model.Incarnation // of the topic; "" = identified by name only
 	Clock        clock.Clock
 	Logger       *slog.Logger
 	Metrics      *Metrics
@@ -29,25 +29,24 @@ type Options struct {
 	Codec        Codec  // shared by all logs of the process
 	SegmentBytes int64  // roll past this size; 0 = SegmentBytesDefault
 
-	// Copied: other nodes hold copies, and may lack the last Append. An open leaves its records
-	// invisible until Advance; all before it was committed.
+	// Copied means that the partition has replicas on other nodes, which may lack the last Append. Open
+	// keeps the records of that append invisible until Advance; all earlier records were committed.
 	Copied bool
 
-	// Follows: another node's log is copied here. Records that are missing at the end are not
-	// passed over as damaged, so that they are sent again.
+	// Follows means that this log is a follower. Records missing at the end are not marked as damaged, so
+	// the leader sends them again.
 	Follows bool
 
-	// Reached answers how far the readers have come that keep their place beside the log:
-	// offsets below it were visible. It is asked by an open whose files do not vouch for
-	// the end.
+	// Reached returns the highest offset that consumers and fan-out cursors have recorded in their sidecar
+	// files; offsets below it were once visible. Open calls it if the log was not closed cleanly.
 	Reached func() int64
 
-	// Changed is called when the high watermark has moved, and at the end of Close, under the
-	// write lock: it must not block nor call what takes that lock, as Commit, Sweep and Close do.
+	// Changed is called when the high watermark moves and at the end of Close. It may run under the write
+	// lock, so it must not block or call methods that take that lock, such as Commit, Sweep and Close.
 	Changed func()
 
-	// Retention answers how long records are kept as of now; 0 keeps them. It is
-	// asked by each Sweep, under the log's write lock.
+	// Retention returns how long records are currently kept; 0 keeps them forever. Each Sweep calls it
+	// under the log's write lock.
 	Retention func() time.Duration
 }
 
@@ -65,46 +64,46 @@ type Log struct {
 	unread atomic.Int32 // commits since the last read, see unreadCommitsMax
 	closed atomic.Bool  // set under write and mu
 
-	lender  atomic.Pointer[Lender] // nil = there are no other copies
+	lender  atomic.Pointer[Lender] // nil = there are no other replicas
 	sources sourceIndex            // for Find
 
 	write sync.Mutex // serialises whatever changes files; held across I/O; guards tail
 	tail  tail
 
 	sweep   sync.Mutex // one Sweep or DropBefore at a time; guards what follows
-	retired []int64    // bases of the segments that are out of view and whose files are to go, ascending
-	starts  []int64    // marks that are in the directory, see startSuffix
+	retired []int64    // bases of the segments that left the view and whose files await removal, ascending
+	starts  []int64    // start markers in the directory, see startSuffix
 
 	mu   sync.Mutex // guards view and every handle's refs; never held across I/O
 	view view
 }
 
-// tail is the writing end.
+// tail is the writer's state.
 type tail struct {
-	end      int64     // position of the next frame in the active segment; 0 = its header is still to be written
-	id       identity  // of the active segment, once end is above 0
-	epoch    uint64    // of the newest frame, carried on by the next
-	stint    uint64    // epoch that Begin named: new frames have no lower one
-	fresh    bool      // the next append goes into a new segment
-	floor    int64     // newest commit time known, Unix milliseconds
-	taken    bool      // floor does not know the newest records: they came from another node
-	entered  bool      // the active segment's file exists and its directory entry is durable
-	vouched  int64     // the high watermark that the hwm file stands for; 0 = none
-	released bool      // the hwm file is known to be durably empty
-	poison   error     // the failed fsync, wrapped: the active segment's file takes nothing more
-	rested   time.Time // when a poisoned log may go on in another file
-	surplus  []int64   // bases of segments that were cut off and whose files are still to go, ascending
-	closeErr error     // what the first Close returned
+	end           int64     // position of the next frame in the active segment; 0 = its header is still to be written
+	id            identity  // of the active segment, once end is above 0
+	epoch         uint64    // of the newest frame, carried on by the next
+	leaderEpoch   uint64    // set by Begin; the minimum epoch of new frames
+	fresh         bool      // the next append goes into a new segment
+	floor         int64     // newest commit time known, Unix milliseconds
+	taken         bool      // floor is stale: the newest records came from another node
+	fileDurable   bool      // the active segment's file exists and its directory entry is durable
+	storedHWM     int64     // the high watermark that the hwm file represents; 0 = none
+	released      bool      // the hwm file is known to be durably empty
+	poison        error     // the failed fsync, wrapped: the active segment's file must not be written again
+	poisonedUntil time.Time // when a poisoned log may continue in another file
+	surplus       []int64   // bases of truncated segments whose files await removal, ascending
+	closeErr      error     // what the first Close returned
 }
 
-// view is what readers look at.
+// view is the state that readers use.
 type view struct {
 	segs   []segment  // ascending; the last one is active
 	blocks []*block   // most recently used first
 	nav    []framePos // recent frame boundaries, oldest first
 	recent []int64    // bases of the sealed segments read last, latest first
 	salt   uint64     // of the newest segment that has records; changed under write too
-	cuts   int        // grows when records are cut off: what was read of the disk before is forgotten
+	cuts   int        // counts truncations; reads that began before one are not cached
 }
 
 func (v *view) active() *segment { return &v.segs[len(v.segs)-1] }
@@ -123,21 +122,21 @@ func (v *view) after(offset int64) int {
 	return sort.Search(len(v.segs), func(i int) bool { return v.segs[i].base > offset })
 }
 
-// behind is the offset behind a segment: its successor's base, the end of the log for the
+// segmentEnd returns the offset after a segment: the base of the next segment, or the log end for the
 // active one. Caller holds mu.
-func (l *Log) behind(s *segment) int64 {
+func (l *Log) segmentEnd(s *segment) int64 {
 	if i := l.view.after(s.base); i < len(l.view.segs) {
 		return l.view.segs[i].base
 	}
 	return l.next.Load()
 }
 
-// HighWatermark is the exclusive upper bound of what may be read. Lock-free; still answered
-// after Close.
+// HighWatermark returns the exclusive upper bound of the readable offsets. It is lock-free and works after
+// Close.
 func (l *Log) HighWatermark() int64 { return l.hwm.Load() }
 
-// End is the offset that the next record gets: the high watermark, or above it where records
-// are durable and not yet committed. Lock-free; still answered after Close.
+// End returns the offset that the next record gets. It is above the high watermark while records are
+// durable but not yet committed. It is lock-free and works after Close.
 func (l *Log) End() int64 { return l.next.Load() }
 
 // OldestOffset is the base of the first retained segment. Lock-free.
@@ -180,8 +179,8 @@ func (l *Log) Stats() Stats {
 	return s
 }
 
-// SizeFrom is how many bytes the log has from an offset on. Within a segment it takes records for
-// equally long.
+// SizeFrom estimates the bytes stored from offset on. It assumes that the records within a segment have
+// equal size.
 func (l *Log) SizeFrom(offset int64) (bytes int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -196,12 +195,13 @@ func (l *Log) SizeFrom(offset int64) (bytes int64) {
 	return bytes
 }
 
-// Hung reports whether the disk has left a call of this log unanswered since before it was asked last.
+// Hung reports whether a file system call of this log has been blocked since before the previous call to
+// Hung.
 func (l *Log) Hung() bool { return l.fs.Hung() }
 
-// Close makes the log unusable and stores the high watermark. Reads in flight finish.
-// Nothing needs an fsync here: every byte below the high watermark had one when it got
-// there. Close is idempotent: later calls return what the first one did.
+// Close stores the high watermark and makes the log unusable. Reads in flight finish. Segments need no
+// fsync here, because every append synced its bytes. Close is idempotent: later calls return the result of
+// the first.
 func (l *Log) Close() error {
 	l.write.Lock()
 	defer l.write.Unlock()
@@ -222,11 +222,11 @@ func (l *Log) Close() error {
 	return l.tail.closeErr
 }
 
-// storeHWM writes the high watermark, unless the file holds it. A poisoned log vouches for
-// nothing: what its last commit left on the disk, only the next open can tell. Nor does one with
-// records behind its high watermark: another node may have committed them.
+// storeHWM writes the high watermark file unless it is up to date. It writes nothing for a poisoned log,
+// because only the next open can tell what the last commit left on disk. It also writes nothing if there
+// are records above the high watermark, because another node may have committed them.
 func (l *Log) storeHWM() error {
-	if hwm := l.hwm.Load(); l.tail.vouched == hwm || l.tail.poison != nil || hwm == 0 || hwm < l.next.Load() {
+	if hwm := l.hwm.Load(); l.tail.storedHWM == hwm || l.tail.poison != nil || hwm == 0 || hwm < l.next.Load() {
 		return nil
 	}
 	began := l.opt.Clock.Now()
@@ -235,9 +235,8 @@ func (l *Log) storeHWM() error {
 	return err
 }
 
-// acquire shares the open file of the segment at base, or opens it. The caller
-// gives it back with release. Of two callers that open it at once one keeps a file
-// of its own, which its release closes.
+// acquire returns the shared handle of the segment at base, opening the file if necessary. The caller must
+// release it. If two callers open the file at once, one gets a private handle that release closes.
 func (l *Log) acquire(base int64) (*handle, error) {
 	l.mu.Lock()
 	if s := l.view.find(base); s != nil && s.base == base && s.file != nil {
@@ -265,8 +264,8 @@ func (l *Log) acquire(base int64) (*handle, error) {
 	return h, nil
 }
 
-// release gives a handle back and closes it behind its last user. A close error
-// of a file only read, or already synced, says nothing about its contents.
+// release drops a reference to h and closes the file after its last user. The close error is ignored,
+// because the file was only read or is already synced.
 func (l *Log) release(h *handle) {
 	l.mu.Lock()
 	h.refs--
@@ -277,9 +276,9 @@ func (l *Log) release(h *handle) {
 	}
 }
 
-// letGo takes the segment's own reference back and returns the file if it was the
-// last. Caller holds mu and closes the file after releasing it.
-func (l *Log) letGo(s *segment) []disk.File {
+// dropHandle drops the segment's own reference to its file, and returns the file if that was the last
+// reference. Caller holds mu and closes the file after unlocking.
+func (l *Log) dropHandle(s *segment) []disk.File {
 	h := s.file
 	s.file = nil
 	if h == nil {
@@ -292,12 +291,12 @@ func (l *Log) letGo(s *segment) []disk.File {
 	return []disk.File{h.f}
 }
 
-// forget drops what is cached of segs, and all decoded records. Caller holds mu, and calls what
-// it returns after releasing it.
+// forget drops the indexes and file handles of segs, and all of the log's cached records. Caller holds mu
+// and calls the returned function after unlocking.
 func (l *Log) forget(segs []segment) func() error {
 	var files []disk.File
 	for i := range segs {
-		files = append(files, l.letGo(&segs[i])...)
+		files = append(files, l.dropHandle(&segs[i])...)
 		segs[i].idx = nil
 	}
 	blocks := l.view.blocks

@@ -55,8 +55,8 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	}
 }
 
-// Forget removes every series of a deleted topic. Logs of it that are still open
-// create none again (MET-4).
+// Forget removes every series of a deleted topic. Logs of that topic that are still open do not recreate
+// them (MET-4).
 func (m *Metrics) Forget(topic string) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

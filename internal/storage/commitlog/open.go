@@ -43,7 +43,7 @@ func (l *Log) recover() error {
 	if b.damaged {
 		l.warn("storage: high watermark file is damaged; treated as empty")
 	}
-	if b.refused {
+	if b.unreadable {
 		if err := errors.Join(l.opt.FS.Remove(path.Join(l.opt.Dir, hwmName)), disk.SyncDir(l.opt.FS, l.opt.Dir)); err != nil {
 			return err
 		}
@@ -57,7 +57,7 @@ func (l *Log) recover() error {
 		if !errors.Is(err, errForeign) {
 			return err
 		}
-		if err := l.setAside(segs[n].base, err); err != nil {
+		if err := l.quarantine(segs[n].base, err); err != nil {
 			return err
 		}
 		segs = segs[:n]
@@ -70,12 +70,12 @@ func (l *Log) recover() error {
 	}
 	l.view.segs = segs
 	l.oldest.Store(segs[0].base)
-	// A process may have died between its first commit and the release of the file: that was
-	// visible, and the file says where the log ended before.
-	b.vouched = b.vouched && l.view.active().idx.scanned.base <= b.value
+	// A process may have died between its first commit and emptying the hwm file. That commit was visible,
+	// and the file still holds the earlier log end.
+	b.cleanClose = b.cleanClose && l.view.active().idx.scanned.base <= b.value
 	l.tail.released = b.missing
 	visible := b.value
-	if !b.vouched {
+	if !b.cleanClose {
 		visible = max(visible, l.opt.Reached())
 	}
 	visible = l.reserve(visible)
@@ -86,8 +86,8 @@ func (l *Log) recover() error {
 	} else {
 		l.hwm.Store(l.next.Load())
 	}
-	if b.vouched {
-		l.tail.vouched = l.hwm.Load()
+	if b.cleanClose {
+		l.tail.storedHWM = l.hwm.Load()
 	}
 	if ids, err := l.Segments(1); err == nil && len(ids) > 0 {
 		l.view.salt = ids[0].Salt // of an earlier segment when the newest is empty
@@ -95,10 +95,10 @@ func (l *Log) recover() error {
 	return nil
 }
 
-// reserve keeps offsets below bound, all of which were visible once, from being given out
-// again: else the position of a consumer or a cursor could hide new records. Those that did
-// not survive read as damaged. A log that follows gives out none, and ends before them.
-// It answers how far the log is visible.
+// reserve prevents the reuse of offsets below bound, which were all visible once. Otherwise a stored
+// consumer or cursor position could hide new records. Offsets whose records were lost read as damaged. A
+// follower assigns no offsets, so its log simply ends before them. reserve returns the offset up to which
+// the log is visible.
 func (l *Log) reserve(bound int64) int64 {
 	x := l.view.active().idx
 	if bound <= x.scanned.base {
@@ -112,9 +112,9 @@ func (l *Log) reserve(bound int64) int64 {
 	return x.scanned.base
 }
 
-// recoverActive walks the newest segment and cuts a torn tail. Unless it ends where the log
-// was closed, it is synced before anything in it is visible: the process that wrote the last
-// frames may have died before it did that.
+// recoverActive scans the newest segment and truncates a torn tail. Unless the segment ends where the log
+// was cleanly closed, it is synced before any record becomes visible: the process that wrote the last
+// frames may have died before its fsync.
 func (l *Log) recoverActive(a *segment, b boundary) error {
 	a.idx = newIndex(a.base)
 	if a.size == 0 {
@@ -125,29 +125,29 @@ func (l *Log) recoverActive(a *segment, b boundary) error {
 		return err
 	}
 	defer f.Close()
-	if l.tail, err = l.survey(f, a, math.MaxInt64); err != nil {
+	if l.tail, err = l.scanSegment(f, a, math.MaxInt64); err != nil {
 		return err
 	}
 	for _, d := range a.idx.damage {
-		if d.refused != nil {
+		if d.readErr != nil {
 			l.warn("storage: the disk does not give a part of the active segment; its records are tried again when somebody reads them",
-				"segment", segmentName(a.base), "position", d.pos, "from", d.from, "to", d.next, "err", d.refused)
+				"segment", segmentName(a.base), "position", d.pos, "from", d.from, "to", d.next, "err", d.readErr)
 			continue
 		}
 		l.warn("storage: damaged bytes in the active segment; their offsets are lost",
 			"segment", segmentName(a.base), "position", d.pos, "from", d.from, "to", d.next)
 	}
-	if b.vouched && a.idx.scanned.base <= b.value && l.tail.end == a.size {
+	if b.cleanClose && a.idx.scanned.base <= b.value && l.tail.end == a.size {
 		return nil
 	}
 	return l.trim(f, a)
 }
 
-// survey walks segment a up to the first frame that reaches past stop, and answers the writing
-// end for going on there. A frame of which something is visible counts whole.
-func (l *Log) survey(f disk.File, a *segment, stop int64) (t tail, err error) {
+// scanSegment scans segment a up to the first frame that extends past stop, and returns the writer's state
+// for continuing there. A frame that contains any visible record is kept whole.
+func (l *Log) scanSegment(f disk.File, a *segment, stop int64) (t tail, err error) {
 	t = l.tail
-	t.end, t.entered = 0, false
+	t.end, t.fileDurable = 0, false
 	a.idx = newIndex(a.base)
 	id, err := l.identify(f, a.base)
 	if err != nil {
@@ -173,13 +173,13 @@ func (l *Log) survey(f disk.File, a *segment, stop int64) (t tail, err error) {
 	}
 	a.idx = k.found
 	if last.count > 0 {
-		t.end, t.id, t.epoch, t.entered = a.idx.scanned.pos, a.idx.id, last.epoch, true
+		t.end, t.id, t.epoch, t.fileDurable = a.idx.scanned.pos, a.idx.id, last.epoch, true
 		err = l.seedFloor(&t, k.w, last)
 	}
 	return t, err
 }
 
-// trim makes the active segment end behind its last frame, durably.
+// trim durably truncates the active segment after its last frame.
 func (l *Log) trim(f disk.File, a *segment) error {
 	if l.tail.end < a.size {
 		l.warn("storage: torn tail cut", "segment", segmentName(a.base),

@@ -13,11 +13,11 @@ import (
 // ErrPastEnd: the offset is at or above the high watermark; nothing is there yet.
 var ErrPastEnd = errors.New("offset is at or past the high watermark")
 
-// DamageError says that the record at Offset cannot be read, now or ever: its
-// bytes are damaged or missing. It matches model.ErrDamaged.
+// DamageError reports that the record at Offset is permanently lost, because its bytes are damaged or
+// missing. It matches model.ErrDamaged.
 type DamageError struct {
 	Offset int64
-	Next   int64 // the first offset behind the damage; everything before it is lost too
+	Next   int64 // the first offset after the damage; everything before it is lost too
 }
 
 func (e *DamageError) Error() string {
@@ -27,27 +27,27 @@ func (e *DamageError) Error() string {
 // Is makes the error match model.ErrDamaged.
 func (e *DamageError) Is(target error) bool { return target == model.ErrDamaged }
 
-// ReadError says that the record at Offset could not be read from the disk. Nothing is known
-// to be lost: a later read may find it.
+// ReadError reports an I/O error while reading the record at Offset. The record is not known to be lost,
+// and a later read may succeed.
 type ReadError struct {
 	Offset int64
-	Next   int64 // the first offset behind what could not be read
+	Next   int64 // the first offset after what could not be read
 	Err    error
 }
 
-// How soon readers ask for a record again that could not be read.
+// Delays before readers retry a record that could not be read.
 const (
-	RetryUnreadable = 30 * time.Second // the medium does not give it, and may take seconds to say so
-	retryFailed     = time.Second      // anything else, like a want of descriptors
+	RetryUnreadable = 30 * time.Second // medium error; such a read can take seconds to fail
+	retryFailed     = time.Second      // anything else, such as running out of descriptors
 )
 
-// Unreadable reports whether the stretch counts as unreadable: the medium does not give it, or
-// its file is gone. Then, and only then, a reader that keeps its place may go on behind it.
+// Unreadable reports whether the read failed with a medium error or because the file is missing. Only in
+// these cases may a reader with a stored position skip the range.
 func (e *ReadError) Unreadable() bool {
 	return disk.IsMediumError(e.Err) || errors.Is(e.Err, fs.ErrNotExist)
 }
 
-// RetryAfter is how long readers leave the stretch alone.
+// RetryAfter returns how long readers should wait before they retry the range.
 func (e *ReadError) RetryAfter() time.Duration {
 	if e.Unreadable() {
 		return RetryUnreadable
@@ -59,12 +59,12 @@ func (e *ReadError) Error() string {
 	return fmt.Sprintf("offsets %d to %d cannot be read: %v", e.Offset, e.Next-1, e.Err)
 }
 
-// Unwrap makes the error match what the disk said.
+// Unwrap returns the underlying error.
 func (e *ReadError) Unwrap() error { return e.Err }
 
 // Read returns the record at offset. Errors: *model.AgedOutError below the oldest
 // retained offset, ErrPastEnd, *DamageError (matches model.ErrDamaged),
-// model.ErrLogClosed, *model.FormatError, which no reader may pass over, or *ReadError,
+// model.ErrLogClosed, *model.FormatError, which no reader may skip, or *ReadError,
 // which fails this read only.
 func (l *Log) Read(offset int64) (Stored, error) {
 	var one [1]Stored
@@ -93,7 +93,7 @@ type run struct {
 	dst     []Stored
 	had     int   // records dst came with
 	next    int64 // offset wanted next
-	end     int64 // high watermark as of the last look
+	end     int64 // high watermark as last loaded
 	records int   // still wanted
 	bytes   int   // bound of keys and payloads; 0 = none
 	size    int   // collected
@@ -105,7 +105,7 @@ type run struct {
 
 func (r *run) full() bool { return r.records == 0 || r.gated != 0 || r.bad }
 
-// take decides on the record at next.
+// take reports whether the record at next is within the run's limits, and counts it if so.
 func (r *run) take(s *Stored) bool {
 	n := len(s.Key) + len(s.Payload)
 	first := len(r.dst) == r.had && r.size == 0
@@ -151,7 +151,7 @@ func (l *Log) read(r *run) error {
 		}
 		if b := l.cached(r.next); b != nil && b.copyTo(r) {
 			// Taken from memory; nothing when it was dropped since the look-up.
-		} else if recs, err := l.loadOrBorrow(r.next, r.end); err != nil {
+		} else if recs, err := l.loadOrReadReplica(r.next, r.end); err != nil {
 			return err
 		} else {
 			r.copy(recs)
@@ -168,7 +168,7 @@ func (l *Log) read(r *run) error {
 	}
 }
 
-// readable refuses offsets outside [oldest, end) and closed logs.
+// readable returns an error if the log is closed or offset is outside [oldest, end).
 func (l *Log) readable(offset, end int64) error {
 	if l.closed.Load() {
 		return fmt.Errorf("%s: %w", l.opt.Dir, model.ErrLogClosed)
@@ -182,9 +182,9 @@ func (l *Log) readable(offset, end int64) error {
 	return nil
 }
 
-// readFailed explains a failed load: a log closed or a segment aged out meanwhile
-// says so, whatever the file system answered. Nobody is sent past end: what is behind it may
-// be replaced.
+// readFailed turns the error of a failed load into the error for the reader. If the log was closed or the
+// segment expired in the meantime, it reports that instead of the file system error. Next is capped at
+// end, because uncommitted records may still be replaced.
 func (l *Log) readFailed(offset, end int64, err error) error {
 	var d *DamageError
 	if errors.As(err, &d) {
@@ -206,20 +206,20 @@ func (l *Log) readFailed(offset, end int64, err error) error {
 	return fmt.Errorf("read %s at offset %d: %w", l.opt.Dir, offset, err)
 }
 
-// plan is where a cold read begins.
+// plan describes where a read from the disk begins.
 type plan struct {
 	file  *handle
 	base  int64    // of the segment
 	id    identity // of the segment; zero when its header was not read yet
-	end   int64    // offset behind the segment
+	end   int64    // offset after the segment
 	limit int64    // its readable bytes
 	start framePos // nearest known frame boundary
 	ahead int      // bytes to read at once: more when an earlier read ended here
-	cuts  int      // of the view: what is read by the plan is kept only if none came since
+	cuts  int      // view.cuts when planned; results are cached only if it is unchanged
 }
 
-// plan finds offset's segment and the nearest known place before it. Caller
-// releases the file.
+// plan finds the segment of offset and the nearest known frame boundary before it. Caller releases the
+// file.
 func (l *Log) plan(offset int64) (plan, error) {
 	l.mu.Lock()
 	s := l.view.find(offset)
@@ -227,7 +227,7 @@ func (l *Log) plan(offset int64) (plan, error) {
 		l.mu.Unlock()
 		return plan{}, &model.AgedOutError{Offset: offset, Oldest: l.oldest.Load()}
 	}
-	p := plan{base: s.base, end: l.behind(s), limit: s.size, cuts: l.view.cuts}
+	p := plan{base: s.base, end: l.segmentEnd(s), limit: s.size, cuts: l.view.cuts}
 	if s.size == 0 && s != l.view.active() { // it may have no file
 		l.mu.Unlock()
 		return plan{}, &DamageError{Offset: offset, Next: p.end}
@@ -268,12 +268,12 @@ func (l *Log) plan(offset int64) (plan, error) {
 	}
 	l.release(p.file)
 	if errors.Is(err, errForeign) {
-		return p, l.refuse(p, offset, err)
+		return p, l.rejectForeign(p, offset, err)
 	}
 	return p, &ReadError{Offset: offset, Next: p.end, Err: err}
 }
 
-// load reads the frame that covers offset and the small frames right behind it,
+// load reads the frame that covers offset and the small frames directly after it,
 // caches them as one block and returns them.
 func (l *Log) load(offset int64) ([]Stored, error) {
 	p, err := l.plan(offset)
@@ -291,8 +291,8 @@ func (l *Log) load(offset int64) ([]Stored, error) {
 	if err != nil {
 		return nil, err
 	}
-	l.learn(p, k.found)
-	l.remember(p, recs)
+	l.mergeIndex(p, k.found)
+	l.cacheRead(p, recs)
 	return recs, nil
 }
 
@@ -310,25 +310,24 @@ func (l *Log) decodeFrom(k *walk, first framed, offset, end int64) ([]Stored, er
 	return recs, err
 }
 
-// seek walks to the frame that covers offset, and keeps what it learns about the way when
-// there is none.
+// seek walks to the frame that covers offset. If there is none, it still adds what it found to the index.
 func (l *Log) seek(p plan, offset int64, w *window) (*walk, framed, error) {
 	k := newWalk(w, p.start, p.id)
 	first, err := k.seek(offset, p.end)
 	if err != nil {
-		l.learn(p, k.found)
+		l.mergeIndex(p, k.found)
 	}
 	return k, first, err
 }
 
-// refuse says that a sealed segment is another's, once, and remembers that none of its
-// offsets can be read. The file stays.
-func (l *Log) refuse(p plan, offset int64, cause error) error {
+// rejectForeign logs, once, that a sealed segment belongs to another log, and marks all of its offsets as
+// damaged. The file is kept.
+func (l *Log) rejectForeign(p plan, offset int64, cause error) error {
 	l.opt.Logger.Error("storage: foreign segment is not served", "topic", l.opt.Topic, "partition", l.opt.Partition, "err", cause)
 	found := newIndex(p.base)
 	found.damage = []damage{{from: p.base, next: p.end, nextPos: p.limit}}
 	found.scanned = framePos{p.end, p.limit}
-	l.learn(p, found)
+	l.mergeIndex(p, found)
 	return &DamageError{Offset: offset, Next: p.end}
 }
 

@@ -19,8 +19,7 @@ type Swept struct {
 	Bytes    int64
 }
 
-// Due reports whether a Sweep would find something to do. It looks at memory only and
-// waits for no disk.
+// Due reports whether Sweep has work to do. It does no I/O.
 func (l *Log) Due(now time.Time) bool {
 	l.mu.Lock()
 	s, active := &l.view.segs[0], len(l.view.segs) == 1
@@ -28,7 +27,7 @@ func (l *Log) Due(now time.Time) bool {
 	if active {
 		at = s.first
 	}
-	some = some && l.behind(s) <= l.hwm.Load()
+	some = some && l.segmentEnd(s) <= l.hwm.Load()
 	l.mu.Unlock()
 	if !some {
 		return false
@@ -43,30 +42,27 @@ func (l *Log) cutoff(now time.Time) (at int64, ok bool) {
 	return now.Add(-age).UnixNano(), age > 0
 }
 
-// Sweep is one retention pass, by the retention as it is when the log's turn has come. It
-// seals the active segment when its first record has expired, and deletes the sealed
-// segments whose last write has, oldest first, stopping at the first that has not, or of
-// which something is not committed.
+// Sweep runs one retention pass, using the retention in effect once it holds the write lock. It seals the
+// active segment if its first record has expired. It then deletes sealed segments whose last write has
+// expired, oldest first, and stops at the first one that has not expired or holds uncommitted records.
 //
-// Segments are detached under the write lock. Their files are removed after it was given
-// back, and through a handle of the directory that was opened under it: should the topic
-// be deleted and made again meanwhile, its log is closed first, and its next directory is
-// another one. What cannot be removed is logged, counted, and tried again before the next
-// ones go, or found again by the next open.
+// Segments are detached under the write lock. Their files are removed after unlocking, through a directory
+// handle opened under the lock. This is safe if the topic is deleted and recreated in the meantime: the
+// log is closed first, and the new topic gets a different directory. A failed removal is logged and
+// counted, and retried before newer segments are removed; the next open also finds the file again.
 func (l *Log) Sweep(now time.Time) (Swept, error) {
 	return l.drop(func() int { return l.expired(now) })
 }
 
-// DropBefore is the retention of a copy, which is that of its leader: the segments go that are
-// wholly below oldest, the first offset that the leader has. When that is all there is, the log
-// is empty and goes on there. Where a power cut comes between, the offsets that it never had read
-// as damaged until the next call.
+// DropBefore applies the leader's retention on a follower. It removes the segments that lie entirely below
+// oldest, the leader's first offset. If that removes everything, the log is empty and continues at oldest.
+// After a power loss in between, offsets that this log never had read as damaged until the next call.
 func (l *Log) DropBefore(oldest int64) error {
 	if oldest > offsetMax {
 		return fmt.Errorf("%w: log of %s cannot begin at offset %d", model.ErrInvalid, l.opt.Dir, oldest)
 	}
 	l.write.Lock()
-	err := l.writable() // a poisoned log leaves that state here, or refuses
+	err := l.writable() // a poisoned log recovers here or returns its error
 	l.write.Unlock()
 	if err == nil {
 		_, err = l.drop(func() int { return l.below(oldest) })
@@ -74,9 +70,9 @@ func (l *Log) DropBefore(oldest int64) error {
 	return err
 }
 
-// Purge removes the segments that are wholly below an offset and committed, whatever their age.
-// Unlike a Sweep it fails while a file is left, also one of an earlier call; what it answers is
-// out of view all the same.
+// Purge removes the committed segments that lie entirely below before, regardless of their age. Unlike
+// Sweep, it fails while any file remains, including one from an earlier call. The segments that it reports
+// are no longer readable even then.
 func (l *Log) Purge(before int64) (Swept, error) {
 	swept, err := l.drop(func() int { return l.below(min(before, l.hwm.Load())) })
 	if err != nil {
@@ -85,7 +81,7 @@ func (l *Log) Purge(before int64) (Swept, error) {
 	return swept, l.unlinkRetired()
 }
 
-// unlinkRetired tries again what unlink has left.
+// unlinkRetired retries the removals that unlink could not finish.
 func (l *Log) unlinkRetired() error {
 	l.sweep.Lock()
 	defer l.sweep.Unlock()
@@ -105,7 +101,7 @@ func (l *Log) unlinkRetired() error {
 	return l.unlink(dir)
 }
 
-// drop removes the oldest segments, as many as count says under the write lock.
+// drop removes the oldest segments. count is called under the write lock and returns how many.
 func (l *Log) drop(count func() int) (Swept, error) {
 	l.sweep.Lock()
 	defer l.sweep.Unlock()
@@ -129,8 +125,8 @@ func (l *Log) drop(count func() int) (Swept, error) {
 	return sw, nil
 }
 
-// expired is how many segments have expired, the active one included, which it seals. Caller
-// holds write.
+// expired returns the number of expired segments. It first seals the active segment if its first record
+// has expired. Caller holds write.
 func (l *Log) expired(now time.Time) (n int) {
 	cutoff, ok := l.cutoff(now)
 	if !ok {
@@ -146,8 +142,8 @@ func (l *Log) expired(now time.Time) (n int) {
 	return n
 }
 
-// below is how many segments end at oldest or before. When all do, an empty one follows them.
-// Caller holds write.
+// below returns the number of segments that end at or before oldest. If all do, it starts an empty segment
+// after them. Caller holds write.
 func (l *Log) below(oldest int64) (n int) {
 	if a := l.view.active(); l.next.Load() <= oldest && l.tail.poison == nil && (l.tail.end > 0 || a.base < oldest) {
 		l.roll(oldest)
@@ -158,8 +154,7 @@ func (l *Log) below(oldest int64) (n int) {
 	return n
 }
 
-// retire detaches the segments that count says and opens the directory that holds their files.
-// Caller holds write.
+// retire detaches the count() oldest segments and opens their directory. Caller holds write.
 func (l *Log) retire(count func() int) (gone []segment, dir disk.Dir, err error) {
 	if l.closed.Load() {
 		return nil, nil, l.writable()
@@ -168,8 +163,8 @@ func (l *Log) retire(count func() int) (gone []segment, dir disk.Dir, err error)
 	if n == 0 {
 		return nil, nil, nil
 	}
-	if n == len(segs)-1 && !l.tail.entered {
-		// Once they are gone the name of this file is all that says where offsets go on.
+	if n == len(segs)-1 && !l.tail.fileDurable {
+		// Once the other segments are gone, only this file's name records the next offset.
 		if err := l.create(segs[n].base); err != nil {
 			return nil, nil, fmt.Errorf("roll segment of %s: %w", l.opt.Dir, err)
 		}
@@ -195,7 +190,7 @@ func (l *Log) detach(n int) []segment {
 		v.salt = 0
 	}
 	l.mu.Unlock()
-	l.advance(oldest) // a copy may have heard of no commit yet
+	l.advance(oldest) // a follower may not have learned the high watermark yet
 	_ = forgotten()   // sealed: synced long ago
 	return gone
 }
@@ -203,7 +198,7 @@ func (l *Log) detach(n int) []segment {
 // unlink removes the files of expired segments, oldest first, and makes that durable. It stops
 // at the first that cannot be removed: the next open must find no hole. Caller holds sweep.
 func (l *Log) unlink(dir disk.Dir) (err error) {
-	marked := l.markStart(dir) == nil // else the segments go first, which may make room for it
+	marked := l.markStart(dir) == nil // on failure, retry after removing the segments has freed space
 	for len(l.retired) > 0 && err == nil {
 		if err = l.removeOwn(dir, l.retired[0]); err == nil {
 			l.retired = l.retired[1:]
@@ -219,7 +214,7 @@ func (l *Log) unlink(dir disk.Dir) (err error) {
 	return err
 }
 
-// removeOwn removes a segment's file, unless another log's was put in its place.
+// removeOwn removes a segment's file, unless the file belongs to another log.
 func (l *Log) removeOwn(dir disk.Dir, base int64) error {
 	f, err := dir.Open(segmentName(base), os.O_RDONLY)
 	if err == nil {

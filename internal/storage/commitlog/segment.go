@@ -15,7 +15,7 @@ import (
 // Segment names and sizes.
 const (
 	segmentSuffix       = ".log"
-	foreignSuffix       = ".foreign" // appended to the name of a segment that was set aside
+	foreignSuffix       = ".foreign" // appended to the name of a segment that was quarantined
 	SegmentBytesDefault = 64 << 20   // size past which the active segment is rolled
 	recentSegments      = 2          // sealed segments that keep index and descriptor
 )
@@ -32,16 +32,16 @@ func parseSegmentName(name string) (base int64, ok bool) {
 // others are sealed: immutable, ending where their successor begins.
 type segment struct {
 	base  int64
-	size  int64 // file position behind the last frame; 0 = it holds nothing
+	size  int64 // file position after the last frame; 0 = it holds nothing
 	first int64 // Unix nanoseconds of the first write, for the roll age
 	last  int64 // Unix nanoseconds of the last write
 	idx   *index
 	file  *handle // nil while nobody needed it
 
-	spoiled bool // an fsync of the file failed: it is never written again
+	syncFailed bool // an fsync of the file failed: it is never written again
 }
 
-// handle is an open segment file, closed when its last user lets go.
+// handle is an open segment file, closed when its last user releases it.
 type handle struct {
 	f    disk.File
 	refs int // guarded by Log.mu
@@ -66,8 +66,8 @@ func segmentsIn(infos []disk.Info) (segs []segment) {
 	return segs
 }
 
-// setAside renames a segment that is not this log's out of its way. It stays on the disk.
-func (l *Log) setAside(base int64, cause error) error {
+// quarantine renames a segment that belongs to another log, so that this log ignores it. The file is kept.
+func (l *Log) quarantine(base int64, cause error) error {
 	name := l.segmentPath(base)
 	aside := fmt.Sprintf("%s%s.%d", name, foreignSuffix, l.opt.Clock.Now().UnixNano())
 	if err := l.opt.FS.Rename(name, aside); err != nil {
@@ -80,12 +80,11 @@ func (l *Log) setAside(base int64, cause error) error {
 
 func (l *Log) segmentPath(base int64) string { return path.Join(l.opt.Dir, segmentName(base)) }
 
-// create makes the active segment's empty file, and every directory entry on the way to
-// it, durable. It is called before the first frame of a segment, so whatever an earlier
-// attempt left under the name is empty, or is not ours. An empty one is replaced by a
-// new file: an fsync of the directory that failed has already let go of the first entry.
+// create durably creates the active segment's empty file and the directories above it. It runs before a
+// segment's first frame, so an existing file of that name is either empty or not ours. An empty file is
+// replaced by a new one, because a failed directory fsync has discarded the pending entry.
 func (l *Log) create(base int64) error {
-	if l.view.salt == 0 { // no segment with records vouches for the directories
+	if l.view.salt == 0 { // only a segment with records proves that the directories are durable
 		if err := disk.MkdirDurable(l.opt.FS, l.opt.Dir); err != nil {
 			return err
 		}
@@ -109,12 +108,12 @@ func (l *Log) create(base int64) error {
 		return err
 	}
 	l.mu.Lock()
-	files := l.letGo(l.view.active()) // of what was there before
+	files := l.dropHandle(l.view.active()) // of what was there before
 	l.mu.Unlock()
 	_ = closeAll(files)
 	if err := disk.SyncDir(l.opt.FS, l.opt.Dir); err != nil {
 		return err
 	}
-	l.tail.entered = true
+	l.tail.fileDurable = true
 	return nil
 }

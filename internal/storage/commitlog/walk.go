@@ -17,23 +17,23 @@ type framed struct {
 type walk struct {
 	w     *window
 	found *index
-	epoch uint64 // of the last frame: none behind it may have a lower one
+	epoch uint64 // of the last frame: no later frame may have a lower one
 }
 
 func newWalk(w *window, start framePos, id identity) *walk {
 	return &walk{w: w, found: &index{base: start.base, id: id, scanned: start}}
 }
 
-// A walk passes refused sectors one by one at first, then in strides that grow fourfold: in
-// refusedMax tries, each of which may take the disk seconds, it comes to the end of any segment.
-// From where a stride led it goes back by halves, so that it passes nothing that can be read.
+// A walk skips unreadable sectors one at a time at first, then in strides that grow fourfold. Each try can
+// take seconds, and readErrorsMax tries reach the end of any segment. After a stride it bisects backwards,
+// so that it skips nothing readable.
 const (
-	refusedMax     = 16
-	refusedSingles = 8
+	readErrorsMax      = 16
+	singleSectorProbes = 8
 )
 
-// step passes the next good frame and the damage before it. ok is false at the end:
-// none stands at or behind found.scanned. An error means that the disk refuses what is there.
+// step advances past the next valid frame and any damage before it. ok is false if there is no frame at or
+// after found.scanned. An error means that the remaining bytes cannot be read.
 func (k *walk) step() (h frameHeader, at int64, ok bool, err error) {
 	x := k.found
 	gap := damage{from: x.scanned.base, pos: x.scanned.pos}
@@ -41,7 +41,7 @@ func (k *walk) step() (h frameHeader, at int64, ok bool, err error) {
 	strode := false
 	for tries := 0; at < k.w.limit; {
 		next := at
-		h, next, err = k.look(at, gap.from)
+		h, next, err = k.inspectFrame(at, gap.from)
 		if err == nil && strode {
 			at, strode = k.w.readableFrom(k.w.bad, at), false
 			continue
@@ -57,25 +57,25 @@ func (k *walk) step() (h frameHeader, at int64, ok bool, err error) {
 		if err == nil {
 			continue
 		}
-		if gap.refused = err; tries == refusedMax {
+		if gap.readErr = err; tries == readErrorsMax {
 			break
 		}
 		tries++
-		strode = tries > refusedSingles
-		at = (k.w.bad/sectorBytes + 1<<(2*max(tries-refusedSingles, 0))) * sectorBytes
+		strode = tries > singleSectorProbes
+		at = (k.w.bad/sectorBytes + 1<<(2*max(tries-singleSectorProbes, 0))) * sectorBytes
 		if strode && at >= k.w.limit { // what it passed may end before
 			at, strode = k.w.readableFrom(k.w.bad, k.w.limit+sectorBytes-1), false
 		}
 	}
-	return frameHeader{}, gap.pos, false, gap.refused
+	return frameHeader{}, gap.pos, false, gap.readErr
 }
 
-// look answers the good frame at position at, or where to look for the next.
+// inspectFrame returns the valid frame at position at, with next equal to at, or else the position from
+// which to search for the next frame.
 //
-// Behind a frame whose payload is damaged that is where its header says, else right behind
-// at. A frame of lower offsets or of an older epoch than what was passed is a remnant, not a
-// successor.
-func (k *walk) look(at, expect int64) (h frameHeader, next int64, err error) {
+// If only the payload is damaged and a header follows it, the search continues there, otherwise at at+1. A
+// frame with a lower offset or an older epoch than the previous frame is a leftover and is skipped.
+func (k *walk) inspectFrame(at, expect int64) (h frameHeader, next int64, err error) {
 	h, ok, err := k.w.headerAt(at, k.found.id)
 	if err != nil || !ok || h.base < expect || h.epoch < k.epoch {
 		return h, at + 1, err
@@ -99,9 +99,9 @@ func (k *walk) pass(h frameHeader, at int64, before damage) {
 	k.found.add(h, at)
 }
 
-// seek walks to the frame that covers offset; end is where the segment's offsets
-// end, wherever its frames do. A frame past it is not this segment's: serving it
-// would answer for the successor.
+// seek walks to the frame that covers offset. end is the offset at which the segment logically ends, even
+// if its frames go further. A frame past end is never served, because those offsets belong to the next
+// segment.
 func (k *walk) seek(offset, end int64) (framed, error) {
 	for {
 		h, at, ok, err := k.step()
@@ -117,10 +117,10 @@ func (k *walk) seek(offset, end int64) (framed, error) {
 			*s = framePos{end, k.w.limit}
 			return framed{}, &DamageError{Offset: offset, Next: end}
 		}
-		if h.end() > end || h.base > offset { // of another segment's offsets, or behind a gap
+		if h.end() > end || h.base > offset { // of another segment's offsets, or after a gap
 			next := min(max(h.base, offset+1), end)
-			if n := len(k.found.damage); n > 0 && k.found.damage[n-1].next == h.base && k.found.damage[n-1].refused != nil {
-				return framed{}, &ReadError{Offset: offset, Next: next, Err: k.found.damage[n-1].refused}
+			if n := len(k.found.damage); n > 0 && k.found.damage[n-1].next == h.base && k.found.damage[n-1].readErr != nil {
+				return framed{}, &ReadError{Offset: offset, Next: next, Err: k.found.damage[n-1].readErr}
 			}
 			return framed{}, &DamageError{Offset: offset, Next: next}
 		}
@@ -130,8 +130,8 @@ func (k *walk) seek(offset, end int64) (framed, error) {
 	}
 }
 
-// gather adds the frames right behind first that the window holds already, while
-// all of them together stay small. It reads nothing.
+// gather returns first and the following frames that are already buffered, up to the size limits of a
+// block. It does no I/O.
 func (k *walk) gather(first framed, end int64) ([]framed, error) {
 	frames := []framed{first}
 	size, count := first.uncompressed, int64(first.count)
@@ -146,8 +146,8 @@ func (k *walk) gather(first framed, end int64) ([]framed, error) {
 	}
 }
 
-// follow is the frame right behind last, if the window holds it whole, and its payload and
-// records are no more than so many. It reads nothing.
+// follow returns the frame directly after last if it is fully buffered and has at most size payload bytes
+// and count records. It does no I/O.
 func (k *walk) follow(last framed, end, size, count int64) (next framed, ok bool, err error) {
 	at := last.at + last.size()
 	if !k.w.holds(at, frameHeaderSize) {

@@ -16,7 +16,7 @@ const (
 	windowBytes    = framePayloadMax + 128<<10
 	readAheadBytes = 64 << 10 // read at once by a cold read
 	bufferKeepMax  = 4 << 20  // a larger write buffer is not pooled
-	sectorBytes    = 4 << 10  // what a disk refuses at least
+	sectorBytes    = 4 << 10  // the smallest range that a medium error affects
 )
 
 // buffers are the process's scratch buffers: none is pinned per log.
@@ -87,14 +87,15 @@ func (w *window) fill(pos int64, n int) error {
 	want := min(int64(max(n, w.ahead)), int64(len(w.buf)), w.limit-pos)
 	got, err := w.f.ReadAt(w.buf[:want], pos)
 	w.pos, w.n = pos, got
-	if err != nil && !errors.Is(err, io.EOF) && got < n { // else it only read ahead in vain
+	if err != nil && !errors.Is(err, io.EOF) && got < n { // otherwise only the read-ahead failed
 		w.bad, w.n = pos+int64(got), 0
 		return err
 	}
 	return nil
 }
 
-// readableFrom is where a refused stretch ends that begins before bad and ends at good or before.
+// readableFrom finds by bisection the end of an unreadable range that includes bad and ends at or before
+// good.
 func (w *window) readableFrom(bad, good int64) int64 {
 	for lo, hi := bad/sectorBytes, good/sectorBytes; lo+1 < hi; {
 		if mid := (lo + hi) / 2; w.fill(mid*sectorBytes, sectorBytes) != nil {
@@ -106,8 +107,8 @@ func (w *window) readableFrom(bad, good int64) int64 {
 	return good
 }
 
-// headerAt returns the frame header at pos; ok is false where none of the segment
-// stands, or one that reaches past the limit. An error is one of I/O, never of content.
+// headerAt returns the frame header at pos. ok is false if there is no header of this segment, or if the
+// frame extends past the limit. Errors are I/O errors only.
 func (w *window) headerAt(pos int64, id identity) (h frameHeader, ok bool, err error) {
 	b, err := w.at(pos, frameHeaderSize)
 	if err != nil {
@@ -119,8 +120,8 @@ func (w *window) headerAt(pos int64, id identity) (h frameHeader, ok bool, err e
 	return h, true, nil
 }
 
-// whole reports whether the frame whose header headerAt accepted at pos has its payload as it
-// was written. Its codec may be unknown: that is no damage, and decoding reports it.
+// whole verifies the payload checksum of a frame whose header headerAt accepted at pos. An unknown codec
+// is not damage; decoding reports it.
 func (w *window) whole(pos int64, h frameHeader) (bool, error) {
 	crc := uint32(0)
 	for p, end := pos+frameHeaderSize, pos+h.size(); p < end; {
@@ -162,9 +163,9 @@ func (w *window) frame(pos int64, h frameHeader) ([]byte, error) {
 	return frame, nil
 }
 
-// search returns where the next frame may begin at or behind pos, the limit if nowhere:
-// at the magic and the salt, which no payload can hold, or with the salt unknown at the
-// magic alone. It goes over each byte once.
+// search returns the first position at or after pos where a frame may begin, or the limit if there is
+// none. It looks for the magic followed by the salt, which no payload can contain, or for the magic alone
+// if the salt is unknown. It scans each byte once.
 func (w *window) search(pos int64, id identity) (int64, error) {
 	start := binary.BigEndian.AppendUint64([]byte{frameMagic0, frameMagic1}, id.salt)
 	if id.salt == 0 {

@@ -15,11 +15,11 @@ import (
 
 // Bounds of the index of sources.
 const (
-	runRecordsMax = 4096     // of one run
-	runPayloadMax = 16 << 20 // bytes read for one, and one record more
-	runOverhead   = 96       // what one costs besides its content, in bytes
-	sourcesMax    = 4 << 20  // bytes of all; past it a search drops those that it does not need
-	refusalsMax   = 1024     // the newest
+	runRecordsMax      = 4096     // of one run
+	runPayloadMax      = 16 << 20 // bytes read for one, and one record more
+	runOverhead        = 96       // what one costs besides its content, in bytes
+	sourcesMax         = 4 << 20  // bytes of all; past it a search drops those that it does not need
+	unreadableSpansMax = 1024     // the newest
 )
 
 // span is the offsets [from, to).
@@ -27,12 +27,12 @@ type span struct{ from, to int64 }
 
 func (s span) overlaps(o span) bool { return s.from < o.to && o.from < s.to }
 
-// sourceRun has the sources of consecutive committed records, in two or three bytes each. It does not
-// change once it is in an index.
+// sourceRun holds the dedup ids (model.Source) of consecutive committed records, in two or three bytes
+// each. It is immutable once it is in an index.
 type sourceRun struct {
 	span
 	origins []uint64
-	coded   []byte // for each record: its origin's place in origins, and how far its number is from that origin's last
+	coded   []byte // for each record: its origin's index in origins, and its sequence as a delta from that origin's previous one
 }
 
 func (r *sourceRun) size() int { return runOverhead + 8*len(r.origins) + len(r.coded) }
@@ -52,12 +52,12 @@ func (r *sourceRun) all() iter.Seq2[int64, model.Source] {
 	}
 }
 
-// readRun reads the first run of a span: it begins behind what Walk passes over, and ends before more of that.
-// With an error it has what was read until then.
+// readRun reads the first run of a span. The run starts at the first readable record and ends before the
+// next gap. On error it holds the records read so far.
 func (l *Log) readRun(ctx context.Context, in span) (*sourceRun, error) {
 	run, payload := &sourceRun{span: span{in.to, in.to}}, 0
 	place, last := map[uint64]int{}, []uint64(nil)
-	err := l.walk(ctx, in, findSlab, &l.sources.refused, func(r *Stored) bool {
+	err := l.walk(ctx, in, findBatchRecords, &l.sources.unreadable, func(r *Stored) bool {
 		if run.coded == nil {
 			run.from = r.Offset
 		} else if r.Offset != run.to {
@@ -77,12 +77,13 @@ func (l *Log) readRun(ctx context.Context, in span) (*sourceRun, error) {
 	return run, err
 }
 
-// sourceIndex has the sources of the records that searches have read. What is committed does not change, so
-// it serves whoever asks next, whatever for: a backlog is delivered batch by batch with one reading of the log,
-// and a search that takes longer than its askers wait comes to an end. It may forget anything at any time.
+// sourceIndex caches the dedup ids of the records that searches have read. Committed records never change,
+// so any later search can use them. As a result, delivering a backlog batch by batch reads the log only
+// once, and a search that outlasts its callers' timeouts still completes over several retries. Entries may
+// be dropped at any time.
 type sourceIndex struct {
-	refused refusals
-	memory  *memory.Entry // its size among the indexes of all logs
+	unreadable unreadableSpans
+	memory     *memory.Entry // its size among the indexes of all logs
 
 	mu       sync.Mutex   // guards the rest; not held across I/O
 	runs     []*sourceRun // ascending, none overlaps another
@@ -91,7 +92,7 @@ type sourceIndex struct {
 	used     bool // since the last Rest
 }
 
-// use notes a search, until the answer is called.
+// use marks a search as running until done is called.
 func (x *sourceIndex) use() (done func()) {
 	count := func(n int) {
 		x.mu.Lock()
@@ -103,7 +104,8 @@ func (x *sourceIndex) use() (done func()) {
 	return func() { count(-1) }
 }
 
-// at answers the run that has the first offset of a span, or else how much of the span no run has.
+// at returns the run that contains the first offset of s. If there is none, it returns the prefix of s
+// that no run covers.
 func (x *sourceIndex) at(s span) (*sourceRun, span) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -116,7 +118,7 @@ func (x *sourceIndex) at(s span) (*sourceRun, span) {
 	return nil, s
 }
 
-// after is the place of the first run that ends behind an offset. Caller holds mu.
+// after returns the index of the first run that ends after offset. Caller holds mu.
 func (x *sourceIndex) after(offset int64) int {
 	return sort.Search(len(x.runs), func(i int) bool { return x.runs[i].to > offset })
 }
@@ -131,7 +133,7 @@ func (x *sourceIndex) add(r *sourceRun) {
 	}
 }
 
-// evict drops all runs for the sake of another log's, unless a search is under way.
+// evict drops all runs to make room for another log's index, unless a search is running.
 func (x *sourceIndex) evict() bool {
 	if !x.mu.TryLock() {
 		return false
@@ -143,7 +145,7 @@ func (x *sourceIndex) evict() bool {
 	return x.searches == 0
 }
 
-// makeRoom drops the runs outside some spans, if there are too many.
+// makeRoom drops the runs outside needed if the index exceeds sourcesMax.
 func (x *sourceIndex) makeRoom(needed []span) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
@@ -160,7 +162,7 @@ func (x *sourceIndex) makeRoom(needed []span) {
 	x.memory.Set(int64(x.bytes))
 }
 
-// Rest lets go of what the log keeps for Find, if there was none since the last call. It waits for no disk.
+// Rest frees the index used by Find if Find was not called since the previous Rest. It does no I/O.
 func (l *Log) Rest() {
 	x := &l.sources
 	x.mu.Lock()
@@ -168,29 +170,30 @@ func (l *Log) Rest() {
 	if !x.used && x.searches == 0 {
 		x.runs, x.bytes = nil, 0
 		x.memory.Set(0)
-		x.refused.forget()
+		x.unreadable.forget()
 	}
 	x.used = false
 }
 
-// slowRefusal is how long the disk takes over a refusal that is remembered. A quick one may not last, and
-// to ask again costs little.
-const slowRefusal = 100 * time.Millisecond
+// slowReadFailure is how long a failed read must take for its range to be remembered. A quick failure may
+// be transient and is cheap to retry.
+const slowReadFailure = 100 * time.Millisecond
 
-// refusals are stretches that the disk was slow to refuse: it may take longer than an asker waits.
-type refusals struct {
+// unreadableSpans are the offset ranges whose reads were slow to fail. Reading them again could outlast a
+// caller's timeout.
+type unreadableSpans struct {
 	mu    sync.Mutex
 	spans []span // oldest first
 }
 
-func (r *refusals) add(s span) {
+func (r *unreadableSpans) add(s span) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.spans = append(r.spans[max(0, len(r.spans)+1-refusalsMax):], s)
+	r.spans = append(r.spans[max(0, len(r.spans)+1-unreadableSpansMax):], s)
 }
 
-// behind is the first offset from one on that was not refused.
-func (r *refusals) behind(offset int64) int64 {
+// skip returns the first offset at or after offset that is in none of the ranges.
+func (r *unreadableSpans) skip(offset int64) int64 {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for {
@@ -202,7 +205,7 @@ func (r *refusals) behind(offset int64) int64 {
 	}
 }
 
-func (r *refusals) forget() {
+func (r *unreadableSpans) forget() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.spans = nil

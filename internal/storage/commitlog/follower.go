@@ -8,14 +8,13 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// ErrPlace: the log is not at the place that the caller takes it to be at. Nothing was changed.
+// ErrPlace means that the log does not end where the caller expected. The log is unchanged.
 var ErrPlace = errors.New("log is at another place")
 
-// Take adds what Frames of another node's log gave to a log at place at, durably and byte for
-// byte, and answers the place that it has come to. Nobody can read the records before Advance.
-// It trusts nothing in the chunk: one that does not fit is refused with model.ErrInvalid, and
-// changes nothing. Otherwise it fails as Append does. With an error, too, the place is the
-// current one.
+// Take appends a chunk that another replica read with Frames, durably and byte for byte, provided that the
+// log ends at at. Readers do not see the records until Advance. The chunk is fully validated: an invalid
+// one returns model.ErrInvalid and changes nothing. Other failures are as for Append. The returned Place
+// is the current log end, even on error.
 func (l *Log) Take(at Place, c Chunk) (Place, error) {
 	l.write.Lock()
 	defer l.write.Unlock()
@@ -40,8 +39,8 @@ func (l *Log) take(at Place, c Chunk) error {
 		return fmt.Errorf("chunk for %s: %w", l.opt.Dir, err)
 	}
 	if l.tail.end == 0 && h.base != l.activeBase() {
-		// The log was to go on in a segment that nobody began, here or elsewhere.
-		if err := l.cutBack(at); err != nil {
+		// The log was about to continue in a segment that no replica ever wrote to.
+		if err := l.truncateTo(at); err != nil {
 			return err
 		}
 	}
@@ -65,8 +64,8 @@ func (l *Log) take(at Place, c Chunk) error {
 	return l.store(c, id)
 }
 
-// rebase has a log without records go on in a segment that began before its end, as its leader's may where
-// retention went another way there. The offsets in between are a gap.
+// rebase lets an empty log continue in a segment whose base is below the log end. The leader can have such
+// a segment if retention ran differently there. The offsets in between become a gap.
 func (l *Log) rebase(base int64) error {
 	l.tail.surplus = []int64{l.activeBase()}
 	if err := l.removeSurplus(false); err != nil {
@@ -79,12 +78,12 @@ func (l *Log) rebase(base int64) error {
 	l.view.active().idx.skip(l.next.Load())
 	l.oldest.Store(base)
 	l.mu.Unlock()
-	l.tail.entered = false
+	l.tail.fileDurable = false
 	return forgotten()
 }
 
-// store writes checked frames behind the end of the active segment, with its header if they are
-// the first.
+// store appends validated frames to the active segment, preceded by the segment header if they are its
+// first.
 func (l *Log) store(c Chunk, id identity) error {
 	buf := c.Frames
 	if l.tail.end == 0 {
@@ -101,7 +100,7 @@ func (l *Log) store(c Chunk, id identity) error {
 	return nil
 }
 
-// at refuses a log that is not at place p, or takes no writes.
+// at returns an error unless the log is writable and ends at p.
 func (l *Log) at(p Place) error {
 	if err := l.writable(); err != nil {
 		return err
@@ -112,8 +111,8 @@ func (l *Log) at(p Place) error {
 	return nil
 }
 
-// takeGap passes over offsets that the other log has lost. Nothing on the disk says so until
-// records follow.
+// takeGap skips offsets that the sending replica has lost. The gap is not recorded on disk until records
+// follow it.
 func (l *Log) takeGap(end, next int64) error {
 	if next < end || next > offsetMax {
 		return fmt.Errorf("%w: gap up to offset %d behind the end %d of %s", model.ErrInvalid, next, end, l.opt.Dir)
@@ -130,33 +129,33 @@ func (l *Log) takeGap(end, next int64) error {
 	return nil
 }
 
-// Check counts the records of a chunk that is to follow offset from in a partition, and refuses
-// what Take would of any log.
-func (c Chunk) Check(life model.Incarnation, partition int, from int64) (records int64, err error) {
+// Check validates a chunk that should continue a partition at offset from, and counts its records. It
+// makes those checks of Take that do not depend on the state of a log.
+func (c Chunk) Check(inc model.Incarnation, partition int, from int64) (records int64, err error) {
 	if len(c.Frames) == 0 {
 		return 0, nil
 	}
-	h, err := c.segment(life, partition)
+	h, err := c.segment(inc, partition)
 	if err == nil {
 		_, records, err = checkFrames(c, h.identity(), max(from, h.base))
 	}
 	return records, err
 }
 
-// segment is the chunk's header, if that is of the partition.
-func (c Chunk) segment(life model.Incarnation, partition int) (segmentHeader, error) {
+// segment returns the chunk's segment header, or an error if the chunk belongs to another partition.
+func (c Chunk) segment(inc model.Incarnation, partition int) (segmentHeader, error) {
 	h, version := parseSegmentHeader(c.Header[:])
 	if err := segmentFormatError(c.Header[:], h.base); err != nil {
 		return h, fmt.Errorf("%w: %w", model.ErrInvalid, err)
 	}
-	if version != segmentVersion || h.salt == 0 || h.incarnation.Differs(life) || h.partition != partition {
+	if version != segmentVersion || h.salt == 0 || h.incarnation.Differs(inc) || h.partition != partition {
 		return h, fmt.Errorf("%w: frames of partition %d of topic incarnation %q, version %q", model.ErrInvalid, h.partition, h.incarnation, version)
 	}
 	return h, nil
 }
 
-// checkFrames holds the frames of a chunk to all that recovery would ask of them, and answers
-// the first, and the records of all. None may begin below offset from.
+// checkFrames makes the same checks on a chunk's frames as recovery would. No frame may begin below offset
+// from. It returns the first frame header and the total number of records.
 func checkFrames(c Chunk, id identity, from int64) (first frameHeader, records int64, err error) {
 	last := frameHeader{base: from}
 	for b := c.Frames; len(b) > 0; {

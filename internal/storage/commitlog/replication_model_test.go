@@ -65,7 +65,7 @@ func (p *pair) open(t *rapid.T, n *copyNode) {
 func (p *pair) leader() *copyNode { return p.nodes[p.lead] }
 func (p *pair) other() *copyNode  { return p.nodes[1-p.lead] }
 
-// begin starts a stint of the leader.
+// begin starts a leader term.
 func (p *pair) begin() {
 	p.epoch++
 	p.leader().leads, p.other().leads = true, false
@@ -125,7 +125,7 @@ func (p *pair) handOver(*rapid.T) {
 	p.begin()
 }
 
-// reopened goes on with a node's new log. If it led, another stint begins.
+// reopened goes on with a node's new log. If it led, another leader term begins.
 func (p *pair) reopened(t *rapid.T, i int) {
 	p.open(t, p.nodes[i])
 	if i == p.lead {
@@ -163,7 +163,7 @@ func (p *pair) fault(t *rapid.T) {
 		}
 	}
 	n.fsys.ClearRules()
-	p.clk.Advance(poisonRest)
+	p.clk.Advance(poisonCooldown)
 }
 
 func (p *pair) sweep(t *rapid.T) {

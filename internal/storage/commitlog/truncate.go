@@ -11,13 +11,15 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// ErrVisible: records would be cut off that could be read. Nothing was changed.
+// ErrVisible means that a truncation would remove records below the high watermark. The log is unchanged.
 var ErrVisible = errors.New("records below the high watermark are never cut off")
 
-// Cut takes a log at place at back to an earlier one: all records from to.End on are dropped,
-// durably. Without a salt to is no place that the log was at: it goes back to the last one before. It is refused with ErrPlace when the log is not at the one, or never was at the other,
-// and with ErrVisible below the high watermark. Where the disk has lost the last records before
-// to.End the log goes on behind what it has. A power cut on the way leaves the records up to some offset.
+// Cut durably truncates a log whose end is at, dropping all records from to.End on. If to has no salt, it
+// need not be a former log end, and the log goes back to the last frame boundary at or before to.End.
+//
+// Cut returns ErrPlace if the log does not end at at or never ended at to, and ErrVisible if it would
+// remove records below the high watermark. If the disk has lost the last records before to.End, the log
+// continues after the last record that it has. A power loss during Cut leaves a prefix of the records.
 func (l *Log) Cut(at, to Place) error {
 	l.write.Lock()
 	defer l.write.Unlock()
@@ -35,21 +37,21 @@ func (l *Log) Cut(at, to Place) error {
 	}
 	l.opt.Logger.Info("storage: records that were not committed are cut off",
 		"topic", l.opt.Topic, "partition", l.opt.Partition, "from", to.End, "to", at.End)
-	return l.cutBack(to)
+	return l.truncateTo(to)
 }
 
-// cutBack has the log go on at to, in the segment that the record before it is in. Memory
-// changes first, once the disk has said how: should it fail then, the log is poisoned and
-// finishes the cut before it takes anything else. Caller holds write.
-func (l *Log) cutBack(to Place) error {
+// truncateTo moves the log end back to to, making the segment of the preceding record active. It scans the
+// segments first, then updates memory, then changes the files. If that last step fails, the log is
+// poisoned and completes the truncation before it accepts another write. Caller holds write.
+func (l *Log) truncateTo(to Place) error {
 	l.mu.Lock()
 	segs := slices.Clone(l.view.segs)
 	l.mu.Unlock()
 	n := len(segs) - 1
-	kept, t, err := l.surveyFile(segs[n], to.End)
+	kept, t, err := l.scanSegmentFile(segs[n], to.End)
 	for err == nil && t.end == 0 && n > 0 {
 		n--
-		kept, t, err = l.surveyFile(segs[n], to.End)
+		kept, t, err = l.scanSegmentFile(segs[n], to.End)
 	}
 	if err != nil {
 		return fmt.Errorf("cut %s back to offset %d: %w", l.opt.Dir, to.End, err)
@@ -81,7 +83,7 @@ func (l *Log) cutBack(to Place) error {
 	l.mu.Unlock()
 	_ = forgotten() // what is kept had its fsync
 	l.tail = t
-	if err = l.removeSurplus(false); err == nil && kept.spoiled {
+	if err = l.removeSurplus(false); err == nil && kept.syncFailed {
 		err = l.rewrite(kept.base)
 	} else if err == nil && had > t.end {
 		err = l.shorten(kept.base)
@@ -92,12 +94,12 @@ func (l *Log) cutBack(to Place) error {
 	return l.tail.poison
 }
 
-// surveyFile is survey of a segment that may have no file.
-func (l *Log) surveyFile(s segment, stop int64) (segment, tail, error) {
+// scanSegmentFile is scanSegment for a segment that may have no file.
+func (l *Log) scanSegmentFile(s segment, stop int64) (segment, tail, error) {
 	s.file = nil
 	if s.size == 0 {
 		t := l.tail
-		t.end, t.entered, s.idx = 0, false, newIndex(s.base)
+		t.end, t.fileDurable, s.idx = 0, false, newIndex(s.base)
 		return s, t, nil
 	}
 	f, err := l.opt.FS.Open(l.segmentPath(s.base), os.O_RDONLY)
@@ -105,13 +107,13 @@ func (l *Log) surveyFile(s segment, stop int64) (segment, tail, error) {
 		return s, tail{}, err
 	}
 	defer f.Close()
-	t, err := l.survey(f, &s, stop)
+	t, err := l.scanSegment(f, &s, stop)
 	return s, t, err
 }
 
-// removeSurplus removes the files of the segments that were cut off, newest first, and makes that
-// durable. Again: an earlier try may have removed them, and its fsync that failed has let go of
-// that, so that each needs a change of its own.
+// removeSurplus durably removes the files of truncated segments, newest first. again is set on a retry: an
+// earlier attempt may have removed the files and then failed its fsync, which discards the pending
+// directory change. Each file is therefore recreated and removed again.
 func (l *Log) removeSurplus(again bool) error {
 	if len(l.tail.surplus) == 0 {
 		return nil
@@ -136,7 +138,7 @@ func (l *Log) removeSurplus(again bool) error {
 	return nil
 }
 
-// shorten cuts the active segment where the log goes on.
+// shorten truncates the active segment's file to the log end.
 func (l *Log) shorten(base int64) error {
 	h, err := l.acquire(base)
 	if err != nil {
@@ -147,9 +149,9 @@ func (l *Log) shorten(base int64) error {
 	return l.tail.poison
 }
 
-// rewrite puts what was confirmed of the active segment into a new file of the same name. The
-// old one had a failed fsync and takes nothing more, but only there can the frames go that
-// other nodes have of the segment. What is read back had an fsync that succeeded.
+// rewrite copies the confirmed part of the active segment to a new file with the same name. The old file
+// had a failed fsync and must not be written again, but a follower has to store the leader's frames in
+// this same segment. The bytes that are copied were fsynced successfully.
 func (l *Log) rewrite(base int64) error {
 	name := l.segmentPath(base)
 	from, err := l.opt.FS.Open(name, os.O_RDONLY)
@@ -178,7 +180,7 @@ func (l *Log) rewrite(base int64) error {
 		return err
 	}
 	l.mu.Lock()
-	l.view.active().spoiled = false
+	l.view.active().syncFailed = false
 	l.mu.Unlock()
 	return nil
 }

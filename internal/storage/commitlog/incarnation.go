@@ -11,9 +11,8 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// LifeOf is the life of the topic whose segments lie in a partition's directory, as the first
-// says whose header is good; "" without segments. If none is, that is an error that matches
-// model.ErrCorrupt.
+// LifeOf returns the topic incarnation in the first valid segment header of a partition directory, or ""
+// if there are no segments. If no segment has a valid header, the error matches model.ErrCorrupt.
 func LifeOf(fsys disk.FS, dir string) (model.Incarnation, error) {
 	segs, err := listSegments(fsys, dir)
 	if err != nil {

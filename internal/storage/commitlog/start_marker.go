@@ -8,13 +8,14 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// The name of an empty file says at which offset retention has left a log; without one, that is 0. So
-// segments that are missing before the oldest are known to be lost.
+// startSuffix ends the name of the start marker, an empty file named for the offset up to which retention
+// has deleted the log. Without a marker that offset is 0. It shows whether missing oldest segments were
+// deleted or lost.
 const startSuffix = ".start"
 
 func startName(offset int64) string { return disk.NumberedName(uint64(offset), startSuffix) }
 
-// startsIn lists the marks among the entries of a directory, ascending.
+// startsIn lists the start markers among the entries of a directory, ascending.
 func startsIn(infos []disk.Info) (starts []int64) {
 	for _, i := range infos {
 		if n, ok := disk.ParseNumbered(i.Name, startSuffix); ok && n <= offsetMax {
@@ -24,7 +25,7 @@ func startsIn(infos []disk.Info) (starts []int64) {
 	return starts
 }
 
-// markStart says, durably, that the log begins at its oldest offset. Caller holds sweep.
+// markStart durably records the log's oldest offset in a start marker. Caller holds sweep.
 func (l *Log) markStart(dir disk.Dir) error {
 	oldest := l.oldest.Load()
 	f, err := dir.Open(startName(oldest), os.O_RDWR|os.O_CREATE)
@@ -41,8 +42,8 @@ func (l *Log) markStart(dir disk.Dir) error {
 	return nil
 }
 
-// withLostStart puts an empty segment in the place of the oldest ones where they have vanished: their
-// offsets read as damaged, and so are borrowed, until the next segment expires.
+// withLostStart inserts an empty placeholder segment if the oldest segments have vanished. Their offsets
+// then read as damaged, and are fetched from other replicas, until the next segment expires.
 func (l *Log) withLostStart(segs []segment) []segment {
 	start := slices.Max(append([]int64{0}, l.starts...))
 	if start >= segs[0].base {
@@ -53,7 +54,8 @@ func (l *Log) withLostStart(segs []segment) []segment {
 	return slices.Insert(segs, 0, segment{base: start, first: segs[0].last, last: segs[0].last})
 }
 
-// HeldFrom is OldestOffset, or where the segments begin if the oldest have vanished. It waits for no disk.
+// HeldFrom returns OldestOffset or, if the oldest segments have vanished, the base of the first remaining
+// one. It does no I/O.
 func (l *Log) HeldFrom() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

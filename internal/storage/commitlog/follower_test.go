@@ -213,7 +213,7 @@ func TestCutForgetsWhatWasRead(t *testing.T) {
 	if err := l.Cut(l.Place(), old); err != nil {
 		t.Fatal(err)
 	}
-	l.remember(p, appendStored(nil, records(0, 5, refusedRecordBytes), 0))
+	l.cacheRead(p, appendStored(nil, records(0, 5, refusedRecordBytes), 0))
 	if l.opt.Cache.Used() != 0 {
 		t.Fatal("cached what was cut off")
 	}
@@ -243,7 +243,7 @@ func TestPoisonedCopyGoesOnInTheSameSegment_F12(t *testing.T) {
 				t.Fatalf("%+v %v", p, err)
 			}
 		}
-		clk.Advance(poisonRest)
+		clk.Advance(poisonCooldown)
 		file := path.Join(testDir, segmentName(0))
 		poisoned, err := b.Stat(file)
 		if err != nil {

@@ -63,7 +63,7 @@ func (f *follower) try(step func() error) (err error) {
 			break
 		}
 		if errors.Is(err, model.ErrLogPoisoned) {
-			f.clk.Advance(poisonRest)
+			f.clk.Advance(poisonCooldown)
 		}
 	}
 	return err

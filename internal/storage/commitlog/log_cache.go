@@ -26,8 +26,8 @@ func (l *Log) cached(offset int64) *block {
 	return nil
 }
 
-// remember caches the decoded records of a cold read as a block.
-func (l *Log) remember(p plan, recs []Stored) {
+// cacheRead caches the decoded records of a disk read as a block, unless the log was truncated meanwhile.
+func (l *Log) cacheRead(p plan, recs []Stored) {
 	b := blockOf(recs)
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -99,7 +99,7 @@ func (l *Log) extendBlock(recs []Record, first, size int64) bool {
 	return false
 }
 
-// cachedSize is what a record counts for.
+// cachedSize returns the bytes that a record is charged in the cache.
 func cachedSize(key, payload []byte) int64 {
 	return int64(len(key)+len(payload)) + storedOverhead
 }
@@ -127,9 +127,9 @@ func appendStored(dst []Stored, recs []Record, first int64) []Stored {
 	return dst
 }
 
-// learn keeps what a cold read found out about its segment: index, damage, and the
-// frame boundary behind it.
-func (l *Log) learn(p plan, found *index) {
+// mergeIndex keeps what a disk read found out about its segment: index entries, damage, and the frame
+// boundary where the read ended.
+func (l *Log) mergeIndex(p plan, found *index) {
 	l.mu.Lock()
 	v := &l.view
 	if s := v.find(p.base); s != nil && s.base == p.base && v.cuts == p.cuts && !l.closed.Load() {
@@ -153,9 +153,8 @@ func (v *view) addNav(p framePos) {
 	v.nav = append(v.nav, p)
 }
 
-// touch makes a sealed segment the most recently read one; the segment that thereby
-// leaves the recent ones loses index and descriptor. It returns files to close.
-// Caller holds mu.
+// touch marks a sealed segment as the most recently read one. A segment that drops off the recent list
+// loses its index and file handle. touch returns the files to close. Caller holds mu.
 func (l *Log) touch(base int64) (files []disk.File) {
 	v := &l.view
 	if i := slices.Index(v.recent, base); i >= 0 {
@@ -166,7 +165,7 @@ func (l *Log) touch(base int64) (files []disk.File) {
 		gone := v.recent[len(v.recent)-1]
 		v.recent = v.recent[:len(v.recent)-1]
 		if s := v.find(gone); s != nil && s.base == gone {
-			files = append(files, l.letGo(s)...)
+			files = append(files, l.dropHandle(s)...)
 			s.idx = nil
 		}
 	}

@@ -11,36 +11,37 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Place says how far a log has come. A salt stands for one writer, so two logs at the same place
-// hold the same records, on whichever nodes they are.
+// Place identifies the end of a log. Each salt belongs to a single writer, so two logs with the same Place
+// hold the same records, on any nodes.
 type Place struct {
 	Salt uint64 // of the newest segment that has records; 0 = there is none
 	End  int64  // offset of the next record
 }
 
-// SegmentID names a segment that has records, and the offset at which the next one begins, or the log ends.
+// SegmentID identifies a non-empty segment. End is the base of the next segment, or the log end.
 type SegmentID struct {
 	Base int64
 	Salt uint64
 	End  int64
 }
 
-// Chunk is a part of one segment on its way to another node.
+// Chunk is a part of one segment, as sent to another replica.
 type Chunk struct {
 	Header [segmentHeaderSize]byte // of the segment; zero when there are no frames
 	Frames []byte                  // whole, as they are on the disk
-	Next   int64                   // offset behind them
+	Next   int64                   // offset after the last frame
 	Lost   bool                    // records before them are damaged or unreadable here; not sent
 }
 
-// Place is where the log is. It waits for no disk.
+// Place returns the current log end. It does no I/O.
 func (l *Log) Place() Place {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return Place{l.view.salt, l.next.Load()}
 }
 
-// Held is End, or where the offsets at the end begin whose records are missing. It waits for no disk.
+// Held returns End or, if the last records are missing, the first offset of that trailing gap. It does no
+// I/O.
 func (l *Log) Held() int64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -55,8 +56,8 @@ func (l *Log) Held() int64 {
 	return end
 }
 
-// Segments lists the newest segments that have records, at most limit, newest first. One that
-// has lost its salt is left out.
+// Segments lists at most limit non-empty segments, newest first. It omits segments whose salt cannot be
+// determined.
 func (l *Log) Segments(limit int) ([]SegmentID, error) {
 	l.mu.Lock()
 	var ids []SegmentID
@@ -85,8 +86,8 @@ func (l *Log) Segments(limit int) ([]SegmentID, error) {
 	return slices.DeleteFunc(ids, func(id SegmentID) bool { return id.Salt == 0 }), nil
 }
 
-// readSalt reads a segment's salt from its header or, if that is damaged, from its first good
-// frame; 0 when nothing tells.
+// readSalt reads a segment's salt from its header or, if that is damaged, from its first valid frame. It
+// returns 0 if neither exists.
 func (l *Log) readSalt(base int64) (uint64, error) {
 	f, err := l.opt.FS.Open(l.segmentPath(base), os.O_RDONLY)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -113,7 +114,7 @@ func (l *Log) readSalt(base int64) (uint64, error) {
 	return h.salt, err
 }
 
-// Common finds the newest place that two logs have in common, from what Segments says of them.
+// Common returns the newest Place that two logs share, given the results of their Segments methods.
 func Common(a, b []SegmentID) (Place, bool) {
 	for len(a) > 0 && len(b) > 0 {
 		switch x, y := a[0], b[0]; {
@@ -128,18 +129,18 @@ func Common(a, b []SegmentID) (Place, bool) {
 	return Place{}, false
 }
 
-// Frames reads what another node needs to go on at offset from: frames of one segment, committed
-// or not, at least one and no more than most bytes of several. Damaged and unreadable stretches are passed
-// over, so that the copy has the same gap; when nothing follows them, there are no frames and
-// Next is the end. The frames are put in the memory of buf when it is large enough.
+// Frames reads the frames that a follower needs to continue at offset from. They come from one segment and
+// may be uncommitted. It returns at least one frame, and several only up to a total of most bytes. Damaged
+// and unreadable ranges are skipped, so the follower gets the same gap; if nothing follows them, the chunk
+// has no frames and Next is the log end. buf is reused if it is large enough.
 //
-// Errors: ErrPastEnd when from is the end, *model.AgedOutError, model.ErrLogClosed,
-// model.ErrInvalid when no frame begins at from, and those of the disk.
+// Errors: ErrPastEnd when from is the log end, *model.AgedOutError, model.ErrLogClosed, model.ErrInvalid
+// when from lies inside a frame, and I/O errors.
 func (l *Log) Frames(buf []byte, from int64, most int) (Chunk, error) {
 	return l.FramesBefore(buf, from, offsetMax, most)
 }
 
-// FramesBefore is Frames of the log as it was when it ended at until.
+// FramesBefore is like Frames, but treats until as the log end.
 func (l *Log) FramesBefore(buf []byte, from, until int64, most int) (Chunk, error) {
 	c, err := l.framesAround(buf, from, until, most)
 	if first := c.First(); err == nil && first < from {
@@ -160,12 +161,12 @@ func (l *Log) framesAround(buf []byte, from, until int64, most int) (Chunk, erro
 		}
 		c, err := l.frames(buf, at, until, most)
 		var lost *DamageError
-		var refused *ReadError
+		var unreadable *ReadError
 		switch {
 		case errors.As(err, &lost):
 			at = lost.Next
-		case errors.As(err, &refused) && refused.Unreadable() && l.readable(at, end) == nil:
-			at = refused.Next
+		case errors.As(err, &unreadable) && unreadable.Unreadable() && l.readable(at, end) == nil:
+			at = unreadable.Next
 		case err != nil:
 			return Chunk{}, l.readFailed(at, end, err)
 		default:
@@ -198,7 +199,7 @@ func (l *Log) frames(buf []byte, from, until int64, most int) (Chunk, error) {
 		}
 		last = next
 	}
-	l.learn(p, k.found)
+	l.mergeIndex(p, k.found)
 	c := Chunk{Header: k.found.id.encode(), Next: last.end()}
 	if size := last.at + last.size() - first.at; size <= int64(n) {
 		c.Frames, err = k.w.at(first.at, int(size))

@@ -7,16 +7,17 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Lender reads committed records from the other copies of a log: of all that they Lend for a range,
-// the chunk that begins first. Beside it, an error that matches model.ErrNotEnoughReplicas says that a copy
-// has yet to answer, and may have what lies before.
+// Lender reads committed records from the other replicas of a log. Of the chunks that their Lend methods
+// return for the range, it returns the one that begins first. An error matching model.ErrNotEnoughReplicas
+// may accompany the chunk: a replica has not responded yet and may have earlier records.
 type Lender func(from, until int64) (Chunk, error)
 
-// BorrowFrom has readers get from a lender what is damaged or unreadable here. The files stay as they are.
+// BorrowFrom makes readers fetch locally damaged or unreadable records through lender. The local files are
+// not repaired.
 func (l *Log) BorrowFrom(lender Lender) { l.lender.Store(&lender) }
 
-// Lend reads the first frames that hold any of the offsets from one to before another, for a log that
-// has lost them; they may begin before. Without any, Next is until.
+// Lend reads the first frames that hold any offset in [from, until), for a replica that has lost those
+// records. The frames may begin before from. If there are none, the chunk's Next is until.
 func (l *Log) Lend(from, until int64) (Chunk, error) {
 	c, err := l.framesAround(nil, max(from, l.OldestOffset()), until, blockBytesMax)
 	if errors.Is(err, ErrPastEnd) || err == nil && len(c.Frames) == 0 {
@@ -34,15 +35,15 @@ func (c Chunk) First() int64 {
 	return c.Next
 }
 
-// Salt is that of the chunk's segment.
+// Salt returns the salt of the chunk's segment.
 func (c Chunk) Salt() uint64 {
 	segment, _ := parseSegmentHeader(c.Header[:])
 	return segment.salt
 }
 
-// loadOrBorrow is load for a reader below the high watermark end. The stretch that an error names ends
-// where a copy has records again.
-func (l *Log) loadOrBorrow(offset, end int64) ([]Stored, error) {
+// loadOrReadReplica is load with a fallback to the other replicas, for a reader below the high watermark
+// end. The range reported in an error ends at the first offset that another replica has.
+func (l *Log) loadOrReadReplica(offset, end int64) ([]Stored, error) {
 	recs, err := l.load(offset)
 	if err == nil {
 		return recs, nil
@@ -55,23 +56,23 @@ func (l *Log) loadOrBorrow(offset, end int64) ([]Stored, error) {
 	var until *int64
 	if lost, ok := errors.AsType[*DamageError](err); ok {
 		until = &lost.Next
-	} else if refused, ok := errors.AsType[*ReadError](err); ok && refused.Unreadable() {
-		until = &refused.Next
+	} else if unreadable, ok := errors.AsType[*ReadError](err); ok && unreadable.Unreadable() {
+		until = &unreadable.Next
 	} else {
 		return nil, err
 	}
-	c, unheard := (*lender)(offset, *until)
+	c, replicaErr := (*lender)(offset, *until)
 	if c.First() <= offset {
 		return l.loadChunk(c, offset, *until)
 	}
 	*until = min(*until, c.First())
-	if unheard != nil && errors.Is(err, model.ErrDamaged) {
-		err = &ReadError{Offset: offset, Next: *until, Err: unheard}
+	if replicaErr != nil && errors.Is(err, model.ErrDamaged) {
+		err = &ReadError{Offset: offset, Next: *until, Err: replicaErr}
 	}
 	return nil, err
 }
 
-// loadChunk is load from borrowed frames, of no records from until on.
+// loadChunk is load for frames fetched from another replica. It returns only records below until.
 func (l *Log) loadChunk(c Chunk, offset, until int64) ([]Stored, error) {
 	segment, _ := parseSegmentHeader(c.Header[:])
 	buf := l.opt.Cache.buffers.window()
@@ -88,6 +89,6 @@ func (l *Log) loadChunk(c Chunk, offset, until int64) ([]Stored, error) {
 	recs = recs[:min(int64(len(recs)), until-first.base)]
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.admit(blockOf(recs)) // they are committed: no cut concerns them
+	l.admit(blockOf(recs)) // they are committed: truncation cannot affect them
 	return recs, nil
 }

@@ -14,51 +14,48 @@ import (
 
 const (
 	checkpointName = "dispatch.checkpoint"
-	// checkpointWriteEvery bounds how often a moving checkpoint is written to the
-	// page cache; what a killed process may forget of it.
+	// checkpointWriteEvery is the minimum interval between writes of the checkpoint to the page cache. It
+	// bounds the progress that a killed process loses.
 	checkpointWriteEvery = 10 * time.Millisecond
-	// checkpointSyncAfter is when a written checkpoint is synced; with the write's
-	// delay it stays below the 250 ms that a power loss may forget.
+	// checkpointSyncAfter is the delay between writing the checkpoint and syncing it. Together with the
+	// write delay it stays below the 250 ms that a power loss may lose.
 	checkpointSyncAfter = 200 * time.Millisecond
-	// retryEvery paces what maintenance tries again: storing the checkpoint and
-	// retiring segments.
+	// retryEvery is how often maintenance retries storing the checkpoint and retiring segments.
 	retryEvery = time.Second
 )
 
 var checkpointMagic = [4]byte{'N', 'C', 'P', '1'}
 
-// checkpoint is the first seq that is not done, as a small durable fact. Whatever
-// of it is lost makes records be dispatched again, nothing else.
+// checkpoint tracks the first seq that is not done. Losing an update only causes records to be dispatched
+// again.
 type checkpoint struct {
 	mu    sync.Mutex // guards the next four
-	asked uint64     // what Advance was asked for last
-	value uint64     // the same, but for what came while it could not be stored
+	asked uint64     // the highest seq passed to Advance
+	value uint64     // like asked, but frozen while the checkpoint cannot be stored
 	dirty bool       // asked was not written yet, and maintenance knows
 	err   error      // why the last attempt to store failed; nil once one succeeded
 
 	// The rest belongs to the maintenance goroutine.
 	file       disk.File // nil after a failure: the file is then replaced, not reused
 	written    uint64
-	synced     uint64 // segments below it may go
+	synced     uint64 // segments below it may be retired
 	writtenAt  time.Time
 	unsyncedAt time.Time // first write since the last sync
 	retryAt    time.Time
 }
 
-// Checkpoint is the first seq that is not done, as last accepted by Advance. A
-// killed process remembers what it was 10 ms ago, a power cut what it was 250 ms
-// ago.
+// Checkpoint returns the first seq that is not done, as last accepted by Advance. The stored value may lag
+// by 10 ms after a killed process, and by 250 ms after a power loss.
 func (l *Log) Checkpoint() uint64 {
 	l.check.mu.Lock()
 	defer l.check.mu.Unlock()
 	return l.check.value
 }
 
-// Advance moves the checkpoint to seq: all records below it are done and will not
-// be read again. It costs no I/O. A seq at or below the checkpoint is no change,
-// one above Next is refused. While the checkpoint cannot be stored, which is tried
-// again every second and by Close, it does not move, and Advance says why: it moves once
-// it can be stored.
+// Advance moves the checkpoint to seq: all records below it are done and will not be read again. It does
+// no I/O. A seq at or below the checkpoint changes nothing, and a seq above Next is an error. While the
+// checkpoint cannot be stored, it does not move and Advance returns the cause. Storing is retried every
+// second and by Close; once it succeeds, the checkpoint moves to the highest requested seq.
 func (l *Log) Advance(seq uint64) error {
 	if next := l.next.Load(); seq > next {
 		return fmt.Errorf("%w: checkpoint %d above the next WAL seq %d", model.ErrInvalid, seq, next)
@@ -81,10 +78,10 @@ func (l *Log) Advance(seq uint64) error {
 	return nil
 }
 
-// loadCheckpoint reads the stored value; 0 = there is none to be trusted.
+// loadCheckpoint reads the stored value. It returns 0 if there is no valid one.
 func (l *Log) loadCheckpoint() (uint64, error) {
 	stored, err := l.readCheckpoint()
-	if errors.Is(err, errCheckpointUnreadable) { // nor would the disk take a write of a part of that page
+	if errors.Is(err, errCheckpointUnreadable) { // a partial write of that page would fail too
 		return 0, l.opt.FS.Remove(l.catalog.pathOf(checkpointName))
 	}
 	return stored, err
@@ -102,7 +99,7 @@ func (l *Log) readCheckpoint() (uint64, error) {
 	if err != nil {
 		return 0, err
 	}
-	var b [disk.FactSize + 1]byte // one more tells a longer file
+	var b [disk.FactSize + 1]byte // one extra byte detects a longer file
 	n, err := f.ReadAt(b[:], 0)
 	if errors.Is(err, io.EOF) {
 		err = nil
@@ -126,8 +123,8 @@ func (l *Log) readCheckpoint() (uint64, error) {
 	return uint64(v), nil
 }
 
-// startCheckpoint stores the value recovery arrived at and syncs it, so that
-// segments may be retired behind it. The directory is synced by the caller.
+// startCheckpoint stores and syncs the value that recovery determined, so that the segments below it may
+// be retired. The caller syncs the directory.
 func (l *Log) startCheckpoint(value uint64) error {
 	f, err := l.opt.FS.Open(l.catalog.pathOf(checkpointName), os.O_RDWR|os.O_CREATE)
 	if err != nil {
@@ -152,8 +149,8 @@ func (l *Log) startCheckpoint(value uint64) error {
 	return nil
 }
 
-// storeCheckpoint does what is due for the checkpoint and returns when to come
-// back; zero = when it moves.
+// storeCheckpoint writes or syncs the checkpoint if that is due. It returns when to call it again; zero
+// means after the next Advance.
 func (l *Log) storeCheckpoint(now time.Time) (again time.Time) {
 	c := &l.check
 	if now.Before(c.retryAt) {
@@ -244,7 +241,7 @@ func (l *Log) rewriteCheckpoint() error {
 	return nil
 }
 
-// checkpointFailed gives the file up and says when to try a new one.
+// checkpointFailed closes the failed file and returns when to try a new one.
 func (l *Log) checkpointFailed(now time.Time, err error) (again time.Time) {
 	c := &l.check
 	err = fmt.Errorf("store the dispatch checkpoint: %w", err)

@@ -6,10 +6,10 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// zeroStep is the grid up to which zeros are written ahead of the tail, in bytes:
-// one sync in many pays for the file's growth instead of each one. Measured, 256 KiB
-// gives all of the gain for small groups and two thirds for 64 KiB ones; 4 MiB stalls
-// a group for 10 ms. In a file that is used again a block is enough.
+// zeroStep is the step, in bytes, in which zeros are written ahead of the tail, so that only one sync in
+// many pays for growing the file. In measurements, 256 KiB gave all of the gain for small groups and two
+// thirds of it for 64 KiB groups, while 4 MiB stalled a group for 10 ms. In a recycled file one block is
+// enough.
 const (
 	zeroStep   = 256 << 10
 	blockBytes = sectorBytes
@@ -25,9 +25,8 @@ type tail struct {
 	growing bool   // zeros ahead of the tail are not wanted, or could not be written
 }
 
-// commitLoop is the committer. It sleeps on its wake channel alone: a batch is
-// staged before its token is sent, and after every token it takes batches until none
-// is left, so none waits for a timer.
+// commitLoop is the committer goroutine. It waits only on its wake channel and needs no timer: a batch is
+// staged before its wake-up is sent, and after every wake-up the loop takes batches until none is left.
 func (l *Log) commitLoop() {
 	defer l.running.Done()
 	for {
@@ -47,11 +46,10 @@ func (l *Log) commitLoop() {
 	}
 }
 
-// commit writes a batch, in one run if it fits the segment, else in one run per
-// segment. What would touch the disk reserve is refused as a whole. On an error the runs
-// before it are durable and stay.
+// commit writes a batch, with one write per segment that it spans. A batch that would use the disk reserve
+// is rejected as a whole. After an error, the earlier writes remain durable.
 func (l *Log) commit(b *batch) error {
-	space := int64(len(b.buf)) * copies
+	space := int64(len(b.buf)) * writesPerRecord
 	if err := l.takeSpace(space); err != nil {
 		return err
 	}
@@ -81,8 +79,8 @@ func (l *Log) commit(b *batch) error {
 	return nil
 }
 
-// fit cuts off the frames that still fit the active segment; an empty segment takes
-// at least one.
+// fit returns the leading frames of staged that fit into the active segment. An empty segment takes at
+// least one frame.
 func (l *Log) fit(staged []byte) (run []byte, count int) {
 	if l.tail.seg == nil {
 		return nil, 0
@@ -100,8 +98,8 @@ func (l *Log) fit(staged []byte) (run []byte, count int) {
 	return staged[:end], count
 }
 
-// write seals, writes and syncs one run of frames and makes it readable. A failure
-// is final.
+// write seals, writes and syncs one run of frames and makes it readable. A failure here fails the log
+// permanently.
 func (l *Log) write(run []byte, first uint64, count int) error {
 	t := &l.tail
 	for at, i := 0, 0; at < len(run); i++ {
@@ -127,12 +125,11 @@ func (l *Log) write(run []byte, first uint64, count int) error {
 	return nil
 }
 
-// zeroAhead writes zeros from the block on in which a group will end, if none are there: a
-// frame's header of them at least, by which recovery knows the end, and whole blocks, for the
-// system would read the rest of one that is written in part, which a bad sector does not
-// survive. At the end of the file they go on to the next step. No room there is no failure:
-// the segment then just grows with its data, and the sync that follows tells whether the
-// data itself is safe.
+// zeroAhead makes sure that a group ending at end is followed by zeros. It writes at least a frame
+// header's length, which is how recovery recognises the end. It writes whole blocks, starting with the one
+// in which the group ends, because a partial write makes the kernel read the rest of the block, which
+// fails on a bad sector. At the end of the file it zeroes up to the next zeroStep. A failure there is not
+// an error: the segment then grows with its data, and the following sync shows whether the data is safe.
 func (l *Log) zeroAhead(end int64) error {
 	t := &l.tail
 	if end+frameHeaderSize <= t.ready {
@@ -160,11 +157,11 @@ func (l *Log) zeroAhead(end int64) error {
 	return nil
 }
 
-// roll makes an empty segment the active one. The one before is given up first: once a
-// successor may have its name, whatever went into the old one would be lost behind it.
-// After a failure there is none, and the next append tries again.
+// roll starts a new active segment. It releases the old one first: once the successor's file may exist,
+// recovery would ignore anything appended to the old one. After a failure there is no active segment, and
+// the next append tries again.
 func (l *Log) roll() error {
-	if err := l.giveUp(); err != nil { // all of it was synced
+	if err := l.releaseActive(); err != nil { // all of it was synced
 		l.opt.Logger.Warn("ingress WAL: closing a full segment", "dir", l.opt.Dir, "err", err)
 	}
 	t, err := l.create(l.next.Load())
@@ -177,8 +174,8 @@ func (l *Log) roll() error {
 	return nil
 }
 
-// giveUp closes the active segment to appends.
-func (l *Log) giveUp() error {
+// releaseActive closes the active segment to appends.
+func (l *Log) releaseActive() error {
 	s := l.tail.seg
 	l.tail = tail{}
 	if s == nil {
@@ -187,9 +184,8 @@ func (l *Log) giveUp() error {
 	return l.catalog.detach(s)
 }
 
-// rotateDone rolls away from an active segment whose records are all done, so that
-// it can be retired. Nothing depends on it: the next append, or the next move of the
-// checkpoint, tries again.
+// rotateDone replaces an active segment whose records are all done, so that it can be retired. A failure
+// is harmless: the next append or checkpoint move tries again.
 func (l *Log) rotateDone() {
 	if l.Failed() != nil || l.tail.seg != nil && l.tail.pos <= rotateBytes || l.Checkpoint() != l.next.Load() {
 		return

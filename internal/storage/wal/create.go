@@ -9,24 +9,25 @@ import (
 	"sync/atomic"
 )
 
-// sparesMax is how many segments stay for reuse once all in them is done.
+// sparesMax is how many fully dispatched segments are kept for recycling.
 const sparesMax = 2
 
-// spares are the files that the next segments are made of. They keep their names until then:
-// a crash leaves them as the oldest segments of the log, all of them done.
+// spares are the files that will be recycled as new segments. They keep their old names until then, so
+// after a crash they are the oldest segments of the log, with all their records done.
 type spares struct {
 	mu    sync.Mutex // guards files; held while one is removed, so that what is left has no hole
 	files []spare    // the first goes first
 	bytes atomic.Int64
 }
 
-// spare is a file of size bytes to be used again; 0 = it was never begun, and starts out empty.
+// spare is a file of size bytes to recycle. Size 0 marks a file that never held a frame; it is truncated
+// before use.
 type spare struct {
 	path string
 	size int64
 }
 
-// put offers a file, as the next one or as the last.
+// put adds a file: at the front of the queue if next is set, otherwise at the back.
 func (s *spares) put(sp spare, next bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -38,7 +39,7 @@ func (s *spares) put(sp spare, next bool) {
 	s.bytes.Add(sp.size)
 }
 
-// take hands out the next file; none has no path.
+// take removes and returns the next file. The path is empty if there is none.
 func (s *spares) take() (sp spare) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -50,10 +51,10 @@ func (s *spares) take() (sp spare) {
 	return sp
 }
 
-// create makes the segment that starts at base, of a spare if there is one. It has its name
-// durably before a frame goes into it. Nothing is latched by a failure, but for a failed sync
-// of the directory: what the volume holds is unknown then. After any other the next attempt
-// takes the same file, so there are never two of one base.
+// create creates the segment that starts at base, from a spare if there is one. The name is durable before
+// any frame is written. Only a failed directory sync fails the log permanently, because the state on disk
+// is then unknown. After any other failure the next attempt reuses the same file, so two segments never
+// have the same base.
 func (l *Log) create(base uint64) (tail, error) {
 	s := &segment{base: base}
 	rand.Read(s.salt[:])
@@ -81,7 +82,7 @@ func (l *Log) create(base uint64) (tail, error) {
 		return tail{}, err
 	}
 	if _, err = f.WriteAt(zeros, 0); err == nil && from.path != "" {
-		err = f.Sync() // nothing of its earlier use may stand where frames begin
+		err = f.Sync() // no old data may remain where the frames begin
 	}
 	if err != nil {
 		l.spares.put(spare{path: s.path}, true)
@@ -94,8 +95,8 @@ func (l *Log) create(base uint64) (tail, error) {
 	return tail{seg: s, file: f, ready: int64(len(zeros)), growing: l.opt.Growing}, nil
 }
 
-// compact takes every segment out of the log that lies wholly below the synced checkpoint,
-// oldest first, and keeps a few for reuse. For the maintenance goroutine alone.
+// compact retires every segment that lies entirely below the synced checkpoint, oldest first, and keeps up
+// to sparesMax for recycling. Only the maintenance goroutine calls it, and Close after that has ended.
 func (l *Log) compact() error {
 	for l.Failed() == nil {
 		s, err := l.catalog.retire(l.check.synced)
@@ -115,8 +116,8 @@ func (l *Log) compact() error {
 	return l.trim(sparesMax)
 }
 
-// trim removes spares until n are left, the oldest first, each durably gone before the next,
-// so that what a crash leaves has no holes.
+// trim removes the oldest spares until n are left. Each removal is durable before the next, so that a
+// crash leaves no gap between segments.
 func (l *Log) trim(n int) error {
 	s := &l.spares
 	s.mu.Lock()

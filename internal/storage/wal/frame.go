@@ -17,7 +17,7 @@ const (
 )
 
 // The length word of a frame: 22 bits of body length (BodyMax needs them all), nine
-// of the group's number, one that says the group goes on.
+// of the group's number, one that says the group continues.
 const (
 	lengthMask = 1<<22 - 1
 	groupShift = 22
@@ -31,12 +31,12 @@ var (
 	errFrameCRC   = errors.New("checksum mismatch")
 )
 
-// salt begins every frame of a segment and is new for each use of a file. Nobody who writes
-// payloads knows it: so neither they nor what an earlier use left can look like frames.
+// salt begins every frame of a segment and is new for each use of a file. Producers do not know it, so
+// neither payloads nor data left from an earlier use can look like frames.
 type salt [8]byte
 
-// group is a frame's place among the group commits of its segment: the number of
-// the write it was part of, modulo 512, and whether that write goes on after it.
+// group identifies the group commit that a frame belongs to: the number of the write within the segment,
+// modulo 512, and whether more frames of that write follow.
 type group struct {
 	number uint16
 	more   bool
@@ -81,8 +81,8 @@ func sealFrame(b []byte, s salt, seq uint64, g group) {
 	binary.BigEndian.PutUint32(b[24:], disk.CRC32C(0, b[:24]))
 }
 
-// parseFrameHeader decodes the header at the start of b. One that it accepts was written to
-// this segment, and its length is that of its frame.
+// parseFrameHeader decodes the header at the start of b. An accepted header was written to this segment
+// and has the correct frame length.
 func parseFrameHeader(b []byte, s salt) (f frame, err error) {
 	if len(b) < frameHeaderSize || salt(b) != s || binary.BigEndian.Uint32(b[24:]) != disk.CRC32C(0, b[:24]) {
 		return f, errNoFrame

@@ -151,8 +151,8 @@ func FuzzScan(f *testing.F) {
 		// What was accepted is accepted again once another segment follows.
 		again := scanOf(at.next)
 		again.synced = at.next
-		if ran, err := again.walk(); err != nil || ran.next != at.next || ran.end > at.end {
-			t.Fatalf("second scan %+v, %v; first %+v", ran, err, at)
+		if scanProgress, err := again.walk(); err != nil || scanProgress.next != at.next || scanProgress.end > at.end {
+			t.Fatalf("second scan %+v, %v; first %+v", scanProgress, err, at)
 		}
 	})
 }

@@ -13,7 +13,7 @@ type frames struct {
 	view  window
 }
 
-// foundFrame is a frame header and where it stands.
+// foundFrame is a frame header and its file position.
 type foundFrame struct {
 	frame
 	pos int64 // -1 = there is none
@@ -21,8 +21,8 @@ type foundFrame struct {
 
 func (f foundFrame) end() int64 { return f.pos + int64(f.size()) }
 
-// header reads the frame header at pos. bad says why there is none: the disk's reason, if
-// that hides it.
+// header reads the frame header at pos. If there is no valid header, bad gives the reason, which is the
+// I/O error if the bytes are unreadable.
 func (v *frames) header(pos int64) (f frame, bad, err error) {
 	b, err := v.view.at(&v.sectors, pos, frameHeaderSize, v.limit)
 	if err != nil {
@@ -34,8 +34,8 @@ func (v *frames) header(pos int64) (f frame, bad, err error) {
 	return f, bad, nil
 }
 
-// whole reads the frame at pos and verifies it. bad says what is wrong with it; its header is
-// good if f has a seq. The bytes are good until the next read.
+// whole reads and verifies the frame at pos. bad says what is wrong with the frame; its header is valid if
+// f.seq is set. b is valid until the next read.
 func (v *frames) whole(pos int64) (f frame, b []byte, bad, err error) {
 	if f, bad, err = v.header(pos); bad != nil || err != nil {
 		return f, nil, bad, err
@@ -49,15 +49,15 @@ func (v *frames) whole(pos int64) (f frame, b []byte, bad, err error) {
 	return f, b, bad, nil
 }
 
-// reason is why n bytes at pos are bad: what the disk said, if it did not give them all.
+// reason returns the I/O error if any of the n bytes at pos were unreadable, otherwise bad.
 func (v *frames) reason(pos int64, n int, bad error) error {
-	if err := v.refusedIn(pos, pos+int64(n)); err != nil {
+	if err := v.readErrorIn(pos, pos+int64(n)); err != nil {
 		return err
 	}
 	return bad
 }
 
-// search returns the first frame header at or behind pos, wherever it stands: damage hides
+// search returns the first frame header at or after pos. It checks every position, because damage hides
 // where the next frame starts.
 func (v *frames) search(pos int64) (foundFrame, error) {
 	for pos+frameHeaderSize <= v.limit {
@@ -82,14 +82,14 @@ func (v *frames) search(pos int64) (foundFrame, error) {
 	return foundFrame{pos: -1}, nil
 }
 
-// open begins with a file of size bytes, of which the disk gives something.
+// open starts reading a file of size bytes, which is assumed to be at least partly readable.
 func (v *frames) open(src io.ReaderAt, s salt, size int64) {
-	v.sectors = sectors{src: src, size: size, gives: true}
+	v.sectors = sectors{src: src, size: size, anyReadable: true}
 	v.salt, v.limit = s, size
 }
 
-// forget has everything read anew, also what was refused.
+// forget discards the buffered bytes and the known unreadable ranges, so that they are read again.
 func (v *frames) forget() {
 	v.view.reset()
-	v.refused, v.tries, v.gives = nil, 0, false
+	v.badRanges, v.tries, v.anyReadable = nil, 0, false
 }

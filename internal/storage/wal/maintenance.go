@@ -8,8 +8,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 )
 
-// rotateBytes is the length from which a segment with nothing undone in it is
-// rotated away.
+// rotateBytes is the size above which a fully dispatched active segment is replaced.
 const rotateBytes = 1 << 20
 
 // maintain is the maintenance goroutine. A timer is armed only while the checkpoint is not synced,
@@ -34,7 +33,7 @@ func (l *Log) maintain() {
 	}
 }
 
-// earliest is the first of the given times, zero ones aside.
+// earliest returns the earliest non-zero time.
 func earliest(times ...time.Time) (first time.Time) {
 	for _, t := range times {
 		if !t.IsZero() && (first.IsZero() || t.Before(first)) {
@@ -44,8 +43,8 @@ func earliest(times ...time.Time) (first time.Time) {
 	return first
 }
 
-// retire compacts behind the synced checkpoint and asks for a rotation if that is
-// what keeps the active segment from going.
+// retire removes the segments below the synced checkpoint. It requests a rotation if the active segment is
+// fully dispatched and larger than rotateBytes.
 func (l *Log) retire(now time.Time) (again time.Time) {
 	if err := l.compact(); err != nil {
 		l.opt.Logger.Warn("ingress WAL: a dispatched segment could not be removed", "dir", l.opt.Dir, "err", err)

@@ -16,18 +16,18 @@ type Reader struct {
 
 	src source // the segment being read; src.seg is nil before the first read
 	in  frames // of it
-	at  uint64 // no frame of a lower seq stands at pos or behind
+	at  uint64 // no frame of a lower seq is at or after pos
 	pos int64
 	gap gap
 }
 
-// gap is what Next found where the record it was asked for should be.
+// gap describes the damage that Next found in place of the requested record.
 type gap struct {
-	past     uint64 // the first seq behind; 0 = there was no looking for it
+	past     uint64 // the first seq after the damage; 0 = not searched for
 	from, to int64  // the bytes that are bad
 }
 
-// source reads one segment, each time only if it is still part of the log.
+// source reads one segment, and checks on every read that it is still part of the log.
 type source struct {
 	log *Log
 	seg *segment
@@ -60,14 +60,13 @@ func (r *Reader) Seq() uint64 { return r.seq }
 // the next read gets there over frame headers, from the nearest indexed one.
 func (r *Reader) Seek(seq uint64) { r.seq = seq }
 
-// Past is where to go on behind a record that Next could not read: at the next that can be.
+// Past returns the seq at which to continue after a record that Next could not read.
 func (r *Reader) Past() uint64 { return max(r.gap.past, r.seq+1) }
 
-// Next returns the next durable record. The body is good until the next call.
-// At the durable end it answers io.EOF, and may be called again when Log.Next has
-// moved. ErrCompacted: the record was done and its segment is gone; go on with
-// Seek(Log.Checkpoint()). An error that matches model.ErrCorrupt names file and
-// position. After any error the reader stands where it stood.
+// Next returns the next durable record. The body is valid until the next call. At the durable end Next
+// returns io.EOF, and may be called again once Log.Next has moved. ErrCompacted means that the record was
+// done and its segment is gone; continue with Seek(Log.Checkpoint()). An error that matches
+// model.ErrCorrupt names the file and position. After any error the reader's Seq is unchanged.
 func (r *Reader) Next() (seq uint64, body []byte, err error) {
 	next := r.log.next.Load()
 	if r.seq >= next {
@@ -93,7 +92,7 @@ func (r *Reader) Next() (seq uint64, body []byte, err error) {
 			return 0, nil, fmt.Errorf("position %d: %w", r.pos, err)
 		}
 		if f.seq != r.at {
-			if err := r.pass(next, bad); err != nil {
+			if err := r.skipDamage(next, bad); err != nil {
 				return 0, nil, err
 			}
 			continue
@@ -111,9 +110,9 @@ func (r *Reader) Next() (seq uint64, body []byte, err error) {
 	}
 }
 
-// pass moves over what is bad at pos to the next frame behind. An error says that the record
-// to be read is lost with it. next is the end of the log as of before the look.
-func (r *Reader) pass(next uint64, bad error) error {
+// skipDamage moves from the bad bytes at r.pos to the next frame. It returns an error if the requested
+// record is within the damage. next is the log end as loaded before the read.
+func (r *Reader) skipDamage(next uint64, bad error) error {
 	s := r.src.seg
 	if until := s.until.Load(); until > 0 {
 		next = min(next, until)
@@ -153,7 +152,8 @@ func (r *Reader) unreadable(bad error) error {
 	return corrupt(r.src.seg.path, r.pos, bad)
 }
 
-// locate attaches to the segment of r.seq and moves at and pos as near to its frame as is known.
+// locate attaches to the segment of r.seq and moves r.at and r.pos to the nearest known frame at or before
+// it.
 func (r *Reader) locate() error {
 	if s := r.src.seg; s != nil && !s.holds(r.seq) {
 		if err := r.detach(); err != nil {
@@ -201,7 +201,7 @@ func (r *Reader) detach() error {
 	return r.log.catalog.detach(s)
 }
 
-// Close gives the segment up. The reader may not be used afterwards.
+// Close releases the segment. The reader must not be used afterwards.
 func (r *Reader) Close() error { return r.detach() }
 
 // corrupt is the error for damage that must not be repaired by guessing.

@@ -23,8 +23,8 @@ type lastSegment struct {
 	group int64  // file position where the last group starts
 }
 
-// recover checks everything in the directory, and only then makes durable what it
-// accepted, starts a new segment and sets the log's state.
+// recover verifies the whole directory. Only then does it make the recovered state durable, start a new
+// segment and initialise the log.
 func (l *Log) recover() error {
 	at, err := l.list()
 	if err != nil {
@@ -63,7 +63,7 @@ func (l *Log) startAt(stored, oldest uint64) uint64 {
 	return oldest
 }
 
-// list sorts the directory's files into kinds. Unknown ones are left alone.
+// list returns the directory's segments, sorted by base. It ignores unknown files.
 func (l *Log) list() (found, error) {
 	infos, err := l.opt.FS.List(l.opt.Dir)
 	if err != nil {
@@ -111,7 +111,7 @@ func (l *Log) verify(at *found, stored uint64) (next uint64, err error) {
 	return at.last.next, err
 }
 
-// scanFile runs check on a segment, and tells what is damaged there.
+// scanFile runs check on a segment and logs any damage found.
 func (l *Log) scanFile(sc *scan, check func(*scan) error) error {
 	f, err := l.opt.FS.Open(sc.seg.path, os.O_RDONLY)
 	if err != nil {
@@ -121,7 +121,7 @@ func (l *Log) scanFile(sc *scan, check func(*scan) error) error {
 	if err := errors.Join(check(sc), f.Close()); err != nil {
 		return err
 	}
-	for _, r := range sc.refused {
+	for _, r := range sc.badRanges {
 		l.opt.Logger.Error("ingress WAL: the disk does not give a part of a segment", "file", sc.seg.path, "position", r.from, "err", r.err)
 	}
 	for _, h := range sc.holes {
@@ -131,10 +131,9 @@ func (l *Log) scanFile(sc *scan, check func(*scan) error) error {
 	return nil
 }
 
-// begin makes the accepted state durable and starts a new segment behind it. The
-// newest segment is never written again: whatever a torn group left behind its last
-// valid frame is then outside the log, for the next segment's base says where it
-// ends. One without any frame is replaced.
+// begin makes the recovered state durable and starts a new segment after it. The newest segment is never
+// appended to again. Anything that a torn group left after its last valid frame is then outside the log,
+// because the next segment's base marks the end. A newest segment without frames is replaced.
 func (l *Log) begin(at *found, value, next uint64) error {
 	if n := len(at.segments); n > 0 {
 		s := at.segments[n-1]
@@ -153,10 +152,10 @@ func (l *Log) begin(at *found, value, next uint64) error {
 	return l.roll()
 }
 
-// resync writes the last group over itself and syncs it. The scan saw the page
-// cache: a process that was killed may never have synced that group, and one whose
-// sync failed left pages that are marked clean and are not on disk, which only a
-// new write brings there. Every earlier group was synced before the next was written.
+// resync rewrites the last group in place and syncs it. The scan read the page cache, which may be ahead
+// of the disk: a killed process may not have synced that group, and a failed sync leaves pages marked
+// clean that only a new write gets onto the disk. Every earlier group was synced before the next was
+// written.
 func (l *Log) resync(s *segment, last lastSegment) error {
 	f, err := l.opt.FS.Open(s.path, os.O_RDWR)
 	if err != nil {

@@ -13,7 +13,7 @@ var (
 	errOverlap   = errors.New("the frame of the next segment's first seq is here too")
 )
 
-// endless is the until of the newest segment.
+// endless is the value of until for the newest segment.
 const endless = ^uint64(0)
 
 // scan checks one segment file. Its rules are the decision table of the package
@@ -23,23 +23,22 @@ type scan struct {
 	seg       *segment
 	checkBody func([]byte) error // see CheckFormat; may be nil
 
-	done   uint64 // records below are done: damage to them matters to nobody
+	done   uint64 // records below are done: damage to them is ignored
 	synced uint64 // records below were synced: what is bad there is damaged, not torn
 	until  uint64 // base of the next segment, or endless
 	holes  []hole
-	torn   int // frames behind the torn end, itself included; 0 = the end is whole
+	torn   int // frames from the torn one on; 0 = the end is intact
 }
 
 // hole is a run of damaged records that are not done.
 type hole struct {
-	from, to uint64 // seqs: the first of them, and the first behind them
+	from, to uint64 // seqs: the first of them, and the first after them
 	pos      int64  // where the damage begins
 	reason   error
 }
 
-// sealed checks a segment that another one follows: every frame up to the seq before
-// until must be there, good or damaged. What lies behind the last one is not looked at,
-// but for a frame that the next segment has too.
+// sealed checks a segment that has a successor. Every frame below seq until must be present, valid or
+// damaged. Bytes after the last frame are ignored, unless they are a frame that the next segment also has.
 func (s *scan) sealed() error {
 	at, err := s.walk()
 	if err != nil {
@@ -64,15 +63,14 @@ func (s *scan) newest(log *slog.Logger) (lastSegment, error) {
 	return at.lastSegment, err
 }
 
-// ran is how far the walk came, and the group a following frame is of.
-type ran struct {
+// scanProgress is how far the walk got, and the group number expected of the next frame.
+type scanProgress struct {
 	lastSegment
 	expect uint16
 }
 
-// walk goes over the frames from the segment's start, and over damaged ones to those behind,
-// up to until or to the end.
-func (s *scan) walk() (at ran, err error) {
+// walk scans the frames from the start of the segment up to seq until or the end, skipping damaged ones.
+func (s *scan) walk() (at scanProgress, err error) {
 	at.next = s.seg.base
 	for whole := true; at.next < s.until; { // whole: the last frame ended its group
 		f, b, bad, err := s.whole(at.end)
@@ -83,7 +81,7 @@ func (s *scan) walk() (at ran, err error) {
 			bad = fmt.Errorf("%w: seq %d of group %d, due are %d and %d", errMisplaced, f.seq, f.group.number, at.next, at.expect)
 		}
 		if bad != nil {
-			if on, err := s.pass(&at, bad); !on || err != nil {
+			if on, err := s.skipDamage(&at, bad); !on || err != nil {
 				return at, err
 			}
 			whole = true
@@ -107,17 +105,17 @@ func (s *scan) walk() (at ran, err error) {
 	return at, nil
 }
 
-// pass decides what the bad frame at at.end is. If it is damaged, at moves to the next one
-// behind; if it can be what a write left that was never synced, the log ends there.
+// skipDamage classifies the bad frame at at.end. If the frame is damaged, at moves to the next frame. If
+// it may be the remains of a write that was never synced, the log ends there.
 //
-// Only the write of one group is unsynced at a time, and each frame names its group. So an
-// end is torn if every frame behind is of the very group the bad one is of; one of another
-// group was written after that group's sync. What the disk refuses was not torn.
-func (s *scan) pass(at *ran, bad error) (on bool, err error) {
+// Only one group is unsynced at a time, and each frame names its group. So the end is torn if every later
+// frame belongs to the bad frame's group. A frame of another group proves that the bad frame's group was
+// synced. An unreadable sector is never a torn write.
+func (s *scan) skipDamage(at *scanProgress, bad error) (on bool, err error) {
 	if errors.Is(bad, errMisplaced) && at.next >= s.done {
 		return false, corrupt(s.seg.path, at.end, bad)
 	}
-	var first, last foundFrame // of the bad one's group
+	var first, last foundFrame // of the bad frame's group
 	same := 0
 	for pos := at.end + 1; ; {
 		f, err := s.search(pos)
@@ -139,9 +137,9 @@ func (s *scan) pass(at *ran, bad error) (on bool, err error) {
 		}
 		if at.next < s.synced || f.group.number != at.expect || disk.IsMediumError(bad) {
 			s.synced = max(s.synced, last.seq) // the next bad frame of that group needs no other proof
-			s.lose(at, first.seq, bad)
+			s.recordHole(at, first.seq, bad)
 			s.seg.addMark(first.seq, first.pos, true)
-			*at = ran{lastSegment{next: first.seq, end: first.pos, group: first.pos}, first.group.number}
+			*at = scanProgress{lastSegment{next: first.seq, end: first.pos, group: first.pos}, first.group.number}
 			s.seg.end.Store(at.end)
 			return true, nil
 		}
@@ -149,15 +147,15 @@ func (s *scan) pass(at *ran, bad error) (on bool, err error) {
 	}
 }
 
-// end judges a bad frame without any behind. Zeros follow whatever was written, so they say
-// that nothing was: at stays there. What else was written is torn, or of records that were
-// synced, and then damaged. What the disk refuses may hold any number of records.
-func (s *scan) end(at *ran, bad error, same int) error {
+// end classifies a bad frame that has no later frame to continue at. Every write is followed by zeros, so
+// zeros mean that nothing was written here, and at is unchanged. Other bytes are a torn write, or damage
+// if their records are known to have been synced. Unreadable sectors may hold any number of records.
+func (s *scan) end(at *scanProgress, bad error, same int) error {
 	b, err := s.view.at(&s.sectors, at.end, frameHeaderSize, s.limit)
 	if err != nil {
 		return err
 	}
-	refused := s.refusedIn(at.end, s.size)
+	refused := s.readErrorIn(at.end, s.size)
 	switch {
 	case same == 0 && zeros(b) && !disk.IsMediumError(bad):
 	case s.until == endless && refused != nil:
@@ -165,16 +163,16 @@ func (s *scan) end(at *ran, bad error, same int) error {
 	case at.next >= s.synced:
 		s.torn = 1 + same
 	default:
-		s.lose(at, s.synced, bad)
+		s.recordHole(at, s.synced, bad)
 		at.next = s.synced
 		s.seg.end.Store(s.size) // its bytes are part of the log
 	}
 	return nil
 }
 
-// lose notes that the records from at to seq to are damaged. What the disk refuses is not: it
-// may give it to a reader.
-func (s *scan) lose(at *ran, to uint64, bad error) {
+// recordHole records that the records from at up to seq to are damaged. An I/O error is not recorded as
+// damage, because a later read may succeed.
+func (s *scan) recordHole(at *scanProgress, to uint64, bad error) {
 	if to > s.done && !disk.IsMediumError(bad) {
 		s.holes = append(s.holes, hole{max(at.next, s.done), to, at.end, bad})
 	}

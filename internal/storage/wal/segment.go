@@ -72,8 +72,8 @@ type segment struct {
 	retired  bool      // taken out of the log
 }
 
-// addMark records that the frame of seq starts at pos, if no mark is near; one behind damage
-// is needed to get there fast.
+// addMark records that the frame of seq starts at pos, unless another mark is near. With needed, it adds
+// the mark regardless, so that readers can jump past damage.
 func (s *segment) addMark(seq uint64, pos int64, needed bool) {
 	s.marksMu.Lock()
 	defer s.marksMu.Unlock()
@@ -108,14 +108,13 @@ func (s *segment) near(seq uint64) mark {
 	return mark{s.base, 0}
 }
 
-// catalog is the ordered list of the log's segments and the rules of their files:
-// a segment's file is open while someone is attached, and it leaves the log only at
-// a moment when nobody is in the middle of a read. The list is never empty once the
-// log is open; its last segment is the active one.
+// catalog is the ordered list of the log's segments, and manages their files. A segment's file is open
+// while a user is attached, and a segment is retired only when no read is in progress. The list is never
+// empty once the log is open; its last segment is the active one.
 type catalog struct {
 	fs   disk.FS
 	dir  string
-	home disk.Dir // dir, open: to sync it must not depend on a free descriptor
+	home disk.Dir // dir, kept open so that syncing it needs no free descriptor
 
 	mu     sync.Mutex // guards list and the marked fields of its segments
 	list   []*segment // ascending bases
@@ -151,8 +150,7 @@ func (c *catalog) activeEnd() int64 {
 	return c.list[len(c.list)-1].end.Load()
 }
 
-// undone is about how many bytes of records lie at seq and above: exact to the
-// spacing of the marks.
+// undone estimates the bytes of the records from seq on, accurate to markSpacing.
 func (c *catalog) undone(seq uint64) (n int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -240,9 +238,9 @@ func (c *catalog) unpin(s *segment) (waited bool) {
 	return false
 }
 
-// retire takes the oldest segment out of the log if it lies wholly below seq and
-// nobody reads it right now, and closes its file, which may fail. From then on no reader
-// touches the file again, so the caller may use it anew. The active one always stays.
+// retire takes the oldest segment out of the log and closes its file, if the segment lies entirely below
+// seq and no read is in progress. The segment is returned even if closing fails. No reader touches the
+// file afterwards, so the caller may recycle it. The active segment is never retired.
 func (c *catalog) retire(seq uint64) (*segment, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

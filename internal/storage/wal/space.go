@@ -11,23 +11,23 @@ import (
 )
 
 const (
-	// spaceEvery is how often the free space is looked at while records come and
-	// nothing else calls for it: other programs fill volumes too.
+	// spaceEvery is how often the free space is checked while records arrive, even far from the reserve,
+	// because other programs also fill the volume.
 	spaceEvery = 250 * time.Millisecond
-	// owedMax bounds what is kept free for the copies that the partition logs have
-	// yet to make of accepted records. Most owners are on other nodes, so a backlog
-	// without an end must not refuse a produce for its whole size.
+	// owedMax bounds the space kept free for writing accepted records to the partition logs. Most
+	// partition leaders are on other nodes, so a large backlog must not reserve its full size and block
+	// produces.
 	owedMax = 64 << 20
-	// copies is how often a record is written on a node that owns its partition:
-	// here, and in the partition's log.
-	copies = 2
+	// writesPerRecord is how often a node writes a record whose partition it leads: once to the WAL and
+	// once to the partition log.
+	writesPerRecord = 2
 
-	// The reserve where none is configured: a share of the volume, up to a bound.
+	// The default reserve is a percentage of the volume, up to a maximum.
 	reserveDefaultPercent = 5
 	reserveDefaultMax     = 64 << 20
 )
 
-// DefaultReserve is the reserve, in bytes, of a volume that none is configured for.
+// DefaultReserve returns the disk reserve, in bytes, to use when none is configured.
 func DefaultReserve(fsys disk.FS, dir string) (int64, error) {
 	space, err := fsys.Space(dir)
 	return int64(min(reserveDefaultMax, space.Total/100*reserveDefaultPercent)), err
@@ -35,24 +35,23 @@ func DefaultReserve(fsys disk.FS, dir string) (int64, error) {
 
 // space is the disk reserve's state.
 type space struct {
-	low    atomic.Bool  // appends are refused
-	asked  atomic.Bool  // something was written since the last look, and that is old
-	readAt atomic.Int64 // Unix ns of the last look
+	low    atomic.Bool  // appends are rejected
+	asked  atomic.Bool  // something was written since the last check, which is old
+	readAt atomic.Int64 // Unix ns of the last check
 
-	// All that was taken since the start, and how much of it was written; what lies between
-	// is under way, and a look may not see it yet.
+	// Bytes reserved since the start, and bytes of those that were written. The difference is in flight,
+	// and a free space check may not see it yet.
 	taken, written atomic.Int64
-	// limit is how far taken may go before the reserve is touched, as of the last look.
+	// limit is the highest value of taken that leaves the reserve untouched, as of the last check.
 	limit atomic.Int64
-	// What that look found free, and kept free for the copies of accepted records.
+	// The free bytes at the last check, and the bytes kept free for undispatched records.
 	available, owed atomic.Int64
 
-	mu      sync.Mutex // held while looking; guards failing
-	failing bool       // the last look failed
+	mu      sync.Mutex // held during a check; guards failing
+	failing bool       // the last check failed
 }
 
-// noteWritten ends what takeSpace began, and asks for a look at the free space if the last one
-// is old.
+// noteWritten completes a takeSpace, and requests a free space check if the last one is old.
 func (l *Log) noteWritten(n int64) {
 	l.space.written.Add(n)
 	if l.opt.ReserveBytes == 0 || l.opt.Clock.Now().UnixNano()-l.space.readAt.Load() < int64(spaceEvery) {
@@ -62,7 +61,7 @@ func (l *Log) noteWritten(n int64) {
 	wake(l.signals.maintenance)
 }
 
-// watchSpace looks at the free space if it is asked for, or appends are refused.
+// watchSpace checks the free space if that was requested or while appends are being rejected.
 func (l *Log) watchSpace(now time.Time) (again time.Time) {
 	if !l.space.asked.Load() && !l.space.low.Load() {
 		return time.Time{}
@@ -76,9 +75,9 @@ func (l *Log) watchSpace(now time.Time) (again time.Time) {
 	return time.Time{}
 }
 
-// TakeSpace asks for room for n bytes that others write to the volume, for records that nobody
-// was promised: model.ErrDiskReserve if they would touch the reserve. Who gets it calls written
-// once they are on the disk, or will not be.
+// TakeSpace reserves n bytes for another writer on the volume, for records that were not yet acknowledged.
+// It returns model.ErrDiskReserve if they would use the disk reserve. On success the caller must call
+// written once the bytes are on disk or the write is abandoned.
 func (l *Log) TakeSpace(n int64) (written func(), err error) {
 	if err := l.takeSpace(n); err != nil {
 		return nil, err
@@ -86,14 +85,15 @@ func (l *Log) TakeSpace(n int64) (written func(), err error) {
 	return func() { l.noteWritten(n) }, nil
 }
 
-// takeSpace is TakeSpace for the committer; noteWritten ends it. Far from the reserve it is an
-// addition; near it, a look each time, so that no speed of writing gets past it.
+// takeSpace is TakeSpace for the committer; noteWritten completes it. Far from the reserve it is one
+// atomic addition. Near the reserve it checks the free space on every call, so that fast writers cannot
+// overrun it.
 func (l *Log) takeSpace(n int64) error {
 	if l.opt.ReserveBytes > 0 && !l.space.take(n) {
 		l.readSpace()
 		if !l.space.take(n) {
 			if l.space.low.Load() {
-				wake(l.signals.maintenance) // to look again
+				wake(l.signals.maintenance) // to check again
 			}
 			return l.noRoom(n)
 		}
@@ -101,8 +101,8 @@ func (l *Log) takeSpace(n int64) error {
 	return nil
 }
 
-// noRoom refuses n bytes, with the numbers of the last look. They are for the log: a client is told
-// the sentinel's text.
+// noRoom returns the error for rejecting n bytes, with the figures of the last check. The figures are for
+// the server log; clients see only the sentinel's text.
 func (l *Log) noRoom(n int64) error {
 	return fmt.Errorf("%w: %d bytes are free, the reserve takes %d and undispatched messages %d; this needs %d",
 		model.ErrDiskReserve, l.space.available.Load(), l.opt.ReserveBytes, l.space.owed.Load(), n)
@@ -116,8 +116,8 @@ func (s *space) take(n int64) bool {
 	return false
 }
 
-// readSpace compares the free space with the reserve. If it cannot be read, the
-// last verdict stands.
+// readSpace compares the free space with the reserve. If the free space cannot be read, the previous
+// result stays in force.
 func (l *Log) readSpace() {
 	if l.opt.ReserveBytes == 0 {
 		return

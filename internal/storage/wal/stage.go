@@ -17,18 +17,16 @@ const (
 	bufferKept = 4 << 20
 )
 
-// batch is one group commit: the frames of all who staged while the group before it
-// was being synced.
+// batch is one group commit: the frames that were staged while the previous group was being synced.
 type batch struct {
-	// buf holds the frames end to end. Staging leaves room for each header and puts
-	// only the body's length into it; the committer, who alone knows seq, segment
-	// and group, seals it.
+	// buf holds the frames back to back. Staging leaves room for each header and fills in only the body
+	// length. The committer completes the header, because only it knows the seq, segment and group.
 	buf     []byte
-	entries []Entry // handed on to OnDurable, hence never reused
+	entries []Entry // passed to OnDurable, hence never reused
 
 	done    chan struct{} // closed once, when the outcome is known
-	durable int           // entries that are, the first ones; set before done is closed
-	err     error         // what became of the others; set likewise
+	durable int           // number of leading entries that are durable; set before done is closed
+	err     error         // the error for the others; set before done is closed
 }
 
 // staged is the end of an append's entries in its batch.
@@ -37,7 +35,7 @@ type staged struct {
 	end int
 }
 
-// wait returns what became of the append.
+// wait blocks until the batch is finished and returns the result of the append.
 func (s staged) wait() error {
 	<-s.done
 	if s.end <= s.durable {
@@ -59,8 +57,8 @@ type stage struct {
 
 func (s *stage) init() { s.open = &batch{done: make(chan struct{})} }
 
-// add stages es, total bytes with their headers, as soon as there is room, and
-// returns where.
+// add stages es as soon as there is room, and returns their position in the batch. total is their size in
+// bytes, including headers.
 func (s *stage) add(ctx context.Context, es []Entry, total int, failed func() *failure) (staged, error) {
 	for {
 		if err := ctx.Err(); err != nil {
@@ -156,7 +154,7 @@ func (s *stage) finish(b *batch, err error) {
 	close(b.done)
 }
 
-// close refuses further appends. What is staged is still written.
+// close rejects further appends. Records that are already staged are still written.
 func (s *stage) close() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

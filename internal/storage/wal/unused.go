@@ -10,8 +10,8 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// Unused reports whether a directory holds the WAL of a node that never accepted a record:
-// none, or one that begins with the first record and has nothing where it would be.
+// Unused reports whether the WAL in dir never accepted a record: either it does not exist, or it starts at
+// seq 1 and has no frame there.
 func Unused(fsys disk.FS, dir string) (bool, error) {
 	infos, err := fsys.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -32,7 +32,7 @@ func Unused(fsys disk.FS, dir string) (bool, error) {
 	return err == nil, err
 }
 
-// startsEmpty reports whether a segment begins with nothing.
+// startsEmpty reports whether a segment is empty or begins with a zeroed frame header.
 func startsEmpty(fsys disk.FS, name string) (bool, error) {
 	f, err := fsys.Open(name, os.O_RDONLY)
 	if err != nil {

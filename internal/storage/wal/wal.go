@@ -22,8 +22,8 @@ import (
 // segmentBytesDefault is the size at which a segment is followed by the next.
 const segmentBytesDefault = 64 << 20
 
-// ErrCompacted is what a Reader answers when the record it is to read next lies in a
-// segment that was removed because everything in it was done.
+// ErrCompacted is returned by a Reader whose next record was in a segment that has been removed because
+// all of its records were done.
 var ErrCompacted = errors.New("record lies below the oldest WAL segment")
 
 // Entry is a record on its way into the log. The log keeps no reference to it
@@ -46,17 +46,17 @@ type Options struct {
 	// SegmentBytes is the length a segment's frames do not pass, except that a
 	// segment holds at least one; 0 = 64 MiB.
 	SegmentBytes int64
-	// Growing files are written as they are. Else retired segments are used again, and zeros
-	// are written ahead of the tail: the sync of a file that grows costs a journal commit (the
-	// figures are in the package comment).
+	// Growing turns off preallocation, so files grow with their data. By default retired segments are
+	// recycled and zeros are written ahead of the tail, because syncing a growing file costs a journal
+	// commit (the package comment has the figures).
 	Growing bool
 	// ReserveBytes: while the volume has less free space than this plus what the partition
 	// logs will take for records not done yet, appends fail with model.ErrDiskReserve before
 	// anything is written. 0 = off.
 	ReserveBytes int64
-	// OnDurable, if set, gets every group of records once they are synced, in seq
-	// order, before their appends return: entries[i] has seq first+i. It is called
-	// on the log's own goroutine and must not block. The slice is the callee's.
+	// OnDurable, if set, receives every group of records once it is synced, in seq order and before their
+	// appends return: entries[i] has seq first+i. It runs on the committer goroutine and must not block.
+	// It may keep the slice.
 	OnDurable func(first uint64, entries []Entry)
 }
 
@@ -91,10 +91,10 @@ type signals struct {
 	rotate      atomic.Bool   // maintenance asks the committer for a new segment
 }
 
-// failure is the latched error of a log.
+// failure is the permanent error of a failed log.
 type failure struct{ err error }
 
-// closing makes Close run once and answer every caller the same.
+// closing makes Close run once and return the same result to every caller.
 type closing struct {
 	once sync.Once
 	err  error
@@ -179,9 +179,9 @@ func (l *Log) append(ctx context.Context, es []Entry) error {
 		return fmt.Errorf("%w: %d bytes of WAL records at once, at most %d", model.ErrTooLarge, total, stagedMax)
 	}
 	if l.space.low.Load() {
-		l.readSpace() // who has just made room is not refused by an old look
+		l.readSpace() // space may have been freed since the last check
 		if l.space.low.Load() {
-			return l.noRoom(int64(total) * copies)
+			return l.noRoom(int64(total) * writesPerRecord)
 		}
 	}
 	at, err := l.stage.add(ctx, es, total, l.failed.Load)
@@ -195,9 +195,8 @@ func (l *Log) append(ctx context.Context, es []Entry) error {
 // Next is the first seq that is not durable yet.
 func (l *Log) Next() uint64 { return l.next.Load() }
 
-// Failed is nil until a write or sync of the log failed. The error matches
-// model.ErrWALFailed, is what every append answers from then on, and stays until
-// the process restarts.
+// Failed returns nil until a write or sync of the log fails. From then until the process restarts, it and
+// every append return that error, which matches model.ErrWALFailed.
 func (l *Log) Failed() error {
 	if f := l.failed.Load(); f != nil {
 		return f.err
@@ -205,7 +204,7 @@ func (l *Log) Failed() error {
 	return nil
 }
 
-// latch makes err final for the log and returns what appends answer.
+// latch fails the log permanently with err, and returns the error that appends will get.
 func (l *Log) latch(err error) error {
 	f := &failure{fmt.Errorf("%w: %w", model.ErrWALFailed, err)}
 	if l.failed.CompareAndSwap(nil, f) {
@@ -217,10 +216,10 @@ func (l *Log) latch(err error) error {
 // closeMax bounds Close: a sync may never end.
 const closeMax = 10 * time.Second
 
-// Close finishes what is staged, stores and syncs the checkpoint, starts an empty
-// segment so that later damage to the last records is told apart from a crash, and
-// removes the spares. It is idempotent. When the disk does not answer within closeMax the
-// files are left as a crash would leave them, and the error matches model.ErrWALFailed.
+// Close writes what is staged, stores and syncs the checkpoint, and removes the spares. It also starts an
+// empty segment, so that later damage to the last records can be told apart from a crash. Close is
+// idempotent. If the disk does not respond within closeMax, the files are left as after a crash and the
+// error matches model.ErrWALFailed.
 func (l *Log) Close() error {
 	l.closing.once.Do(func() {
 		var err error
@@ -256,12 +255,12 @@ func (l *Log) close() error {
 
 // release closes what the log holds open.
 func (l *Log) release() error {
-	return errors.Join(l.check.close(), l.giveUp(), l.catalog.home.Close())
+	return errors.Join(l.check.close(), l.releaseActive(), l.catalog.home.Close())
 }
 
-// wake leaves a token in a channel of capacity 1. Whoever takes it looks at the
-// shared state afterwards, so state set before wake is never missed: either the
-// token is new, or one is still there and the look is still to come.
+// wake puts a token into a channel of capacity 1 without blocking. The receiver reads the shared state
+// after taking the token, so it never misses state set before wake: either this token is new, or an
+// earlier one has not been taken yet.
 func wake(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

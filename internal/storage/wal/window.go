@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	// windowSize is what a window reads ahead of a reader that goes on from where it was,
-	// in bytes; one that jumps gets markSpacing, and then twice as much each time.
+	// windowSize is the maximum read-ahead, in bytes. After a jump a window reads markSpacing bytes, and
+	// doubles that with each sequential read.
 	windowSize = 256 << 10
 	// windowMax bounds its buffer: the largest frame, whole.
 	windowMax = frameHeaderSize + BodyMax
@@ -20,7 +20,7 @@ type window struct {
 	ahead int64 // how much was read last
 }
 
-// at returns n bytes of src at pos, fewer if limit comes first. The bytes are good
+// at returns n bytes of src at pos, fewer if limit comes first. The bytes are valid
 // until the next call. n is at most windowMax.
 func (w *window) at(src io.ReaderAt, pos int64, n int, limit int64) ([]byte, error) {
 	if rest := limit - pos; rest < int64(n) {
@@ -49,7 +49,7 @@ func (w *window) at(src io.ReaderAt, pos int64, n int, limit int64) ([]byte, err
 }
 
 // from returns at least n bytes of src at pos, fewer if limit comes first, and with
-// them all that is buffered behind; like at, it reads only what is not there yet.
+// them all that is buffered after them; like at, it reads only what is not there yet.
 func (w *window) from(src io.ReaderAt, pos int64, n int, limit int64) ([]byte, error) {
 	if b, err := w.at(src, pos, n, limit); err != nil || len(b) < n {
 		return b, err

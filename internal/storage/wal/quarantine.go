@@ -10,10 +10,10 @@ import (
 // writes them and never touches them again.
 const damagedSuffix = ".damaged"
 
-// SetAside stores what is left of a record that cannot be read in a file of its own, so that the
-// log need not keep it: the bytes where it was, up to the next good frame, with zeros for
-// what the disk does not give. It returns the first seq behind. A record that can be read is an
-// error, and so is a disk that gives nothing of the segment at all: nothing is written then.
+// SetAside quarantines the remains of an unreadable record in a separate file, so that the log need not
+// keep it. The file holds the bytes from the record's position up to the next valid frame, with zeros for
+// unreadable sectors. past is the first seq after the damage. SetAside fails and writes nothing if the
+// record is readable, or if no part of the segment can be read.
 func (l *Log) SetAside(seq uint64) (past uint64, file string, err error) {
 	r := l.NewReader(seq)
 	defer func() { _ = r.Close() }() // only reading: nothing can be lost by it

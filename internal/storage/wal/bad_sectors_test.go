@@ -275,7 +275,7 @@ func (d *deadFrom) ReadAt(b []byte, off int64) (int, error) {
 func TestFewRefusedSectorsAreTried(t *testing.T) {
 	const size = segmentBytesDefault
 	d := &deadFrom{pos: 10_000, to: size}
-	s := sectors{src: d, size: size, gives: true}
+	s := sectors{src: d, size: size, anyReadable: true}
 	for range 3 {
 		b := bytes.Repeat([]byte{1}, windowSize)
 		for pos := int64(0); pos < size; pos += windowSize {
@@ -284,14 +284,14 @@ func TestFewRefusedSectorsAreTried(t *testing.T) {
 			}
 		}
 	}
-	if d.tries > refusedMax {
-		t.Errorf("%d tries, want at most %d", d.tries, refusedMax)
+	if d.tries > readErrorsMax {
+		t.Errorf("%d tries, want at most %d", d.tries, readErrorsMax)
 	}
 
 	d = &deadFrom{pos: 10_000, to: 20 << 20}
-	s = sectors{src: d, size: size, gives: true}
-	if end := s.readable(d.pos); end != d.to || d.reads > refusedMax {
-		t.Errorf("the end of the stretch is found at %d in %d reads, want %d in at most %d", end, d.reads, d.to, refusedMax)
+	s = sectors{src: d, size: size, anyReadable: true}
+	if end := s.readable(d.pos); end != d.to || d.reads > readErrorsMax {
+		t.Errorf("the end of the stretch is found at %d in %d reads, want %d in at most %d", end, d.reads, d.to, readErrorsMax)
 	}
 }
 

@@ -20,7 +20,7 @@ const (
 	FilesMax = 4096 // held descriptors, whatever the process may open
 
 	logPeriod      = time.Minute // one line per condition
-	closeErrorsMax = 8           // failures of Close that are told apart
+	closeErrorsMax = 8           // errors that Close reports individually
 )
 
 // Options configure a Committer.
@@ -31,26 +31,24 @@ type Options struct {
 	Registry prometheus.Registerer // nil = unregistered
 	// Interval is D: how long a written position may wait for its sync. 0 = 1 s.
 	Interval time.Duration
-	// MaxFiles bounds the descriptors held open; a quarter of the soft
-	// RLIMIT_NOFILE is right. 0, or anything above it, = FilesMax.
+	// MaxFiles bounds the descriptors held open; a quarter of the soft RLIMIT_NOFILE is a good value. 0,
+	// or a value above FilesMax, means FilesMax.
 	MaxFiles int
 }
 
 // Source is the live state of a partition.
 type Source interface {
-	// Position is the state as of now, its runs in dst[:0]; ok is false when the
-	// partition is gone. It is called on the committer's goroutine and may take
-	// the partition's lock.
+	// Position returns the current state, with its runs appended to dst[:0]. ok is false if the partition
+	// is gone. The committer calls it, and it may take the partition's lock.
 	Position(dst []model.Run) (pos model.Position, ok bool)
-	// Written tells that the file shows what Position answered last. It takes no lock that Position
-	// does.
+	// Written reports that the file now holds the last result of Position. It must not take any lock that
+	// Position takes.
 	Written()
 }
 
-// Committer writes the positions of a node's partitions: to the page cache every
-// tick, durably every interval. It owns one goroutine, which holds no timer while
-// there is nothing to do. A file that hangs holds it up once, for stuckAfter; one that
-// fails is tried again after growing pauses.
+// Committer writes the positions of a node's partitions: to the page cache every tick, and durably every
+// interval. It owns one goroutine, which runs no timer while idle. A hung file delays it once, by
+// stuckAfter. A failing file is retried with exponential backoff.
 type Committer struct {
 	opts    Options
 	tick    time.Duration // T
@@ -80,11 +78,11 @@ type shared struct {
 	idle   *list.List        // held and durable, least recently written first
 }
 
-// work is what the committer's goroutine has under way; nobody else looks at it.
+// work is the state that only the committer's goroutine uses.
 type work struct {
 	queue    []*Tracked // taken from shared, and its next buffer
 	unsynced []*Tracked // window written, or to be written again, since the last sync
-	hands    *workspace
+	scratch  *workspace
 }
 
 type metrics struct {
@@ -99,7 +97,7 @@ func NewCommitter(opts Options) *Committer {
 	return c
 }
 
-// newCommitter is a committer whose goroutine does not run: step it by hand.
+// newCommitter returns a committer without starting its goroutine; the caller drives it with step.
 func newCommitter(opts Options) *Committer {
 	if opts.Interval <= 0 {
 		opts.Interval = intervalDefault
@@ -123,7 +121,7 @@ func newCommitter(opts Options) *Committer {
 				Help: "Partitions whose directory vanished under their consumer position: their acks are not persisted.",
 			}),
 		},
-		work:  work{hands: new(workspace)},
+		work:  work{scratch: new(workspace)},
 		stuck: make(chan struct{}, stuckMax),
 
 		wake: make(chan struct{}, 1),
@@ -139,10 +137,9 @@ func newCommitter(opts Options) *Committer {
 	return c
 }
 
-// Track takes the partition k into care: dir is its directory, inc the life of the
-// topic, src its live state, which continues what Load read there. Nothing is
-// written, and no file is opened, before the first Dirty. See the package comment
-// for the fence that Load and Track stand under.
+// Track registers partition k with the committer. dir is its directory, inc the topic's incarnation, and
+// src its live state, which must start from what Load read. No file is opened or written before the first
+// Dirty. The package comment describes the lock that Load and Track must be called under.
 func (c *Committer) Track(k model.PartitionKey, dir string, inc model.Incarnation, src Source) *Tracked {
 	t := &Tracked{c: c, key: k, dir: dir, inc: inc, src: src}
 	t.turn = (int64(crc32.ChecksumIEEE([]byte(k.Topic))) + int64(k.Partition)) % c.turns
@@ -152,11 +149,10 @@ func (c *Committer) Track(k model.PartitionKey, dir string, inc model.Incarnatio
 	return t
 }
 
-// Close writes every dirty partition and syncs what is not durable, then gives all
-// descriptors back. It is idempotent; acks made
-// while it runs may be missed, so end them first. Its error names the partitions
-// that are behind on disk. It does not wait for files that hang; past stuckAtEnd of them it
-// leaves what it has not written yet.
+// Close writes every dirty partition, syncs everything that is not durable, and closes all descriptors. It
+// is idempotent. Acks made while it runs may be missed, so stop them first. The error names the partitions
+// whose stored position is out of date. Close does not wait for hung files, and after stuckAtEnd of them
+// it skips the remaining partitions.
 func (c *Committer) Close() error {
 	c.closeOnce.Do(func() { close(c.stop) })
 	<-c.done
@@ -217,9 +213,9 @@ func (c *Committer) takeQueue(closing bool) {
 	c.mu.Unlock()
 }
 
-// room makes place for one more held descriptor, if need be by closing the least
-// recently written one whose window is durable; false means there is none, or that
-// its file is busy: whoever calls this holds another Tracked.mu.
+// room reports whether one more descriptor may be held. If necessary it closes the least recently written
+// descriptor whose window is durable. It returns false if there is none or that partition is locked; it
+// cannot wait, because the caller holds another Tracked.mu.
 func (c *Committer) room() bool {
 	for {
 		c.mu.Lock()

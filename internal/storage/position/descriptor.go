@@ -10,11 +10,10 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// with runs do on the primed file: through the held descriptor, through one that
-// is opened again and held, or, when as many are held as may be and none can be
-// closed, through a one-off. Opening again never creates, and takes only the same
-// file in the same directory. Caller holds t.mu.
-func (t *Tracked) with(do func(disk.File) error) error {
+// withFile runs do on the primed file. It uses the held descriptor or reopens the file. A reopened file
+// stays open unless the descriptor limit is reached and none can be closed. Reopening never creates the
+// file, and accepts only the same file in the same directory. Caller holds t.mu.
+func (t *Tracked) withFile(do func(disk.File) error) error {
 	if t.file.f != nil {
 		return do(t.file.f)
 	}
@@ -57,7 +56,7 @@ func (t *Tracked) keepOpen(f disk.File) {
 	t.c.mu.Unlock()
 }
 
-// busy takes t out of the line of descriptors that may be closed.
+// busy removes t from the list of descriptors that may be closed.
 func (t *Tracked) busy() {
 	if t.file.idleAt == nil {
 		return
@@ -68,7 +67,7 @@ func (t *Tracked) busy() {
 	t.file.idleAt = nil
 }
 
-// idle puts t at the end of that line: its window is durable.
+// idle appends t to the list of descriptors that may be closed. Its window must be durable.
 func (t *Tracked) idle() {
 	if t.file.f == nil || t.file.idleAt != nil {
 		return
@@ -78,7 +77,7 @@ func (t *Tracked) idle() {
 	t.c.mu.Unlock()
 }
 
-// release closes the descriptor, if one is held. Its error says nothing: what had
+// release closes the descriptor, if one is held. The close error is ignored, because everything that had
 // to be durable was synced. Caller holds t.mu.
 func (t *Tracked) release() {
 	if t.file.f == nil {
@@ -102,8 +101,8 @@ func open(dir disk.Dir, flag int) (disk.File, error) {
 	return f, err
 }
 
-// pin opens the partition's directory, if it is still the one this partition began
-// in. The first directory seen is that one.
+// pin opens the partition's directory, and fails unless it is the same directory that was first seen for
+// this partition.
 func (t *Tracked) pin() (disk.Dir, error) {
 	dir, err := t.c.opts.FS.OpenDir(t.dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -125,9 +124,9 @@ func (t *Tracked) pin() (disk.Dir, error) {
 	return dir, nil
 }
 
-// named checks that the path still names the file that was primed. Where files
-// have no ID (disk.ID) only that something is there is checked.
-func (t *Tracked) named() error {
+// checkSameFile checks that the path still names the file that was primed. On systems without file IDs
+// (disk.ID) it only checks that the file exists.
+func (t *Tracked) checkSameFile() error {
 	info, err := t.c.opts.FS.Stat(path.Join(t.dir, FileName))
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("%w: %w", errReplaced, err)

@@ -1,16 +1,17 @@
-// Package position keeps the settled frontier of each partition on disk: the state file,
-// its recovery, and the one goroutine per node that writes it.
+// Package position stores each partition's consumer position, which records the settled offsets. It
+// contains the file format, its recovery, and the Committer, the one goroutine per node that writes the
+// files.
 //
 // # The file
 //
-// consumer.position in the partition directory, mode 0600, created and written by the
-// Committer only. It holds two slots. The anchor is the newest slot known to be durable and
-// is never written while it is the anchor; the other is the window. A successful sync of the
-// window makes it the anchor.
+// The file is consumer.position in the partition directory, mode 0600. Only the Committer writes it on a
+// running node. It holds two slots. The anchor is the newest slot known to be durable, and is never
+// overwritten. The other slot, the window, receives the writes. A successful sync of the window makes it
+// the anchor.
 //
-// A slot is whole pages of 4,096 bytes, one unless very many messages were passed over. Page
-// k of slot s is page 2k + s of the file: it grows with what it holds. Integers are
-// big-endian.
+// A slot consists of whole pages of 4,096 bytes. One page is enough unless there are very many gaps
+// between settled offsets. Page k of slot s is page 2k + s of the file, so the file grows with its
+// content. Integers are big-endian.
 //
 //	 0      4     8     16          24            32     36     40
 //	+------+-----+-----+-----------+-------------+------+------+------+------+
@@ -26,34 +27,35 @@
 //
 // # Limits
 //
-// A partition has at most max_acked_ahead_per_partition + max_in_flight_per_partition runs
-// (package lease): 2,048 by default, of 2 to 20 bytes each, so that the file stays under 96
-// KiB; with a single gap it has 8. A slot has at most 1 MiB, and with it room for 52,000 runs
-// of any length. A larger set keeps its lowest offsets: the rest is delivered again after a
-// restart.
+// A partition has at most max_acked_ahead_per_partition + max_in_flight_per_partition runs (package
+// lease), 2,048 by default. Each takes 2 to 20 bytes, so the file stays under 96 KiB; with a single gap it
+// has 8 KiB. A slot has at most 1 MiB, which is room for 52,000 runs of any length. Of a larger set only
+// the lowest offsets are stored, and the rest are redelivered after a restart.
 //
 // # Write order and sync points
 //
-// First touch after a start or a forget (prime): extend a missing or short file to two pages
-// of zeros, sync it and its directory. Only then is a window written, because the newest slot
-// may have been in the page cache only. Then every tick T writes the window of each partition
-// acked since, without sync; once per interval D each written partition is synced and the
-// slots swap. A failed sync leaves the anchor alone, and nothing is synced again before the
-// window was written again in full. Close writes and syncs all that is behind.
+// Before the first write after a start or a Forget, the file is primed: a missing or short file is
+// extended to two pages with zeros, and the file and its directory are synced. This must precede any write
+// to the window, because the newest slot may exist only in the page cache.
+//
+// Every tick T then writes, without syncing, the window of each partition that had acks since the previous
+// tick. Once per interval D each written partition is synced and its slots swap roles. A failed sync
+// leaves the anchor unchanged, and the window is rewritten in full before the next sync. Close writes and
+// syncs everything outstanding.
 //
 // # Files that hang or fail
 //
-// The committer waits for a write or sync for a second. A file that has not answered by then
-// is passed over until it does, and is then written afresh; more than 16 of them hold up all.
-// One that fails is tried again after pauses that double, from a tick to 10 s.
+// The committer waits one second for a write or sync. If the call has not returned by then, the file is
+// skipped until it does, and is then written again. More than 16 hung files block all partitions. A file
+// that fails is retried with a backoff that doubles from one tick to 10 s.
 //
 // # Recovery
 //
-// Of the valid slots that are not of another known incarnation the one with the larger seq
-// counts. A missing or short file, zeros, a torn or damaged slot, an unknown magic: that slot
-// does not count, and a line says so. With nothing valid the partition starts at -1, which
-// delivers again and skips nothing. A slot that the disk does not give is no damage but an
-// error: it may be the newest. The partition then has no consumers until a later read succeeds.
+// Recovery uses the valid slot with the larger seq, ignoring slots that are known to belong to another
+// incarnation. A missing file or a slot of zeros holds no position. A short, torn or damaged slot, or one
+// with an unknown magic, is ignored and logged. If no slot is valid, the partition starts at -1, which
+// redelivers messages and skips none. An I/O error on a slot is returned and not treated as damage,
+// because that slot may be the newest. The partition then serves no consumers until a later read succeeds.
 //
 // # Assumptions, and what is not detected
 //
@@ -62,10 +64,9 @@
 //
 // # Forgetting, and the create fence
 //
-// State is written through a directory pinned by identity, never into one that
-// appeared under the same path. Whoever drops a partition's consumer state calls
-// Tracked.Forget before the directory is replaced or removed. Whoever creates it
-// calls Load and Track under one lock (or the read side of one) that the drop
-// takes as a whole, so that a position read from a replaced directory is dropped
-// with it.
+// The committer writes through a directory handle whose identity it has checked, never into a new
+// directory at the same path. Code that drops a partition's consumer state must call Tracked.Forget before
+// the directory is replaced or removed. Code that creates the state must call Load and Track under one
+// lock (or its read side) that the drop takes exclusively, so that a position read from a replaced
+// directory is dropped with it.
 package position

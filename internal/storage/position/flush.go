@@ -9,20 +9,20 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// flushPoll is how often Flush looks whether the committer is done.
+// flushPoll is how often Flush checks whether the sync has finished.
 const flushPoll = 5 * time.Millisecond
 
 // flushes counts the calls of Flush, and how many of them the file has caught up with.
 type flushes struct {
 	asked, synced atomic.Uint64
 	written       uint64      // guarded by Tracked.mu
-	forgotten     atomic.Bool // it will catch up with no more
+	forgotten     atomic.Bool // no further flush will complete
 }
 
 func (f *flushes) waiting() bool { return f.synced.Load() < f.asked.Load() }
 
-// Flush has the position written and synced at the next tick, and waits for that.
-// model.ErrLogClosed when the partition was forgotten first.
+// Flush requests a write and sync of the position at the next tick, and waits for them. It returns
+// model.ErrLogClosed if the partition is forgotten first.
 func (t *Tracked) Flush(ctx context.Context) error {
 	mine := t.flushes.asked.Add(1)
 	t.Dirty()

@@ -22,10 +22,9 @@ type opener interface {
 	Open(name string, flag int) (disk.File, error)
 }
 
-// Load reads the persisted position of the partition in dir, as it was for the
-// incarnation inc; model.NoPosition when there is none. Damage is never an error, only less
-// position; whatever the disk does not give is one, for it may hold the newest acks. So is
-// a position of another version.
+// Load reads the stored position of the partition in dir for incarnation inc. It returns model.NoPosition
+// if there is none. Damage is never an error; it only yields an older position. An I/O error is returned,
+// because the unreadable slot may hold the newest acks. A position of another version is an error too.
 func Load(fsys disk.FS, dir string, inc model.Incarnation) (model.Position, error) {
 	st, err := readState(fsys, path.Join(dir, FileName), inc)
 	if err != nil {
@@ -34,8 +33,8 @@ func Load(fsys disk.FS, dir string, inc model.Incarnation) (model.Position, erro
 	return st.position(), nil
 }
 
-// Load is the function of that name for a partition that is about to be tracked. It logs
-// what is damaged.
+// Load is like the package's Load function, for a partition that is about to be tracked. It also logs any
+// damage.
 func (c *Committer) Load(k model.PartitionKey, dir string, inc model.Incarnation) (model.Position, error) {
 	st, err := readState(c.opts.FS, path.Join(dir, FileName), inc)
 	if err != nil {
@@ -54,7 +53,7 @@ func Parse(content []byte, inc model.Incarnation) model.Position {
 	return st.position()
 }
 
-// CheckFile returns a *model.FormatError if a file from beside a log is a position of another version.
+// CheckFile returns a *model.FormatError if a log's sidecar file is a position of another version.
 func CheckFile(name string, content []byte) error {
 	if name != FileName {
 		return nil
@@ -91,8 +90,8 @@ func (s *state) position() model.Position {
 	return model.NoPosition()
 }
 
-// readState reads both slots. A read that fails is an error, whatever the other slot says: to
-// go on with the older one would forget the acks between the two for good.
+// readState reads both slots. A failed read is an error even if the other slot is valid, because
+// continuing from the older slot would permanently lose the acks between the two.
 func readState(at opener, name string, inc model.Incarnation) (*state, error) {
 	f, err := at.Open(name, os.O_RDONLY)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -134,7 +133,7 @@ func readSlot(f io.ReaderAt, i int64) ([]byte, error) {
 	var b []byte
 	for page, pages := int64(0), int64(1); page < pages; page++ {
 		b = append(b, make([]byte, pageSize)...)
-		n, err := f.ReadAt(b[page*pageSize:], place(i, page))
+		n, err := f.ReadAt(b[page*pageSize:], pageOffset(i, page))
 		if err != nil && !errors.Is(err, io.EOF) {
 			return nil, err
 		}
@@ -149,13 +148,13 @@ func readSlot(f io.ReaderAt, i int64) ([]byte, error) {
 // writeSlot writes the pages of slot i.
 func writeSlot(f disk.File, i int64, b []byte) error {
 	for page := int64(0); page*pageSize < int64(len(b)); page++ {
-		if _, err := f.WriteAt(b[page*pageSize:(page+1)*pageSize], place(i, page)); err != nil {
+		if _, err := f.WriteAt(b[page*pageSize:(page+1)*pageSize], pageOffset(i, page)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// place is where a page of slot i stands: the pages of both take turns, so that the file
-// grows with what it holds.
-func place(i, page int64) int64 { return (2*page + i) * pageSize }
+// pageOffset returns the file offset of a page of slot i. The pages of the two slots alternate, so that
+// the file grows with its content.
+func pageOffset(i, page int64) int64 { return (2*page + i) * pageSize }

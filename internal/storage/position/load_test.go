@@ -40,7 +40,7 @@ func file(slots ...*slot) []byte {
 			b = s.append(nil)
 		}
 		for page := range len(b) / pageSize {
-			at := int(place(int64(i), int64(page)))
+			at := int(pageOffset(int64(i), int64(page)))
 			out = append(out, make([]byte, max(0, at+pageSize-len(out)))...)
 			copy(out[at:], b[page*pageSize:(page+1)*pageSize])
 		}

@@ -45,7 +45,7 @@ func (t *Tracked) prepareIn(h *workspace, dir disk.Dir) error {
 		return err
 	}
 	t.file.fileID = info.ID
-	if err := t.named(); err != nil {
+	if err := t.checkSameFile(); err != nil {
 		return err
 	}
 	st, err := readState(dir, FileName, t.inc)
@@ -54,7 +54,7 @@ func (t *Tracked) prepareIn(h *workspace, dir disk.Dir) error {
 	}
 	t.c.reportDamage(t.key, st)
 	anchor := st.newest()
-	if err := t.settleFile(h, f, info.Size, st, anchor); err != nil {
+	if err := t.initFile(h, f, info.Size, st, anchor); err != nil {
 		return err
 	}
 	if err := f.Sync(); err != nil {
@@ -71,10 +71,10 @@ func (t *Tracked) prepareIn(h *workspace, dir disk.Dir) error {
 	return nil
 }
 
-// settleFile gives the file room for both slots, in zeros so that it has its place on the
-// disk before the disk is full, and writes the newest slot again when an earlier sync of it
-// failed: a second sync alone would prove nothing.
-func (t *Tracked) settleFile(h *workspace, f disk.File, size int64, st *state, anchor int) error {
+// initFile extends the file with zeros to hold both slots, which allocates their space before the disk can
+// fill up. If an earlier sync failed, it also rewrites the newest slot, because a second sync alone would
+// prove nothing.
+func (t *Tracked) initFile(h *workspace, f disk.File, size int64, st *state, anchor int) error {
 	if size < 2*pageSize {
 		if _, err := f.WriteAt(make([]byte, 2*pageSize-size), size); err != nil {
 			return err

@@ -9,7 +9,7 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// Shape of a slot; see the package comment. Sizes and places are bytes.
+// Shape of a slot; see the package comment. Sizes and offsets are in bytes.
 const (
 	pageSize   = 4096
 	slotMax    = 1 << 20 // header and body
@@ -29,7 +29,7 @@ type slot struct {
 	pos         model.Position
 }
 
-// append lays the slot out behind dst, filled up with zeros to whole pages.
+// append appends the encoded slot to dst, padded with zeros to whole pages.
 func (s slot) append(dst []byte) []byte {
 	from := len(dst)
 	dst = append(dst, slotMagic...)
@@ -62,7 +62,7 @@ func (s slot) append(dst []byte) []byte {
 	return dst
 }
 
-// slotPages is how many pages the slot has that begins with b; 1 when that cannot be told.
+// slotPages returns the number of pages of the slot that begins with b, or 1 if the header is invalid.
 func slotPages(b []byte) int64 {
 	if len(b) < slotHeader || string(b[:4]) != slotMagic {
 		return 1
@@ -74,7 +74,7 @@ func slotPages(b []byte) int64 {
 	return (slotHeader + body + pageSize - 1) / pageSize
 }
 
-// decodeSlot reads one slot and what stands behind it in its pages. written is false when
+// decodeSlot reads one slot from its pages, including padding. written is false when
 // there are only zeros, which is how an unused one looks. A later version is a
 // *model.FormatError, and other invalid content matches model.ErrCorrupt. It allocates
 // at most one run per two bytes of body.

@@ -12,18 +12,18 @@ const (
 	intervalDefault = time.Second            // D: and the disk within it, when Options has none
 )
 
-// step is one tick: write what is dirty and sync whose turn it is. It returns when to tick
-// next; more is false when nothing waits for a tick.
+// step runs one tick: it writes the dirty partitions and syncs those that are due. It returns the time
+// until the next tick; more is false if no work is left.
 func (c *Committer) step() (wait time.Duration, more bool) {
 	start := c.opts.Clock.Now()
-	c.work.hands.primed, c.work.hands.handled = false, 0
+	c.work.scratch.primed, c.work.scratch.handled = false, 0
 	c.takeQueue(false)
 	for _, t := range c.work.queue {
-		if t.resting(start) {
+		if t.shouldSkip(start) {
 			c.dirty(t)
 			continue
 		}
-		c.outcome(t, start, c.write(t))
+		c.backOffOnError(t, start, c.write(t))
 	}
 	c.syncDue(start)
 
@@ -32,7 +32,7 @@ func (c *Committer) step() (wait time.Duration, more bool) {
 	return c.nextTick(start, now)
 }
 
-// write has t written, and synced later.
+// write writes t's position and queues it for a sync.
 func (c *Committer) write(t *Tracked) error {
 	err := c.runBounded(t, t.write)
 	if (err == nil || errors.Is(err, errStuck)) && !t.unsynced {
@@ -42,23 +42,23 @@ func (c *Committer) write(t *Tracked) error {
 	return err
 }
 
-// syncDue syncs the partitions whose turn this tick is, and those that have waited
-// a whole interval, or are waited for, whatever their turn.
+// syncDue syncs the partitions assigned to this tick, and any that have waited a whole interval or have a
+// Flush waiting.
 func (c *Committer) syncDue(now time.Time) {
 	turn := int64(now.Sub(c.epoch)/c.tick) % c.turns
 	c.work.unsynced = slices.DeleteFunc(c.work.unsynced, func(t *Tracked) bool {
-		if t.resting(now) {
+		if t.shouldSkip(now) {
 			return false
 		}
 		since, waiting := t.waiting()
 		if waiting && (t.turn == turn || t.flushes.waiting() || now.Sub(since) >= c.opts.Interval) {
 			err := c.runBounded(t, t.sync)
-			c.outcome(t, now, err)
+			c.backOffOnError(t, now, err)
 			if errors.Is(err, errStuck) {
 				return false
 			}
 			if _, waiting = t.waiting(); !waiting {
-				t.pause = 0
+				t.backoff = 0
 			}
 		}
 		t.unsynced = waiting
@@ -66,17 +66,17 @@ func (c *Committer) syncDue(now time.Time) {
 	})
 }
 
-// report logs a committer that cannot keep its cadences.
+// report logs a warning if writes or syncs are falling behind their intervals.
 func (c *Committer) report(now time.Time, took time.Duration) {
-	if took > c.tick && !c.work.hands.primed {
+	if took > c.tick && !c.work.scratch.primed {
 		c.limit.Warn(c.opts.Logger, "slow",
 			"consumer offset commits cannot keep to their interval: persisted offsets lag acks by about the flush time",
-			"partitions", c.work.hands.handled, "flush_took", took, "interval", c.tick)
+			"partitions", c.work.scratch.handled, "flush_took", took, "interval", c.tick)
 	}
 	late, oldest := 0, time.Duration(0)
 	for _, t := range c.work.unsynced {
 		if t.stuck.Load() {
-			continue // has a line of its own
+			continue // logged separately
 		}
 		if since, waiting := t.waiting(); waiting && now.Sub(since) > 2*c.opts.Interval {
 			late++
@@ -90,8 +90,8 @@ func (c *Committer) report(now time.Time, took time.Duration) {
 	}
 }
 
-// nextTick is a tick after start while anything is dirty or unsynced, at once if this one
-// took longer.
+// nextTick returns the time until one tick after start, or 0 if that has passed. more reports whether
+// anything is dirty or unsynced.
 func (c *Committer) nextTick(start, now time.Time) (wait time.Duration, more bool) {
 	c.mu.Lock()
 	dirty := len(c.shared.queue) > 0

@@ -20,8 +20,7 @@ var (
 	errReplaced = errors.New("directory removed or replaced")
 )
 
-// Tracked is one partition in a committer's care. Its methods are safe for
-// concurrent use.
+// Tracked is a partition that is registered with a Committer. Its methods are safe for concurrent use.
 type Tracked struct {
 	c    *Committer
 	key  model.PartitionKey
@@ -38,11 +37,11 @@ type Tracked struct {
 	src  Source // nil once forgotten
 	file stateFile
 
-	stuck atomic.Bool // the disk has not answered the last write or sync
+	stuck atomic.Bool // the last write or sync has timed out and not returned
 
-	unsynced bool          // on the committer's list of that name; this and what follows is its goroutine's
-	pause    time.Duration // after the last failure; 0 = none since a sync that succeeded
-	again    time.Time     // when the pause is over
+	unsynced bool          // in work.unsynced; this and the next fields belong to the committer's goroutine
+	backoff  time.Duration // after the last failure; 0 = none since a sync that succeeded
+	again    time.Time     // when the backoff ends
 }
 
 // stateFile is the partition's position file as the committer knows it.
@@ -50,7 +49,7 @@ type stateFile struct {
 	primed   bool
 	stranded bool
 	f        disk.File     // nil while not held
-	idleAt   *list.Element // place in shared.idle while held and durable
+	idleAt   *list.Element // element of shared.idle while held and durable
 	dirID    disk.ID       // of the directory; zero = not known yet
 	fileID   disk.ID
 	window   int64     // slot that is written next, 0 or 1
@@ -60,7 +59,7 @@ type stateFile struct {
 	since    time.Time // of the first write since the last sync; zero = all durable
 }
 
-// Dirty says that the position changed. It is cheap enough for every ack: one
+// Dirty marks the position as changed. It is cheap enough for every ack: one
 // atomic load when the partition is dirty already. The lock that Source.Position takes
 // may be held.
 func (t *Tracked) Dirty() {
@@ -69,10 +68,9 @@ func (t *Tracked) Dirty() {
 	}
 }
 
-// Forget ends the care for the partition. After it returns no earlier snapshot is
-// written, whatever the path names by then, and the descriptor is closed. It waits
-// for a tick that is at this partition, so the caller must not hold a lock that
-// Source.Position takes. It is idempotent.
+// Forget unregisters the partition and closes its descriptor. After it returns, no earlier snapshot is
+// written, whatever the path names by then. It waits for a tick that is working on this partition, so the
+// caller must not hold a lock that Source.Position takes. It is idempotent.
 func (t *Tracked) Forget() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -85,9 +83,9 @@ func (t *Tracked) Forget() {
 	t.file = stateFile{}
 }
 
-// Saved reports whether the disk has all that the live state has to say, so that
-// dropping it loses no ack. It answers false rather than wait for a tick, and for a
-// stranded partition, whose memory is the only copy.
+// Saved reports whether the live state is fully durable, so that dropping it loses no ack. It returns
+// false instead of waiting for a running tick. It also returns false for a stranded partition (one whose
+// directory was removed or replaced), whose state exists only in memory.
 func (t *Tracked) Saved() bool {
 	if !t.mu.TryLock() {
 		return false
@@ -96,7 +94,7 @@ func (t *Tracked) Saved() bool {
 	return !t.isDirty.Load() && !t.file.stranded && t.file.since.IsZero()
 }
 
-// waiting tells since when the window waits for its sync.
+// waiting reports whether the window is waiting for a sync, and since when.
 func (t *Tracked) waiting() (since time.Time, waiting bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -113,7 +111,7 @@ func (t *Tracked) write(h *workspace) error {
 	t.isDirty.Store(false) // before the snapshot, so that no later ack is missed
 	asked := t.flushes.asked.Load()
 	if err := t.prepare(h); err != nil {
-		return t.checked(err)
+		return t.handleError(err)
 	}
 	c := t.c
 	pos, ok := t.src.Position(h.runs)
@@ -124,8 +122,8 @@ func (t *Tracked) write(h *workspace) error {
 	h.runs = pos.Ahead[:0]
 	h.handled++
 	h.slot = slot{seq: t.file.seq + 1, incarnation: t.inc, pos: pos}.append(h.slot[:0])
-	err := t.with(func(f disk.File) error {
-		if err := t.named(); err != nil {
+	err := t.withFile(func(f disk.File) error {
+		if err := t.checkSameFile(); err != nil {
 			return err
 		}
 		t.busy()
@@ -134,7 +132,7 @@ func (t *Tracked) write(h *workspace) error {
 		return writeSlot(f, t.file.window, h.slot)
 	})
 	if err != nil {
-		return t.checked(err)
+		return t.handleError(err)
 	}
 	t.file.rewrite, t.flushes.written = false, asked
 	if t.file.since.IsZero() {
@@ -159,8 +157,8 @@ func (t *Tracked) sync(h *workspace) error {
 	c := t.c
 	h.handled++
 	start := c.opts.Clock.Now()
-	err := t.with(func(f disk.File) error {
-		if err := t.named(); err != nil {
+	err := t.withFile(func(f disk.File) error {
+		if err := t.checkSameFile(); err != nil {
 			return err
 		}
 		err := f.Sync()
@@ -168,7 +166,7 @@ func (t *Tracked) sync(h *workspace) error {
 		return err
 	})
 	if err != nil {
-		return t.checked(err)
+		return t.handleError(err)
 	}
 	c.metrics.syncs.Observe(c.opts.Clock.Now().Sub(start).Seconds())
 	t.file.window = 1 - t.file.window
@@ -178,7 +176,8 @@ func (t *Tracked) sync(h *workspace) error {
 	return nil
 }
 
-// finish makes durable what an earlier write left, and writes first what one that hung did not.
+// finish syncs the last write. It first writes the position again if it is still dirty, as after a hung
+// write.
 func (t *Tracked) finish(h *workspace) error {
 	if t.isDirty.Load() {
 		if err := t.write(h); err != nil {
@@ -188,10 +187,9 @@ func (t *Tracked) finish(h *workspace) error {
 	return t.sync(h)
 }
 
-// checked turns an error into the partition's fate: stranded for good when its
-// directory was replaced, else dirty again for another try. Caller holds mu, so that Saved
-// never sees a failed write as done.
-func (t *Tracked) checked(err error) error {
+// handleError marks the partition as permanently stranded if its directory was replaced, and otherwise as
+// dirty for a retry. Caller holds mu, so that Saved never sees a failed write as done.
+func (t *Tracked) handleError(err error) error {
 	if !errors.Is(err, errReplaced) {
 		t.Dirty()
 		return err

@@ -1,6 +1,6 @@
-// Package datadir knows where things lie under a node's data directory, whose a topic's
-// directory is, and what one is called that was set aside. What lies in a partition's
-// directory belongs to the packages that write it.
+// Package datadir defines the layout of a node's data directory: its paths, the marker that ties a topic
+// directory to an incarnation, and the names of quarantined directories. The files inside a partition
+// directory belong to the packages that write them.
 package datadir
 
 import (
@@ -19,27 +19,27 @@ import (
 // Files and directories in the data directory.
 const (
 	Lock      = "LOCK"            // held by the running process
-	ResetKey  = "rpc.reset"       // by which peers notice a restart
-	Removed   = "removed"         // empty: a leader has said that this node was removed
-	Restored  = "restored"        // of which backup the directory was made; empty until it is whole
+	ResetKey  = "rpc.reset"       // key that lets peers detect a restart
+	Removed   = "removed"         // empty; exists once a leader has reported this node as removed
+	Restored  = "restored"        // names the backup that was restored; empty until the restore is complete
 	Metastore = "metastore"       // replicated metadata
-	WAL       = "ingress/produce" // what this node has accepted
+	WAL       = "ingress/produce" // ingress write-ahead log
 	topics    = "topics"          // partition logs, by topic
 )
 
 // Names below topics/.
 const (
-	MarkerName    = "incarnation" // the file that says whose a topic's directory is
+	MarkerName    = "incarnation" // names the incarnation that a topic directory belongs to
 	markerMax     = 64            // bytes; a larger marker is damage
-	staleInfix    = ".stale-"     // between the name of a topic and the incarnation of a directory set aside
+	staleInfix    = ".stale-"     // between the name of a topic and the incarnation in a quarantined directory's name
 	partitionsMax = 100_000
 )
 
 // TopicsDir is the directory of all topics.
 func TopicsDir(dataDir string) string { return path.Join(dataDir, topics) }
 
-// TopicDir is the directory of a topic. A name that is not one path element is
-// refused: nothing here reaches outside <data_dir>/topics.
+// TopicDir returns the directory of a topic. It rejects a name that is not a single path element, so the
+// result is always inside <data_dir>/topics.
 func TopicDir(dataDir, topic string) (string, error) {
 	if err := model.PathElement(topic); err != nil {
 		return "", err
@@ -59,26 +59,26 @@ func PartitionDir(dataDir, topic string, p int) (string, error) {
 	return path.Join(dir, fmt.Sprintf("p%05d", p)), nil
 }
 
-// ParsePartition reads the name of a partition's directory.
+// ParsePartition returns the partition number in the name of a partition directory.
 func ParsePartition(name string) (p int, ok bool) {
 	digits, ok := strings.CutPrefix(name, "p")
 	p, err := strconv.Atoi(digits)
 	return p, ok && err == nil && p >= 0
 }
 
-// leftInfix stands between the name of a partition's directory and a time, once this node is not
-// meant to hold the partition any more.
+// leftInfix separates a partition directory's name from a timestamp, once this node is no longer a replica
+// of the partition.
 const leftInfix = ".left-"
 
-// IsLeft reports whether a directory below a topic's is a copy that was given up.
+// IsLeft reports whether name, an entry of a topic directory, is a replica that GiveUp renamed.
 func IsLeft(name string) bool {
 	p, at, ok := strings.Cut(name, leftInfix)
 	_, partition := ParsePartition(p)
 	return ok && partition && at != ""
 }
 
-// GiveUp renames the directory of a partition that this node is not meant to hold, durably. It
-// removes nothing. Its log must be closed.
+// GiveUp durably renames the directory of a partition that is no longer assigned to this node. It removes
+// nothing. The partition's log must be closed.
 func GiveUp(fsys disk.FS, dir string, now time.Time) (newPath string, err error) {
 	newPath = fmt.Sprintf("%s%s%d", dir, leftInfix, now.UnixNano())
 	if err := fsys.Rename(dir, newPath); err != nil {
@@ -105,8 +105,8 @@ func ReadMarker(fsys disk.FS, topicDir string) (model.Incarnation, error) {
 	return id, nil
 }
 
-// WriteMarker makes a topic directory belong to an incarnation, durably, creating
-// the directory if it is missing.
+// WriteMarker durably records the incarnation that a topic directory belongs to, creating the directory if
+// it is missing.
 func WriteMarker(fsys disk.FS, topicDir string, id model.Incarnation) error {
 	if _, err := model.ParseIncarnation(string(id)); err != nil {
 		return fmt.Errorf("write incarnation marker: %w", err)
@@ -120,12 +120,12 @@ func WriteMarker(fsys disk.FS, topicDir string, id model.Incarnation) error {
 	return nil
 }
 
-// StaleDir is where the directory of a topic's incarnation is set aside.
+// StaleDir returns the path under which the directory of a topic's incarnation is quarantined.
 func StaleDir(topicDir string, id model.Incarnation) string {
 	return topicDir + staleInfix + string(id)
 }
 
-// ParseStale splits the name of a directory set aside: <topic>.stale-<id>[.<ns>].
+// ParseStale parses the name of a quarantined directory: <topic>.stale-<id>[.<ns>].
 func ParseStale(name string) (topic string, id model.Incarnation, ok bool) {
 	i := strings.LastIndex(name, staleInfix)
 	if i < 1 {
@@ -139,7 +139,7 @@ func ParseStale(name string) (topic string, id model.Incarnation, ok bool) {
 	return name[:i], id, err == nil
 }
 
-// SetAside renames a topic directory to <topic>.stale-<old>, with the time in
+// SetAside quarantines a topic directory as <topic>.stale-<old>, with the time in
 // nanoseconds appended when that name is taken, and makes the rename durable. It
 // removes nothing. Every log of the topic must be closed.
 func SetAside(fsys disk.FS, topicDir string, old model.Incarnation, now time.Time) (newPath string, err error) {

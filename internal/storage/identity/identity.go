@@ -1,8 +1,8 @@
-// Package identity is the one file that says whose a data directory is: of which cluster,
-// of which node, and which directory of that node's.
+// Package identity reads and writes the file that identifies a data directory. It holds the cluster id,
+// the node id and the directory's own id (Instance).
 //
-// The file "identity" is written before anything else when the directory is made, and
-// replaced as a whole when the node learns its cluster or is given another address:
+// The file "identity" is written first when a data directory is created. It is replaced atomically when
+// the node learns its cluster id or gets another address:
 //
 //	+-------+---------+----------+----------+-----------------+-----------------+---------+
 //	| magic | version | cluster  | instance | node            | address         | CRC-32C |
@@ -42,20 +42,20 @@ const (
 	readMax = 1 << 20 // bytes; a later version may be longer than fileMax
 )
 
-// Identity is whose a data directory is.
+// Identity identifies a data directory and the node and cluster that it belongs to.
 type Identity struct {
-	Cluster  model.ID // zero until the node's replica was current once
-	Instance model.ID // made with the directory: a copy has the same, an emptied one another
+	Cluster  model.ID // zero until the node's metastore replica has caught up for the first time
+	Instance model.ID // directory id: a copied directory keeps it, an emptied one gets a new one
 	Node     string   // node id
-	Addr     string   // host:port of the API of the last process that served it; "" = none has
+	Addr     string   // API host:port of the last process that served the directory; "" = never served
 
 	// Format is the newest data format that the directory may hold; zero means format 2. Raise it
 	// and Save before anything of a newer format is written. It is never lowered.
 	Format model.DataFormat
 }
 
-// Open reads the identity of a data directory, or gives it one if it has none. A directory
-// of another node is refused, and no byte of it written.
+// Open reads the identity of a data directory, and creates one if there is none. If the directory belongs
+// to another node, Open fails without writing anything.
 func Open(fsys disk.FS, dir, node string) (Identity, error) {
 	id, err := Read(fsys, dir, node)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -65,7 +65,7 @@ func Open(fsys disk.FS, dir, node string) (Identity, error) {
 	return id, err
 }
 
-// Read is Open for who only looks: a directory without identity is fs.ErrNotExist.
+// Read is like Open but never writes. It returns fs.ErrNotExist if the directory has no identity.
 func Read(fsys disk.FS, dir, node string) (Identity, error) {
 	name := path.Join(dir, fileName)
 	b, err := disk.ReadFile(fsys, name, readMax)

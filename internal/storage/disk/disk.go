@@ -1,6 +1,6 @@
-// Package disk is the file-system seam. Everything durable goes through it, so
-// that the same code runs on the real file system (OS) and on a simulated one
-// (internal/testing/disktest) that crashes, tears writes, fails on the n-th call and fills up.
+// Package disk is the file system abstraction. Durable writes go through it, so that the same code runs on
+// the real file system (OS) and on a simulated one (internal/testing/disktest) that crashes, tears writes,
+// fails on the n-th call and fills up.
 //
 // Assumptions about the system below, shared by every user of this package: a
 // write may be torn at 512-byte sectors, in any order, until the file is synced;
@@ -36,12 +36,12 @@ type FS interface {
 	List(name string) ([]Info, error)
 	// Stat describes a path; it follows no link that leaves the directory.
 	Stat(name string) (Info, error)
-	// Space reports the room on the volume that holds name.
+	// Space reports the free and total space of the volume that holds name.
 	Space(name string) (Space, error)
 }
 
 // File is an open file. All I/O is positional. ReadAt and WriteAt are safe for
-// concurrent use; Truncate, Sync and Close are the owner's.
+// concurrent use; only the file's owner may call Truncate, Sync and Close.
 type File interface {
 	io.ReaderAt
 	io.WriterAt
@@ -63,9 +63,9 @@ type Dir interface {
 	Open(name string, flag int) (File, error)
 	// Remove removes a file or an empty directory inside this directory.
 	Remove(name string) error
-	// Sync makes creates, renames and removes in this directory durable. Only the first
-	// call needs a descriptor: a later one cannot fail for want of it. The owner's, like
-	// Close.
+	// Sync makes creates, renames and removes in this directory durable. Only the first call opens a
+	// descriptor, so later calls cannot fail for lack of one. Like Close, Sync is not safe for concurrent
+	// use.
 	Sync() error
 	// Stat describes the pinned directory itself.
 	Stat() (Info, error)
@@ -87,7 +87,7 @@ type ID struct {
 	Dev, Ino uint64
 }
 
-// Space is the room on a volume, in bytes. Available is what an unprivileged
+// Space is the capacity of a volume, in bytes. Available is what an unprivileged
 // process may still write.
 type Space struct {
 	Available, Total uint64

@@ -5,11 +5,11 @@ import (
 	"hash/crc32"
 )
 
-// FactSize is the size of a small durable fact on disk, in bytes. It lies within
-// one sector, so that an in-place overwrite leaves the old value or the new one.
+// FactSize is the size in bytes of a fact: a small file that holds one checksummed int64. A fact fits in
+// one sector, so an in-place overwrite leaves either the old value or the new one.
 const FactSize = 16
 
-// EncodeFact lays out one int64 as a small durable fact:
+// EncodeFact encodes one int64 as a fact:
 //
 //	 0         4                    12        16
 //	+---------+--------------------+---------+
@@ -34,7 +34,7 @@ func DecodeFact(magic [4]byte, b []byte) (v int64, ok bool) {
 	return int64(binary.BigEndian.Uint64(b[4:12])), true
 }
 
-// CRC32C extends a CRC-32C, which begins as 0. MakeTable answers from a table made once.
+// CRC32C extends crc, which starts as 0, with the CRC-32C of b. crc32.MakeTable returns a cached table.
 func CRC32C(crc uint32, b []byte) uint32 {
 	return crc32.Update(crc, crc32.MakeTable(crc32.Castagnoli), b)
 }

@@ -12,14 +12,14 @@ import (
 	"strings"
 )
 
-// IsMediumError reports whether err says that the medium does not give what lies there. All
-// other errors are about the moment (no descriptor, no memory) or the process (no rights),
-// and say nothing of the data.
+// IsMediumError reports whether err means that the storage medium cannot return the data. All other errors
+// are transient (no descriptor, no memory) or concern the process (no permission), and say nothing about
+// the data.
 func IsMediumError(err error) bool {
 	return slices.ContainsFunc(mediumErrors, func(is error) bool { return errors.Is(err, is) })
 }
 
-// NumberedName is the name of a file of a log: 20 digits, so that names sort by number.
+// NumberedName returns the name of a log file. The number has 20 digits, so that names sort numerically.
 func NumberedName(n uint64, suffix string) string { return fmt.Sprintf("%020d%s", n, suffix) }
 
 // ParseNumbered is the inverse of NumberedName; false for every other name.
@@ -39,11 +39,10 @@ func SyncDir(fsys FS, name string) error {
 	return errors.Join(err, d.Close())
 }
 
-// MkdirDurable makes name and its missing parents, one after the other, each
-// durable before the next. That a directory exists does not say that its entry is
-// durable: whoever made it may have died before the sync. So the entry of the last
-// one that exists is synced too, unless its parent may not be read: then it is not
-// ours.
+// MkdirDurable creates name and its missing parents, making each durable before it creates the next. An
+// existing directory's entry may not be durable, because its creator may have died before the sync. So the
+// entry of the deepest existing directory is synced too, unless permission to read its parent is denied,
+// in which case Narad did not create it.
 func MkdirDurable(fsys FS, name string) error {
 	exists := path.Clean(name)
 	var missing []string
@@ -69,7 +68,7 @@ func MkdirDurable(fsys FS, name string) error {
 			return err
 		}
 	}
-	return fsys.Mkdir(name) // refuses a name that is taken by a file
+	return fsys.Mkdir(name) // fails if name is a file
 }
 
 // ReadFile reads at most limit bytes of a file; a larger one is an error, so that

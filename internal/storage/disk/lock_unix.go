@@ -11,14 +11,14 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrLocked: another process holds the lock.
+// ErrLocked means that another process holds the lock.
 var ErrLocked = errors.New("locked by another process")
 
 // Lock takes the exclusive lock of a file, created if missing, and holds it until the
 // returned release is called or the process ends, however it ends. It does not wait:
 // a held lock is ErrLocked.
 func Lock(name string) (release func() error, err error) {
-	fd, err := unix.Open(name, unix.O_RDWR|unix.O_CREAT|unix.O_CLOEXEC, uint32(fileMode)) // an os.File is closed when it is collected
+	fd, err := unix.Open(name, unix.O_RDWR|unix.O_CREAT|unix.O_CLOEXEC, uint32(fileMode)) // not an os.File, which the garbage collector would close
 	if err != nil {
 		return nil, &os.PathError{Op: "open", Path: name, Err: err}
 	}

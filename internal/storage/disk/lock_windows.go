@@ -9,14 +9,14 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// ErrLocked: another process holds the lock.
+// ErrLocked means that another process holds the lock.
 var ErrLocked = errors.New("locked by another process")
 
 // Lock takes the exclusive lock of a file, created if missing, and holds it until the
 // returned release is called or the process ends, however it ends. It does not wait:
 // a held lock is ErrLocked.
 func Lock(name string) (release func() error, err error) {
-	h, err := windows.Open(name, windows.O_RDWR|windows.O_CREAT|windows.O_CLOEXEC, uint32(fileMode)) // an os.File is closed when it is collected
+	h, err := windows.Open(name, windows.O_RDWR|windows.O_CREAT|windows.O_CLOEXEC, uint32(fileMode)) // not an os.File, which the garbage collector would close
 	if err != nil {
 		return nil, &os.PathError{Op: "open", Path: name, Err: err}
 	}

@@ -8,10 +8,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mediumErrors: a failed read, and what file systems say whose own checksums do not hold.
+// mediumErrors are a failed read and the errors with which file systems report their own checksum
+// failures.
 var mediumErrors = []error{unix.EIO, unix.EBADMSG, unix.EUCLEAN}
 
-func born(name string) int64 {
+func birthTime(name string) int64 {
 	var st unix.Statx_t
 	if err := unix.Statx(unix.AT_FDCWD, name, 0, unix.STATX_BTIME, &st); err != nil || st.Mask&unix.STATX_BTIME == 0 {
 		return 0

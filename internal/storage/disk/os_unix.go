@@ -17,9 +17,8 @@ func fileID(fi fs.FileInfo) ID {
 	return ID{}
 }
 
-// openFile is os.OpenFile without its attempt to have the poller watch the file, which
-// costs six system calls and which no file of ours can be: a start opens tens of
-// thousands.
+// openFile is os.OpenFile without the attempt to register the file with the poller. That costs six system
+// calls and never works for regular files, and a start opens tens of thousands of them.
 func openFile(name string, flag int) (*os.File, error) {
 	for {
 		fd, err := unix.Open(name, flag|unix.O_CLOEXEC, uint32(fileMode))

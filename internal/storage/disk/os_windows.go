@@ -13,8 +13,8 @@ var mediumErrors = []error{
 	windows.ERROR_IO_DEVICE, windows.ERROR_FILE_CORRUPT, windows.ERROR_DISK_CORRUPT,
 }
 
-// born: a copy can be given the time of its original.
-func born(string) int64 { return 0 }
+// birthTime returns 0, because a copy can be given the creation time of its original.
+func birthTime(string) int64 { return 0 }
 
 // syncData: os.File.Sync is FlushFileBuffers.
 func syncData(f *os.File) error { return f.Sync() }

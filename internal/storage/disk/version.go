@@ -5,7 +5,7 @@ import "bytes"
 // LaterVersion returns the version of data that begins with a later version of magic, else 0. The
 // last byte of magic is its version, a digit. A later version may have any length and checksum.
 //
-// intact checks a copy of b that has the known version put back. If it passes, only the version
+// intact checks a copy of b that has the known version byte restored. If it passes, only the version
 // byte differs from what was written, so b is damaged and not a later version.
 func LaterVersion(b []byte, magic string, intact func([]byte) bool) int {
 	at := len(magic) - 1
@@ -19,7 +19,7 @@ func LaterVersion(b []byte, magic string, intact func([]byte) bool) int {
 	return int(b[at] - '0')
 }
 
-// LaterFact is LaterVersion for a small durable fact.
+// LaterFact is LaterVersion for a fact (see EncodeFact).
 func LaterFact(magic [4]byte, b []byte) int {
 	return LaterVersion(b, string(magic[:]), func(known []byte) bool {
 		_, ok := DecodeFact(magic, known)

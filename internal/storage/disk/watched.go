@@ -2,15 +2,16 @@ package disk
 
 import "sync/atomic"
 
-// Watched is a file system that knows whether a call to it, or to what it opened, does not return.
-// It reads no clock: calls are counted by the period of its watcher in which they began.
+// Watched is a file system that detects hung calls, on itself and on the files and directories it opened.
+// It reads no clock: it counts the calls in progress by the polling period in which they began.
 type Watched struct {
 	FS
 	period atomic.Uint32 // 0 or 1
 	open   [2]atomic.Int32
 }
 
-// Hung reports whether a call has lasted since before Hung was asked last. It is for one watcher.
+// Hung reports whether a call has been running since before the previous call to Hung. Only one watcher
+// may call it.
 func (w *Watched) Hung() bool {
 	before := w.period.Load() ^ 1
 	if w.open[before].Load() > 0 {
@@ -20,7 +21,7 @@ func (w *Watched) Hung() bool {
 	return false
 }
 
-// begin counts a call, which takes 1 off the answer at its end.
+// begin counts a call as in progress. The caller subtracts 1 from the returned counter when the call ends.
 func (w *Watched) begin() *atomic.Int32 {
 	open := &w.open[w.period.Load()]
 	open.Add(1)

@@ -29,7 +29,7 @@ func (b build) literals(t *testing.T) surface {
 	all := surface{}
 	for _, root := range []string{"cmd", "internal"} {
 		err := fs.WalkDir(os.DirFS(b.source), root, func(path string, _ fs.DirEntry, err error) error {
-			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.HasPrefix(path, "internal/testing/testutil/") {
+			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") || strings.Contains(path, "/testutil/") {
 				return err
 			}
 			src := []byte(b.read(t, path))

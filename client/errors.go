@@ -223,7 +223,7 @@ func mayHaveApplied(err error, o op) bool {
 	case e.Status == http.StatusServiceUnavailable:
 		// A node's own refusal carries a code; one without is from something between,
 		// which may have passed the request on.
-		return e.Code == "" || e.Code == codeOutcomeUnknown || e.Code == codeIncomplete
+		return e.Code == "" || e.Code == codeOutcomeUnknown || e.Code == codeIncomplete || e.Code == codeKeyUnsettled
 	}
 	return e.Status >= 500
 }
@@ -235,7 +235,8 @@ func safeToRepeat(err error, o op, cautious bool) bool {
 	}
 	switch o {
 	case opProduce:
-		return !cautious || !mayHaveApplied(err, o)
+		var e *Error // only messages with idempotency keys may be stored after codeKeyUnsettled
+		return !cautious || !mayHaveApplied(err, o) || errors.As(err, &e) && e.Code == codeKeyUnsettled
 	case opChange:
 		return !mayHaveApplied(err, o)
 	}
@@ -248,6 +249,7 @@ const (
 	codeUnreadable     = "record_unreadable"
 	codeOutcomeUnknown = "outcome_unknown"
 	codeIncomplete     = "incomplete"
+	codeKeyUnsettled   = "idempotency_key_unsettled"
 	codeOverloaded     = "overloaded"
 	codeTopicNotFound  = "topic_not_found"
 )

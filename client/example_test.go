@@ -74,7 +74,7 @@ func ExampleClient_ProduceBatch() {
 	if _, err := c.EnsureTopic(ctx, client.CreateTopic{Name: "clicks"}); err != nil {
 		log.Fatal(err)
 	}
-	err = c.ProduceBatch(ctx, "clicks", []client.Message{ // all or nothing
+	err = c.ProduceBatch(ctx, "clicks", []client.Message{
 		{Payload: []byte(`{"page":"/"}`)},
 		{Payload: []byte(`{"page":"/about"}`)},
 	})

@@ -69,8 +69,9 @@ func produceRequest(topic string, m Message) (*request, error) {
 	}, nil
 }
 
-// ProduceBatch stores 1 to BatchMessagesMax messages in order, all or none of them;
-// see Produce for what an error means. More messages, or messages of more than
+// ProduceBatch stores 1 to BatchMessagesMax messages, in order within each partition. See
+// Produce for what an error means. With replicas or idempotency keys, a batch that fails may be
+// partly stored. More messages, or messages of more than
 // BatchBytesMax as encoded, are ErrBatchFull.
 func (c *Client) ProduceBatch(ctx context.Context, topic string, ms []Message) error {
 	body, err := batchBody(topic, ms)

@@ -74,9 +74,8 @@ func (b *batch) tell(it item, err error) {
 // rest of it is sent one by one.
 const removedMax = 8
 
-// send sends b and tells every outcome. A batch is stored as a whole or not at all, so
-// one message the server refuses would take the others down: it is taken out, and the
-// rest is sent again.
+// send sends b and tells every outcome. The server rejects a whole batch for one invalid
+// message, so that message is taken out and the rest is sent again.
 func (p *Producer) send(b *batch) {
 	b.body = append(b.body, batchTail...)
 	rep, err := p.post(b.body)

@@ -26,6 +26,15 @@ func TestAKeyedProduceWhoseResponseIsLostIsUncertain(t *testing.T) {
 	}
 }
 
+func TestP28AnUnsettledKeyIsUncertainAndSafeToRetry(t *testing.T) {
+	s := newScript(t, refuses(503, "idempotency_key_unsettled"))
+	c := quick(t, s.URL, WithRetries(2), WithCautiousRetries())
+	err := c.ProduceBatch(t.Context(), "t", []Message{{Payload: []byte("x"), IdempotencyKey: "k"}, {Payload: []byte("y")}})
+	if !Uncertain(err) || s.calls.Load() != 2 {
+		t.Errorf("%d attempts, uncertain %v: %v", s.calls.Load(), Uncertain(err), err)
+	}
+}
+
 func TestClosingBetweenAttemptsKeepsTheOutcomeUncertain(t *testing.T) {
 	clients := make(chan *Client, 1)
 	s := newScript(t, func(w http.ResponseWriter, r *http.Request) {

@@ -34,7 +34,7 @@ func produceCommand(r *remote) *cobra.Command {
 		Use: "produce <topic> [message]", Aliases: []string{"pub"}, Short: "Produce messages",
 		Long: "Produce one message: the argument, a file (--file), or standard input.\n" +
 			"With --lines every line of the file or of standard input is a message of its own,\n" +
-			"sent in batches, each once it is full or has waited 100 ms; a batch is stored as a whole or not at all.\n" +
+			"sent in batches, each once it is full or has waited 100 ms; one invalid line rejects its whole batch.\n" +
 			"Batches shrink after a 413, and wait up to 5 minutes for a node that is overloaded.\n" +
 			"A single message is sent byte for byte; lines may be UTF-8 or UTF-16, with any line ending.",
 		Example: "  narad produce orders '{\"id\":1}' --key customer-7\n" +

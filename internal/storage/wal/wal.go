@@ -100,8 +100,8 @@ type closing struct {
 	err  error
 }
 
-// Open recovers the log in o.Dir and starts it. It changes nothing on disk before
-// everything it found has been checked; damage it must not repair is an error that
+// Open recovers the log in o.Dir and starts it. It changes no segment before
+// all of them have been checked; damage it must not repair is an error that
 // matches model.ErrCorrupt and names file and position (decision table in the
 // package comment).
 func Open(o Options) (*Log, error) {

@@ -306,7 +306,7 @@ func TestRS5CopyAtItsReserveDropsWhatExpired(t *testing.T) {
 		w.copies()
 		n0, n2 := w.nodes[0], w.nodes[2]
 		v, _ := w.Topic("t")
-		_, err := n0.running().Commit(t.Context(), "t", 0, []model.Record{{Payload: make([]byte, 900<<10), Incarnation: v.ID, AcceptedAt: 1}})
+		_, err := n0.running().Commit(t.Context(), "t", 0, []model.Record{{Content: model.Content{Payload: make([]byte, 900<<10)}, Incarnation: v.ID, AcceptedAt: 1}})
 		must(t, err)
 		pass(2 * time.Hour)
 		n0.restart(func() {}) // a new segment

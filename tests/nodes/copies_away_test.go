@@ -260,7 +260,7 @@ func TestRS7bLifeBehindAHungCopyIsGivenAwayAndHoldsUpNoOther(t *testing.T) {
 		w.forget("x")
 		w.createCopied("x", 2)
 		x, _ := w.Topic("x")
-		go n1.running().Commit(t.Context(), "x", 1, []model.Record{{Payload: []byte("x"), Incarnation: x.ID, AcceptedAt: 1}})
+		go n1.running().Commit(t.Context(), "x", 1, []model.Record{{Content: model.Content{Payload: []byte("x")}, Incarnation: x.ID, AcceptedAt: 1}})
 		testutil.Eventually(t, time.Minute, func() bool { x, _ = w.Topic("x"); return x.Sets[1].Leader != "n1" }, "x/1 is given away")
 		other, _ := w.Topic("other")
 		set := *other.Sets[1]

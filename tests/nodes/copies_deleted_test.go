@@ -40,7 +40,7 @@ func TestDEL1LatePurgeClosesACopy(t *testing.T) {
 		n1 := w.nodes[1]
 		v, _ := w.Topic("t")
 		before, _ := n1.fs.Space("data")
-		_, err := w.nodes[0].running().Commit(t.Context(), "t", 0, []model.Record{{Payload: make([]byte, 500_000), Incarnation: v.ID, AcceptedAt: 1}})
+		_, err := w.nodes[0].running().Commit(t.Context(), "t", 0, []model.Record{{Content: model.Content{Payload: make([]byte, 500_000)}, Incarnation: v.ID, AcceptedAt: 1}})
 		must(t, err)
 		pass(3 * time.Second)
 		w.forget("t")

@@ -24,7 +24,7 @@ func TestRS7aCopyThatIsToLeaveIsTakenInAgainWhileItIsNeeded(t *testing.T) {
 			_, _ = rand.NewChaCha8([32]byte{}).Read(p)
 			ctx, cancel := context.WithTimeout(t.Context(), 4*time.Second)
 			defer cancel()
-			_, err := n0.running().Commit(ctx, "t", 0, []model.Record{{Payload: p, Incarnation: v.ID, AcceptedAt: 1}})
+			_, err := n0.running().Commit(ctx, "t", 0, []model.Record{{Content: model.Content{Payload: p}, Incarnation: v.ID, AcceptedAt: 1}})
 			return err
 		}
 		for range 10 {

@@ -26,7 +26,7 @@ func (w *world) copies() {
 // storeIn is store for any topic.
 func (n *node) storeIn(ctx context.Context, topic string) error {
 	v, _ := n.w.Topic(topic)
-	_, err := n.running().Commit(ctx, topic, 0, []model.Record{{Payload: []byte("x"), Incarnation: v.ID, AcceptedAt: 1}})
+	_, err := n.running().Commit(ctx, topic, 0, []model.Record{{Content: model.Content{Payload: []byte("x")}, Incarnation: v.ID, AcceptedAt: 1}})
 	return err
 }
 

@@ -22,7 +22,7 @@ func (n *node) store(count int) error {
 	v, _ := n.w.Topic("t")
 	recs := make([]model.Record, count)
 	for i := range recs {
-		recs[i] = model.Record{Payload: []byte("x"), Incarnation: v.ID, AcceptedAt: 1}
+		recs[i] = model.Record{Content: model.Content{Payload: []byte("x")}, Incarnation: v.ID, AcceptedAt: 1}
 	}
 	ctx, cancel := context.WithTimeout(n.w.t.Context(), 5*time.Second)
 	defer cancel()

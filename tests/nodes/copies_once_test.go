@@ -22,7 +22,7 @@ func TestDSP9SlowCommitsStoreEachMessageOnce(t *testing.T) {
 		var all sync.WaitGroup
 		for i, at := range []int{1, 2, 1} {
 			all.Go(func() {
-				if _, err := w.nodes[at].in.Commit(t.Context(), "t", ingress.Message{Payload: []byte(text("m%d", i)), Partition: 0}); err != nil {
+				if _, err := w.nodes[at].in.Commit(t.Context(), "t", ingress.Message{Content: model.Content{Payload: []byte(text("m%d", i))}, Partition: 0}); err != nil {
 					t.Error(err)
 				}
 			})
@@ -47,7 +47,7 @@ func TestDSP9SearchDoesNotOvertakeACommitThatWaits(t *testing.T) {
 		var last model.Source
 		for i := range 2 {
 			last = model.Source{Origin: 7, Seq: uint64(i + 1)}
-			go b.Commit(t.Context(), "t", 0, []model.Record{{Payload: []byte("m"), Source: last}})
+			go b.Commit(t.Context(), "t", 0, []model.Record{{Content: model.Content{Payload: []byte("m")}, Source: last}})
 			pass(50 * time.Millisecond)
 		}
 		if at, err := b.Find(t.Context(), "t", 0, []model.Source{last}, 0); err != nil || at[0] != 2 {

@@ -36,7 +36,7 @@ func TestRS13aCopyThatWaitsAfterAnAbsenceIsNotStuck(t *testing.T) {
 		_, _ = rand.NewChaCha8([32]byte{}).Read(payload)
 		for _, name := range names {
 			v, _ := w.Topic(name)
-			_, err := n0.running().Commit(t.Context(), name, 0, []model.Record{{Payload: payload, Incarnation: v.ID, AcceptedAt: 1}})
+			_, err := n0.running().Commit(t.Context(), name, 0, []model.Record{{Content: model.Content{Payload: payload}, Incarnation: v.ID, AcceptedAt: 1}})
 			must(t, err)
 		}
 		pass(2 * time.Minute)

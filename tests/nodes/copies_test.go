@@ -222,7 +222,7 @@ func (c *committed) produce(ctx context.Context, w *world, key model.PartitionKe
 		payload := fmt.Sprintf("%s-%d", name, i)
 		first, err := int64(0), errors.New("down")
 		if b := w.node(v.OwnerOf(key.Partition)).running(); b != nil {
-			first, err = b.Commit(ctx, key.Topic, key.Partition, []model.Record{{Payload: []byte(payload), Incarnation: v.ID, AcceptedAt: 1}})
+			first, err = b.Commit(ctx, key.Topic, key.Partition, []model.Record{{Content: model.Content{Payload: []byte(payload)}, Incarnation: v.ID, AcceptedAt: 1}})
 		}
 		if err != nil {
 			clock.Sleep(ctx, clock.Real(), max(20*time.Millisecond, c.pause/2))

@@ -65,7 +65,7 @@ func TestLostRepliesRepeatAndLoseNothing(t *testing.T) {
 				}
 				w.link("n0", "n1", fault{})
 			}
-			a.produce(w.nodes[0], "orders", ingress.Message{Payload: []byte(text("m%03d", i)), Key: []byte("k"), Partition: ingress.AnyPartition})
+			a.produce(w.nodes[0], "orders", ingress.Message{Content: model.Content{Payload: []byte(text("m%03d", i)), Key: []byte("k")}, Partition: ingress.AnyPartition})
 			pass(20 * time.Millisecond)
 		}
 		pass(10 * time.Second)
@@ -103,7 +103,7 @@ func TestStuckRemoteOwnerHoldsUpNoOther(t *testing.T) {
 						if topic == "stuck" {
 							p = i % stuckPartitions
 						}
-						a.produce(w.nodes[0], topic, ingress.Message{Payload: []byte(text("m%03d", i)), Partition: p})
+						a.produce(w.nodes[0], topic, ingress.Message{Content: model.Content{Payload: []byte(text("m%03d", i))}, Partition: p})
 					}
 					pass(50 * time.Millisecond)
 					for _, topic := range []string{"here", "there"} {
@@ -127,11 +127,11 @@ func TestDeadRemoteOwner(t *testing.T) {
 		w.create("orders", "n0", "n1", "n2")
 		w.reach("n1", fault{silent: true})
 		a := accepted{}
-		a.produce(w.nodes[0], "orders", ingress.Message{Payload: []byte("in flight"), Partition: 1})
+		a.produce(w.nodes[0], "orders", ingress.Message{Content: model.Content{Payload: []byte("in flight")}, Partition: 1})
 		pass(1500 * time.Millisecond) // hung by now
 		w.setDead("n1", true)
 		for i := range 50 {
-			a.produce(w.nodes[0], "orders", ingress.Message{Payload: []byte(text("m%02d", i)), Key: []byte("k"), Partition: 1})
+			a.produce(w.nodes[0], "orders", ingress.Message{Content: model.Content{Payload: []byte(text("m%02d", i)), Key: []byte("k")}, Partition: 1})
 		}
 		pass(time.Second)
 		if got := w.stored("orders", 2); len(got) != 50 || !slices.IsSorted(got) {
@@ -140,7 +140,7 @@ func TestDeadRemoteOwner(t *testing.T) {
 		w.setDead("n1", false)
 		w.reach("n1", fault{})
 		pass(40 * time.Second) // the commit that hung is given up after 30 s
-		a.produce(w.nodes[0], "orders", ingress.Message{Payload: []byte("after"), Key: []byte("k"), Partition: 1})
+		a.produce(w.nodes[0], "orders", ingress.Message{Content: model.Content{Payload: []byte("after"), Key: []byte("k")}, Partition: 1})
 		pass(time.Second)
 		if got := w.stored("orders", 1); !slices.Contains(got, "after") {
 			t.Errorf("the owner that came back holds %v", got)
@@ -157,7 +157,7 @@ func TestFailingRemoteOwnerIsProbed(t *testing.T) {
 		w.reach("n1", fault{refuse: true})
 		a := accepted{}
 		for i := range 20 {
-			a.produce(w.nodes[0], "orders", ingress.Message{Payload: []byte(text("m%02d", i)), Partition: 1})
+			a.produce(w.nodes[0], "orders", ingress.Message{Content: model.Content{Payload: []byte(text("m%02d", i))}, Partition: 1})
 		}
 		pass(2900 * time.Millisecond)
 		if n := len(w.stored("orders", 0)); n != 0 {
@@ -180,7 +180,7 @@ func TestRemoteCommitsAreBounded(t *testing.T) {
 		for i := range 40 {
 			p := make([]byte, 1<<20-64)
 			copy(p, text("m%02d", i))
-			must(t, w.nodes[0].in.Accept(t.Context(), "orders", ingress.Message{Payload: p, Partition: 0}))
+			must(t, w.nodes[0].in.Accept(t.Context(), "orders", ingress.Message{Content: model.Content{Payload: p}, Partition: 0}))
 		}
 		pass(1500 * time.Millisecond)
 		w.link("n0", "n1", fault{})
@@ -202,14 +202,14 @@ func TestRecreatedWhileTheOwnerIsAway(t *testing.T) {
 			w.create("orders", "n1")
 			w.link("n0", "n1", f)
 			for i := range 30 {
-				must(t, w.nodes[0].in.Accept(t.Context(), "orders", ingress.Message{Payload: []byte(text("old%d", i)), Partition: 0}))
+				must(t, w.nodes[0].in.Accept(t.Context(), "orders", ingress.Message{Content: model.Content{Payload: []byte(text("old%d", i))}, Partition: 0}))
 				pass(50 * time.Millisecond)
 			}
 			w.change(func(views map[string]*model.TopicView) { delete(views, "orders") })
 			w.create("orders", "n1")
 			a := accepted{}
 			for i := range 30 {
-				a.produce(w.nodes[0], "orders", ingress.Message{Payload: []byte(text("new%d", i)), Partition: 0})
+				a.produce(w.nodes[0], "orders", ingress.Message{Content: model.Content{Payload: []byte(text("new%d", i))}, Partition: 0})
 			}
 			pass(time.Second)
 			w.link("n0", "n1", fault{})
@@ -278,7 +278,7 @@ func TestDispatchUnderRandomFaults(t *testing.T) {
 							continue
 						}
 						topic := []string{"three", "one", "wide"}[r.IntN(3)]
-						m := ingress.Message{Payload: []byte(text("%s-%d", n.id, i)), Partition: ingress.AnyPartition}
+						m := ingress.Message{Content: model.Content{Payload: []byte(text("%s-%d", n.id, i))}, Partition: ingress.AnyPartition}
 						if r.IntN(2) == 0 {
 							m.Key = []byte(text("k%d", r.IntN(5)))
 						}
@@ -306,7 +306,7 @@ func TestDrainingNodeHandsOnWhatWaits(t *testing.T) {
 		n0, n1 := w.nodes[0], w.nodes[1]
 		say := func(from, to int) {
 			for i := from; i < to; i++ {
-				a.produce(n0, "orders", ingress.Message{Payload: []byte(text("m%03d", i)), Partition: ingress.AnyPartition})
+				a.produce(n0, "orders", ingress.Message{Content: model.Content{Payload: []byte(text("m%03d", i))}, Partition: ingress.AnyPartition})
 			}
 		}
 		w.link("n0", "n1", fault{lose: true, delay: 3 * time.Millisecond}) // some of it is there already
@@ -340,7 +340,7 @@ func TestDSP10HandOnIsTriedAgainSoon(t *testing.T) {
 		n0 := w.nodes[0]
 		w.nodes[1].stop()
 		w.setDead("n1", true)
-		accepted{}.produce(n0, "orders", ingress.Message{Payload: []byte("m"), Partition: ingress.AnyPartition})
+		accepted{}.produce(n0, "orders", ingress.Message{Content: model.Content{Payload: []byte("m")}, Partition: ingress.AnyPartition})
 		w.link("n0", "n2", fault{silent: true})
 		n0.draining.Store(true)
 		pass(10 * time.Second)
@@ -359,7 +359,7 @@ func TestDSP9HandOnWithoutAnswerStoresNothingTwice(t *testing.T) {
 		n1.stop()
 		w.setDead("n1", true)
 		for i := range 20 {
-			a.produce(n0, "orders", ingress.Message{Payload: []byte(text("m%03d", i)), Partition: ingress.AnyPartition})
+			a.produce(n0, "orders", ingress.Message{Content: model.Content{Payload: []byte(text("m%03d", i))}, Partition: ingress.AnyPartition})
 		}
 		pass(5 * time.Second)
 		w.link("n0", "n2", fault{lose: true})
@@ -391,7 +391,7 @@ func TestDSP9RecordsThatAreHandedBackAreStoredOnce(t *testing.T) {
 		n1.stop()
 		w.setDead("n1", true)
 		for i := range 9000 { // more than go with one that is asked for anyway
-			a.produce(n0, "orders", ingress.Message{Payload: []byte(text("m%03d", i)), Partition: 0})
+			a.produce(n0, "orders", ingress.Message{Content: model.Content{Payload: []byte(text("m%03d", i))}, Partition: 0})
 		}
 		pass(5 * time.Second)
 		w.link("n0", "n2", fault{lose: true})

@@ -37,7 +37,7 @@ func (w *world) commit(topic string, p int, payloads ...string) {
 	v, _ := w.Topic(topic)
 	recs := make([]model.Record, len(payloads))
 	for i, s := range payloads {
-		recs[i] = model.Record{Key: []byte(s), Payload: []byte(s), Incarnation: v.ID}
+		recs[i] = model.Record{Content: model.Content{Key: []byte(s), Payload: []byte(s)}, Incarnation: v.ID}
 	}
 	_, err := w.node(v.OwnerOf(p)).running().Commit(w.t.Context(), topic, p, recs)
 	must(w.t, err)
@@ -139,7 +139,7 @@ func TestChildOwnerHasNoRoom(t *testing.T) {
 		if l := w.nodes[0].lag("p", "c"); l.LagMessages != int64(len(want)) {
 			t.Errorf("the child that waits for room is listed as %+v", l)
 		}
-		accepted := model.Record{Payload: []byte("accepted"), AcceptedAt: time.Now().UnixMilli(), Incarnation: c.ID}
+		accepted := model.Record{Content: model.Content{Payload: []byte("accepted")}, AcceptedAt: time.Now().UnixMilli(), Incarnation: c.ID}
 		_, err := w.nodes[1].running().Commit(t.Context(), "c", 0, []model.Record{accepted})
 		must(t, err)
 		w.nodes[1].fs.SetCapacity(0)

@@ -17,7 +17,7 @@ import (
 // insist produces a message with an idempotency key through one node after the other until one says
 // where it is, and then once more.
 func insist(ctx context.Context, w *world, r *rand.Rand, key string) {
-	m := ingress.Message{Payload: []byte(key), Partition: ingress.AnyPartition, IdempotencyKey: key}
+	m := ingress.Message{Content: model.Content{Payload: []byte(key)}, Partition: ingress.AnyPartition, IdempotencyKey: key}
 	var at []ingress.Place
 	for len(at) < 2 && ctx.Err() == nil {
 		n := w.nodes[r.IntN(len(w.nodes))]
@@ -104,7 +104,7 @@ func TestP27KeyOfAnotherMessage(t *testing.T) {
 	bubble(t, 2, func(t *testing.T, w *world) {
 		w.create("t", "n0", "n1")
 		send := func(n *node, payload, key string) error {
-			return n.in.Accept(t.Context(), "t", ingress.Message{Payload: []byte(payload), Partition: ingress.AnyPartition, IdempotencyKey: key})
+			return n.in.Accept(t.Context(), "t", ingress.Message{Content: model.Content{Payload: []byte(payload)}, Partition: ingress.AnyPartition, IdempotencyKey: key})
 		}
 		must(t, send(w.nodes[0], "a", "k"))
 		must(t, send(w.nodes[1], "a", "k"))
@@ -126,7 +126,7 @@ func TestP26ChildGetsEveryUseOfAKey(t *testing.T) {
 		pass(time.Second)
 		w.reach("n1", fault{refuse: true})
 		use := func() {
-			must(t, w.nodes[0].in.Accept(t.Context(), "t", ingress.Message{Payload: []byte("tick"), Partition: ingress.AnyPartition, IdempotencyKey: "tick"}))
+			must(t, w.nodes[0].in.Accept(t.Context(), "t", ingress.Message{Content: model.Content{Payload: []byte("tick")}, Partition: ingress.AnyPartition, IdempotencyKey: "tick"}))
 		}
 		use()
 		for i := range 5000 { // more than the child gets at once
@@ -150,7 +150,7 @@ func TestPB21LargeKeyedBatch(t *testing.T) {
 		w.create("t", "n0")
 		var ms []ingress.Message
 		for i := range 15 {
-			ms = append(ms, ingress.Message{Payload: make([]byte, 1<<20), Partition: 0, IdempotencyKey: fmt.Sprint(i)})
+			ms = append(ms, ingress.Message{Content: model.Content{Payload: make([]byte, 1<<20)}, Partition: 0, IdempotencyKey: fmt.Sprint(i)})
 		}
 		for range 2 {
 			places, err := w.nodes[1].in.CommitMany(t.Context(), "t", ms)

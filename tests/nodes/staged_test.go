@@ -157,7 +157,7 @@ func TestStagedDiscardOnAStaleReplica(t *testing.T) {
 	in := c.ingress(nowhere{}, &asking{store: c.running(subject)})
 	for i := range 5 {
 		for _, topic := range []string{"late", "doomed"} {
-			must(t, in.Accept(t.Context(), topic, ingress.Message{Payload: []byte(fmt.Sprint(topic, i)), Partition: 0}))
+			must(t, in.Accept(t.Context(), topic, ingress.Message{Content: model.Content{Payload: []byte(fmt.Sprint(topic, i))}, Partition: 0}))
 		}
 	}
 	must(t, in.Close())
@@ -302,7 +302,7 @@ func TestFiftyLivesWithThePurgeMissed(t *testing.T) {
 				t.Fatalf("life %d delivers %d records", i, len(ds))
 			}
 			must(t, b.Settle(t.Context(), "orders", ds[0].Handle, model.Ack))
-			_, err = b.Commit(t.Context(), "orders", 0, []model.Record{{Payload: []byte("old"), Incarnation: "0000000000000000"}})
+			_, err = b.Commit(t.Context(), "orders", 0, []model.Record{{Content: model.Content{Payload: []byte("old")}, Incarnation: "0000000000000000"}})
 			if !errors.Is(err, model.ErrIncarnation) {
 				t.Fatalf("life %d takes a record of another: %v", i, err)
 			}

@@ -232,7 +232,7 @@ func commit(t *testing.T, b *broker.Broker, topic string, id model.Incarnation, 
 	t.Helper()
 	var recs []model.Record
 	for _, p := range payloads {
-		recs = append(recs, model.Record{Payload: []byte(p), Incarnation: id})
+		recs = append(recs, model.Record{Content: model.Content{Payload: []byte(p)}, Incarnation: id})
 	}
 	_, err := b.Commit(t.Context(), topic, 0, recs)
 	must(t, err)

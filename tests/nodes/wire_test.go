@@ -54,15 +54,15 @@ func TestOverTheWire(t *testing.T) {
 	defer cancel()
 
 	c.do(catalog.AttachChild{Parent: "p", Child: "c", Epoch: "00000000000000ff", Offsets: []int64{0, 0, 0}})
-	first, err := client.Commit(ctx, server.Addr(), "p", 0, []model.Record{{Payload: []byte("a"), Incarnation: idEarly}, {Payload: []byte("b"), Key: []byte("k")}})
+	first, err := client.Commit(ctx, server.Addr(), "p", 0, []model.Record{{Content: model.Content{Payload: []byte("a")}, Incarnation: idEarly}, {Content: model.Content{Payload: []byte("b"), Key: []byte("k")}}})
 	if err != nil || first != 0 {
 		t.Fatalf("commit: %d, %v", first, err)
 	}
-	_, err = client.Commit(ctx, server.Addr(), "p", 0, []model.Record{{Payload: []byte("x"), Incarnation: idLate}})
+	_, err = client.Commit(ctx, server.Addr(), "p", 0, []model.Record{{Content: model.Content{Payload: []byte("x")}, Incarnation: idLate}})
 	if !errors.Is(err, model.ErrIncarnation) {
 		t.Errorf("a record of another life: %v", err)
 	}
-	if _, err = client.Commit(ctx, server.Addr(), "nowhere", 0, []model.Record{{Payload: []byte("x")}}); !errors.Is(err, model.ErrTopicNotFound) {
+	if _, err = client.Commit(ctx, server.Addr(), "nowhere", 0, []model.Record{{Content: model.Content{Payload: []byte("x")}}}); !errors.Is(err, model.ErrTopicNotFound) {
 		t.Errorf("a topic that is not: %v", err)
 	}
 	testutil.Eventually(t, settleMax, func() bool {

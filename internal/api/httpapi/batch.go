@@ -173,7 +173,7 @@ func encodingField(s *rawjson.Scanner, field string) (encoding, error) {
 // message judges the form of one element. Its errors do not name the
 // message.
 func (e *batchElement) message() (ingress.Message, error) {
-	m := ingress.Message{Payload: e.payload, Key: e.key, Partition: anyPartition}
+	m := ingress.Message{Content: model.Content{Payload: e.payload, Key: e.key}, Partition: anyPartition}
 	if e.payload == nil {
 		return m, errMessage
 	}

@@ -210,7 +210,7 @@ func (*failing) Write([]byte) (int, error) { return 0, errors.New("broken pipe")
 func TestWriteFailureReleases(t *testing.T) {
 	f := &fake{}
 	for i := range 3 {
-		f.deliver = append(f.deliver, model.Delivery{Message: model.Message{Topic: "t", Payload: []byte("1")}, Handle: model.Handle{Offset: int64(i), Nonce: 1}})
+		f.deliver = append(f.deliver, model.Delivery{Message: model.Message{Topic: "t", Content: model.Content{Payload: []byte("1")}}, Handle: model.Handle{Offset: int64(i), Nonce: 1}})
 	}
 	a := New(Options{Config: config.Default().HTTP, Clock: clock.Real(), Logger: telemetry.Discard()})
 	a.Begin(f.backends())
@@ -239,7 +239,7 @@ func TestCB4_CutIsReleased(t *testing.T) {
 	f := &fake{}
 	for i := range 4 {
 		f.deliver = append(f.deliver, model.Delivery{
-			Message: model.Message{Topic: "t", Payload: bytes.Repeat([]byte("<"), 512<<10)},
+			Message: model.Message{Topic: "t", Content: model.Content{Payload: bytes.Repeat([]byte("<"), 512<<10)}},
 			Handle:  model.Handle{Offset: int64(i), Nonce: 1},
 		})
 	}
@@ -256,7 +256,7 @@ func TestCB4_CutIsReleased(t *testing.T) {
 
 func BenchmarkConsumeHandler1KiB(b *testing.B) {
 	f := &fake{deliver: []model.Delivery{{
-		Message: model.Message{Topic: "t", Key: []byte("customer-7"), Payload: []byte(sampleJSON(1 << 10)), CommittedAt: 1_700_000_000_000},
+		Message: model.Message{Topic: "t", Content: model.Content{Key: []byte("customer-7"), Payload: []byte(sampleJSON(1 << 10))}, CommittedAt: 1_700_000_000_000},
 		Handle:  model.Handle{Partition: 1, Offset: 7, Nonce: 1 << 60}, Count: 1,
 	}}}
 	a := New(Options{Config: config.Default().HTTP, Clock: clock.Real(), Logger: telemetry.Discard()})

@@ -33,7 +33,7 @@ func TestSRV5ErrorsAboutTheNodeCloseTheConnection(t *testing.T) {
 }
 
 func TestSRV6NoResponseMayBeCached(t *testing.T) {
-	s := serveFake(t, &fake{deliver: []model.Delivery{{Message: model.Message{Topic: "t", Payload: []byte("1")}}}}, nil)
+	s := serveFake(t, &fake{deliver: []model.Delivery{{Message: model.Message{Topic: "t", Content: model.Content{Payload: []byte("1")}}}}}, nil)
 	for _, path := range []string{"/v1/topics/t/consume", "/v1/topics/t/consume?partition=0&offset=9", "/v1/topics", "/v1/topics/missing", "/nowhere", "/readyz", "/metrics"} {
 		if got := s.do(t, "GET", path, ""); got.header.Get("Cache-Control") != "no-store" {
 			t.Errorf("%s: %d with %v", path, got.status, got.header)

@@ -90,7 +90,7 @@ func TestLIM8_ConsumeCap(t *testing.T) {
 func TestLIM8_AnswersWeighTheirMessages(t *testing.T) {
 	f := &fake{}
 	for i := range 7 {
-		f.deliver = append(f.deliver, model.Delivery{Message: model.Message{Topic: "t", Payload: []byte("1")}, Handle: model.Handle{Offset: int64(i), Nonce: 1}})
+		f.deliver = append(f.deliver, model.Delivery{Message: model.Message{Topic: "t", Content: model.Content{Payload: []byte("1")}}, Handle: model.Handle{Offset: int64(i), Nonce: 1}})
 	}
 	a := New(Options{Config: config.HTTP{MaxConsumeInFlightPerID: 5}, Clock: clock.Real(), Logger: telemetry.Discard()})
 	a.Begin(f.backends())

@@ -36,7 +36,7 @@ func TestAppendDelivery(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			d := model.Delivery{
-				Message: model.Message{Topic: "t", Partition: 2, Offset: 17, Key: []byte(tc.key), Payload: []byte(tc.payload), CommittedAt: 1_700_000_000_999},
+				Message: model.Message{Topic: "t", Partition: 2, Offset: 17, Content: model.Content{Key: []byte(tc.key), Payload: []byte(tc.payload)}, CommittedAt: 1_700_000_000_999},
 				Handle:  model.Handle{Partition: 2, Offset: 17, Nonce: 42}, Count: 3,
 			}
 			got := string(appendDelivery(nil, &d, currentForm))
@@ -63,7 +63,7 @@ func FuzzMessage(f *testing.F) {
 		if len(payload) == 0 {
 			return
 		}
-		d := model.Delivery{Message: model.Message{Topic: "t", Key: key, Payload: payload}}
+		d := model.Delivery{Message: model.Message{Topic: "t", Content: model.Content{Key: key, Payload: payload}}}
 		out := appendDelivery(nil, &d, currentForm)
 		var m struct {
 			Key             *string         `json:"key"`
@@ -116,17 +116,17 @@ func decoded(t *testing.T, s, enc string) []byte {
 // TestCB4_AnswerBound: the batch answer is cut at 8 MiB of encoded records, the
 // first always goes.
 func TestCB4_AnswerBound(t *testing.T) {
-	one := model.Delivery{Message: model.Message{Topic: "t", Payload: bytes.Repeat([]byte("<"), 512<<10)}} // 3 MiB encoded
+	one := model.Delivery{Message: model.Message{Topic: "t", Content: model.Content{Payload: bytes.Repeat([]byte("<"), 512<<10)}}} // 3 MiB encoded
 	got := []model.Delivery{one, one, one}
 	out, n := appendBatch(nil, got, currentForm)
 	if n != 2 || !json.Valid(out) {
 		t.Fatalf("%d of 3 kept, %d bytes", n, len(out))
 	}
-	huge := model.Delivery{Message: model.Message{Topic: "t", Payload: bytes.Repeat([]byte("<"), 3<<19)}} // 9 MiB
+	huge := model.Delivery{Message: model.Message{Topic: "t", Content: model.Content{Payload: bytes.Repeat([]byte("<"), 3<<19)}}} // 9 MiB
 	if out, n := appendBatch(nil, []model.Delivery{huge, huge}, currentForm); n != 1 || len(out) < batchAnswerMax || !json.Valid(out) {
 		t.Fatalf("%d kept, %d bytes: the first record goes whatever its size", n, len(out))
 	}
-	small := model.Delivery{Message: model.Message{Topic: "t", Payload: bytes.Repeat([]byte("x"), 80_000)}}
+	small := model.Delivery{Message: model.Message{Topic: "t", Content: model.Content{Payload: bytes.Repeat([]byte("x"), 80_000)}}}
 	got = nil
 	for range 100 {
 		got = append(got, small)
@@ -143,7 +143,7 @@ func BenchmarkAppendDelivery(b *testing.B) {
 		"binary-1KiB": bytes.Repeat([]byte{0xff}, 1<<10),
 	} {
 		b.Run(name, func(b *testing.B) {
-			d := model.Delivery{Message: model.Message{Topic: "orders", Key: []byte("customer-7"), Payload: payload}, Handle: model.Handle{Nonce: 1 << 60}, Count: 1}
+			d := model.Delivery{Message: model.Message{Topic: "orders", Content: model.Content{Key: []byte("customer-7"), Payload: payload}}, Handle: model.Handle{Nonce: 1 << 60}, Count: 1}
 			buf := make([]byte, 0, 8<<10)
 			b.SetBytes(int64(len(payload)))
 			b.ReportAllocs()

@@ -287,7 +287,7 @@ func TestC21_ClientLeaves(t *testing.T) {
 	f.consume = func(ctx context.Context) ([]model.Delivery, error) {
 		close(entered)
 		<-ctx.Done()
-		return []model.Delivery{{Message: model.Message{Topic: "t", Payload: []byte("1")}, Handle: model.Handle{Offset: 1, Nonce: 1}}}, nil
+		return []model.Delivery{{Message: model.Message{Topic: "t", Content: model.Content{Payload: []byte("1")}}, Handle: model.Handle{Offset: 1, Nonce: 1}}}, nil
 	}
 	s := serveFake(t, f, nil)
 	conn := s.dial(t)

@@ -73,7 +73,7 @@ func readStored(ctx context.Context, be *Backends, view *model.TopicView, from r
 	if err != nil || !ok {
 		return nil, err
 	}
-	size := len(first.Key) + len(first.Payload)
+	size := first.Size()
 	messages := make([]model.Peeked, max(1, min(limit, singleReadsMax, model.PeekBytesMax/max(size, 1))))
 	found := make([]bool, len(messages))
 	messages[0].Message = first
@@ -85,7 +85,7 @@ func readStored(ctx context.Context, be *Backends, view *model.TopicView, from r
 	}
 	reads.Wait()
 	for i := 1; i < len(messages); i++ {
-		if size += len(messages[i].Key) + len(messages[i].Payload); !found[i] || size > model.PeekBytesMax {
+		if size += messages[i].Content.Size(); !found[i] || size > model.PeekBytesMax {
 			return messages[:i], nil
 		}
 	}

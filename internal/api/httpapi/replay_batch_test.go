@@ -23,9 +23,9 @@ func (singleReads) Read(_ context.Context, _ string, _ int, offset int64) (model
 	case 40:
 		return model.Message{}, false, model.ErrDamaged
 	case 50:
-		return model.Message{Offset: offset, Payload: make([]byte, model.PeekBytesMax)}, true, nil
+		return model.Message{Offset: offset, Content: model.Content{Payload: make([]byte, model.PeekBytesMax)}}, true, nil
 	}
-	return model.Message{Offset: offset, Payload: []byte("x")}, offset < 100, nil
+	return model.Message{Offset: offset, Content: model.Content{Payload: []byte("x")}}, offset < 100, nil
 }
 
 func TestR9BatchFromAnOlderLeader(t *testing.T) {

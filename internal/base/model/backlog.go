@@ -54,7 +54,7 @@ type PeekRequest struct {
 // Take counts a message against the bounds of the request.
 func (q *PeekRequest) Take(m *Peeked) {
 	q.Limit--
-	q.Bytes -= len(m.Key) + len(m.Payload)
+	q.Bytes -= m.Content.Size()
 }
 
 // Full reports whether a bound is reached.

@@ -13,9 +13,10 @@ type DataFormat uint8
 const (
 	DataFormat1 DataFormat = 1 // written by commit 15b7100; only "narad migrate" reads it
 	DataFormat2 DataFormat = 2 // written since commit bb7354d
+	DataFormat3 DataFormat = 3 // adds message attributes; written only once a request needs it
 
 	// NewestDataFormat is the newest format that this release reads.
-	NewestDataFormat = DataFormat2
+	NewestDataFormat = DataFormat3
 )
 
 // ErrFormatVersion matches every FormatError. It never matches ErrCorrupt or ErrDamaged: the

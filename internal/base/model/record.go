@@ -10,8 +10,7 @@ import (
 // and what an owner is asked to commit. Slices are owned by the record and never
 // written again once it was accepted.
 type Record struct {
-	Key         []byte // nil or empty = no key
-	Payload     []byte
+	Content
 	AcceptedAt  int64       // Unix milliseconds; 0 = by nobody: a copy for a child topic
 	Incarnation Incarnation // life of the topic it was accepted for; "" = by name
 	Source      Source
@@ -19,11 +18,10 @@ type Record struct {
 
 // Message is a record as stored in a partition.
 type Message struct {
-	Topic       string
-	Partition   int
-	Offset      int64
-	Key         []byte // nil = no key
-	Payload     []byte
+	Topic     string
+	Partition int
+	Offset    int64
+	Content
 	CommittedAt int64 // Unix milliseconds, stamped by the owner
 }
 

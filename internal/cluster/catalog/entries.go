@@ -103,6 +103,9 @@ var registry = [...]entryInfo{
 	41: entry[AlterReplicas]("change number of copies"),
 	42: entry[GrowReplicatedTopic]("add partitions with copies"),
 	43: entry[AlterVisibility]("change visibility timeout"),
+
+	// Using any type from here on ends the chance to roll back to commit bb7354d.
+	44: formatEntry(model.DataFormat3),
 }
 
 // NewestType is the highest type this build applies.

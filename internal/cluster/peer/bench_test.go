@@ -12,7 +12,7 @@ import (
 func benchRecords(n, size int) []model.Record {
 	recs := make([]model.Record, n)
 	for i := range recs {
-		recs[i] = model.Record{Key: fmt.Appendf(nil, "key-%d", i), Payload: make([]byte, size), AcceptedAt: 1, Incarnation: life1}
+		recs[i] = model.Record{Content: model.Content{Key: fmt.Appendf(nil, "key-%d", i), Payload: make([]byte, size)}, AcceptedAt: 1, Incarnation: life1}
 	}
 	return recs
 }

@@ -34,11 +34,11 @@ func messages() []message {
 
 func dataMessages() []message {
 	records := []model.Record{
-		{Key: []byte("k"), Payload: []byte("one"), AcceptedAt: 1_700_000_000_001, Incarnation: life1},
-		{Payload: []byte{}, AcceptedAt: 2, Incarnation: life1},
-		{Key: []byte{}, Payload: []byte{0xff}, AcceptedAt: -1, Incarnation: ""},
+		{Content: model.Content{Key: []byte("k"), Payload: []byte("one")}, AcceptedAt: 1_700_000_000_001, Incarnation: life1},
+		{Content: model.Content{Payload: []byte{}}, AcceptedAt: 2, Incarnation: life1},
+		{Content: model.Content{Key: []byte{}, Payload: []byte{0xff}}, AcceptedAt: -1, Incarnation: ""},
 	}
-	byName := []model.Record{{Key: []byte("k"), Payload: []byte("one"), AcceptedAt: 3}}
+	byName := []model.Record{{Content: model.Content{Key: []byte("k"), Payload: []byte("one")}, AcceptedAt: 3}}
 	commit := func(recs []model.Record) commitRequest {
 		return commitRequest{topic: "orders", partition: 7, recs: recs}
 	}
@@ -124,7 +124,7 @@ func dataMessages() []message {
 
 // sourceMessages are about where records come from.
 func sourceMessages() []message {
-	sourced := []model.Record{{Payload: []byte("p"), Source: model.Source{Origin: 1 << 63, Seq: 2}}, {Payload: []byte{}}}
+	sourced := []model.Record{{Content: model.Content{Payload: []byte("p")}, Source: model.Source{Origin: 1 << 63, Seq: 2}}, {Content: model.Content{Payload: []byte{}}}}
 	return []message{
 		commitMessage("commit with sources", commitRequest{topic: "orders", partition: 7, recs: sourced},
 			str("orders")+"00000007"+"00000002"+"00"+"0000000000000000"+str("p")+"00"+"0000000000000000"+"00000000"+
@@ -288,9 +288,9 @@ func changeMessage(name string, has fields, ch Change, golden string) message {
 
 func deliveries() []model.Delivery {
 	return []model.Delivery{
-		{Message: model.Message{Topic: "t", Partition: 3, Offset: 17, Key: []byte("k"), Payload: []byte("v"), CommittedAt: 5},
+		{Message: model.Message{Topic: "t", Partition: 3, Offset: 17, Content: model.Content{Key: []byte("k"), Payload: []byte("v")}, CommittedAt: 5},
 			Handle: model.Handle{Partition: 3, Offset: 17, Nonce: 7}, Count: 1},
-		{Message: model.Message{Topic: "t", Payload: []byte{}}},
+		{Message: model.Message{Topic: "t", Content: model.Content{Payload: []byte{}}}},
 	}
 }
 
@@ -381,7 +381,7 @@ func TestTrailingDataComesFirst(t *testing.T) {
 // Values past a bound are refused, those at it are not.
 func TestBounds(t *testing.T) {
 	long := func(n int) string { return strings.Repeat("x", n) }
-	rec := []model.Record{{Payload: []byte("p")}}
+	rec := []model.Record{{Content: model.Content{Payload: []byte("p")}}}
 	type bound struct {
 		name    string
 		m       message
@@ -511,7 +511,7 @@ func TestRunsOfIncarnations(t *testing.T) {
 func TestReplyBytesMax(t *testing.T) {
 	of := func(sizes ...int) (ds []model.Delivery) {
 		for _, n := range sizes {
-			ds = append(ds, model.Delivery{Message: model.Message{Payload: make([]byte, n)}})
+			ds = append(ds, model.Delivery{Message: model.Message{Content: model.Content{Payload: make([]byte, n)}}})
 		}
 		return ds
 	}
@@ -537,9 +537,9 @@ func TestReplyBytesMax(t *testing.T) {
 // CommitSize is what a record takes at most.
 func TestCommitSizeIsAnUpperBound(t *testing.T) {
 	recs := []model.Record{
-		{Key: []byte("key"), Payload: []byte("payload"), Incarnation: life1},
-		{Key: []byte{}, Payload: bytes.Repeat([]byte("x"), 1000), Incarnation: life2},
-		{Payload: nil},
+		{Content: model.Content{Key: []byte("key"), Payload: []byte("payload")}, Incarnation: life1},
+		{Content: model.Content{Key: []byte{}, Payload: bytes.Repeat([]byte("x"), 1000)}, Incarnation: life2},
+		{Content: model.Content{Payload: nil}},
 	}
 	for n := 1; n <= len(recs); n++ {
 		r := commitRequest{"", 0, recs[:n]}

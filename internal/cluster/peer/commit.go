@@ -29,9 +29,9 @@ const (
 // CommitSize returns the most that a record counts against CommitBytesMax, including its share of
 // the incarnation runs.
 func CommitSize(r *model.Record) int {
-	n := recordBytesMin + len(r.Payload) + runBytesMax + sourceBytes
+	n := recordBytesMin + r.Size() + runBytesMax + sourceBytes
 	if r.Key != nil {
-		n += lengthBytes + len(r.Key)
+		n += lengthBytes
 	}
 	return n
 }
@@ -117,7 +117,7 @@ func decodeCommit(d *noderpc.Decoder, level model.ReleaseLevel) (r commitRequest
 	}
 	r.recs = make([]model.Record, n)
 	for i := range r.recs {
-		r.recs[i] = model.Record{Key: d.OptBytes(), AcceptedAt: d.I64(), Payload: d.Bytes()}
+		r.recs[i] = readRecord(d)
 	}
 	bad := error(nil)
 	if supports(level, featureRuns) && d.More() {
@@ -135,6 +135,11 @@ func decodeCommit(d *noderpc.Decoder, level model.ReleaseLevel) (r commitRequest
 		return r, bad
 	}
 	return r, r.check()
+}
+
+func readRecord(d *noderpc.Decoder) (r model.Record) {
+	r.Key, r.AcceptedAt, r.Payload = d.OptBytes(), d.I64(), d.Bytes()
+	return r
 }
 
 // decodeRuns reads the incarnation runs into recs. The runs must cover each record exactly once.
@@ -243,31 +248,23 @@ func (s Server) ServeCommits(c Committer) {
 	})
 }
 
-// cloneRecordData copies the keys and payloads of recs into one new allocation. The request buffer
+// cloneRecordData copies the content of recs into one new allocation. The request buffer
 // is reused while the log's cache still serves these records.
 func cloneRecordData(recs []model.Record) {
 	size := 0
 	for i := range recs {
-		size += len(recs[i].Key) + len(recs[i].Payload)
+		size += recs[i].Size()
 	}
 	all := make([]byte, 0, size)
-	clone := func(b []byte) []byte {
-		if b == nil {
-			return nil
-		}
-		at := len(all)
-		all = append(all, b...)
-		return all[at:len(all):len(all)]
-	}
 	for i := range recs {
-		recs[i].Key, recs[i].Payload = clone(recs[i].Key), clone(recs[i].Payload)
+		recs[i].Content = recs[i].CopyTo(&all)
 	}
 }
 
 // decodeCommitOne reads op 10: one record. This release sends op 11.
 func decodeCommitOne(d *noderpc.Decoder, level model.ReleaseLevel) (r commitRequest, err error) {
 	r.topic, r.partition = d.Str(), int(d.I32())
-	rec := model.Record{Key: d.OptBytes(), AcceptedAt: d.I64(), Payload: d.Bytes()}
+	rec := readRecord(d)
 	var id string
 	if supports(level, featureRuns) && d.More() {
 		id = d.Str()

@@ -56,10 +56,10 @@ func TestCommit(t *testing.T) {
 	var s stored
 	Server{RPC: n}.ServeCommits(&s)
 	recs := []model.Record{
-		{Key: []byte("k"), Payload: []byte("one"), AcceptedAt: 5, Incarnation: life1},
-		{Payload: []byte("two"), AcceptedAt: 6, Incarnation: life1},
-		{Payload: []byte{}, AcceptedAt: 7},
-		{Payload: []byte("four"), AcceptedAt: 8, Incarnation: life2},
+		{Content: model.Content{Key: []byte("k"), Payload: []byte("one")}, AcceptedAt: 5, Incarnation: life1},
+		{Content: model.Content{Payload: []byte("two")}, AcceptedAt: 6, Incarnation: life1},
+		{Content: model.Content{Payload: []byte{}}, AcceptedAt: 7},
+		{Content: model.Content{Payload: []byte("four")}, AcceptedAt: 8, Incarnation: life2},
 	}
 	for i := range 2 {
 		first, err := c.Commit(t.Context(), n.Addr(), "orders", 9, recs)
@@ -83,7 +83,7 @@ func TestCommit(t *testing.T) {
 		t.Fatalf("one record: %+v, %v", res, err)
 	}
 	_, p, all := s.seen()
-	if got := all[8]; p != 3 || !reflect.DeepEqual(got, model.Record{Key: []byte("k"), Payload: []byte("v"), AcceptedAt: 5, Incarnation: life2}) {
+	if got := all[8]; p != 3 || !reflect.DeepEqual(got, model.Record{Content: model.Content{Key: []byte("k"), Payload: []byte("v")}, AcceptedAt: 5, Incarnation: life2}) {
 		t.Errorf("one record: %+v", got)
 	}
 }
@@ -94,11 +94,11 @@ func TestCommitBytesMax(t *testing.T) {
 	var s stored
 	Server{RPC: n}.ServeCommits(&s)
 	empty := CommitSize(&model.Record{})
-	at := []model.Record{{Payload: make([]byte, CommitBytesMax/2-empty)}, {Payload: make([]byte, CommitBytesMax/2-empty)}}
+	at := []model.Record{{Content: model.Content{Payload: make([]byte, CommitBytesMax/2-empty)}}, {Content: model.Content{Payload: make([]byte, CommitBytesMax/2-empty)}}}
 	if _, err := c.Commit(t.Context(), n.Addr(), "t", 0, at); err != nil {
 		t.Errorf("at the bound: %v", err)
 	}
-	if _, err := c.Commit(t.Context(), n.Addr(), "t", 0, []model.Record{{Payload: make([]byte, CommitBytesMax+1)}}); err != nil {
+	if _, err := c.Commit(t.Context(), n.Addr(), "t", 0, []model.Record{{Content: model.Content{Payload: make([]byte, CommitBytesMax+1)}}}); err != nil {
 		t.Errorf("one record: %v", err)
 	}
 	if got := c.wire.ops(); len(got) != 2 {
@@ -160,7 +160,7 @@ func TestConcurrentCommits(t *testing.T) {
 			for i := 1; i <= 20; i++ {
 				recs := make([]model.Record, i)
 				for k := range recs {
-					recs[k] = model.Record{Payload: fmt.Appendf(nil, "t%d/%d/%d", g, i, k), Incarnation: life1}
+					recs[k] = model.Record{Content: model.Content{Payload: fmt.Appendf(nil, "t%d/%d/%d", g, i, k)}, Incarnation: life1}
 				}
 				if got, err := c.Commit(t.Context(), n.Addr(), fmt.Sprintf("t%d", g), i, recs); err != nil || got != int64(i) {
 					t.Errorf("%d/%d: %d, %v", g, i, got, err)

@@ -196,7 +196,7 @@ const deliveryBytesMin = 4 + 8 + 8 + 8 + 4 + 1 + 4
 func appendDeliveries(e *noderpc.Encoder, ds []model.Delivery) int {
 	n, size := 0, 0
 	for n < min(len(ds), repliesMax) {
-		size += deliveryBytesMin + lengthBytes + len(ds[n].Key) + len(ds[n].Payload)
+		size += deliveryBytesMin + lengthBytes + ds[n].Size()
 		if n > 0 && size > replyBytesMax {
 			break
 		}
@@ -298,7 +298,7 @@ func serveConsume(ctx context.Context, q Queue, r ConsumeRequest) (noderpc.Respo
 func deliver(ds []model.Delivery) (noderpc.Response, int) {
 	size := lengthBytes + backloggedBytes
 	for i := range ds {
-		size += deliveryBytesMin + lengthBytes + len(ds[i].Key) + len(ds[i].Payload)
+		size += deliveryBytesMin + lengthBytes + ds[i].Size()
 	}
 	e := make(noderpc.Encoder, 0, min(size, replyBytesMax))
 	n := appendDeliveries(&e, ds)

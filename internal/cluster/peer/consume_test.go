@@ -58,7 +58,7 @@ func leased(topic string, n, size int) []model.Delivery {
 	ds := make([]model.Delivery, n)
 	for i := range ds {
 		ds[i] = model.Delivery{
-			Message: model.Message{Topic: topic, Partition: 2, Offset: int64(i), Key: fmt.Appendf(nil, "k%d", i), Payload: make([]byte, size), CommittedAt: 1_700_000_000_000},
+			Message: model.Message{Topic: topic, Partition: 2, Offset: int64(i), Content: model.Content{Key: fmt.Appendf(nil, "k%d", i), Payload: make([]byte, size)}, CommittedAt: 1_700_000_000_000},
 			Handle:  model.Handle{Partition: 2, Offset: int64(i), Nonce: int64(100 + i)}, Count: 1,
 		}
 	}
@@ -135,11 +135,11 @@ func TestReplay(t *testing.T) {
 		case 8: // of another place
 			return model.Message{Topic: topic, Partition: p, Offset: 7}, true, nil
 		}
-		return model.Message{Topic: topic, Partition: p, Offset: offset, Payload: []byte("v"), CommittedAt: 6}, true, nil
+		return model.Message{Topic: topic, Partition: p, Offset: offset, Content: model.Content{Payload: []byte("v")}, CommittedAt: 6}, true, nil
 	}}
 	Server{RPC: n}.ServeQueue(q)
 	got, ok, err := c.Read(t.Context(), n.Addr(), "t", 4, 6)
-	if want := (model.Message{Topic: "t", Partition: 4, Offset: 6, Payload: []byte("v"), CommittedAt: 6}); err != nil || !ok || !reflect.DeepEqual(got, want) {
+	if want := (model.Message{Topic: "t", Partition: 4, Offset: 6, Content: model.Content{Payload: []byte("v")}, CommittedAt: 6}); err != nil || !ok || !reflect.DeepEqual(got, want) {
 		t.Errorf("read %+v, %v, %v", got, ok, err)
 	}
 	if _, ok, err := c.Read(t.Context(), n.Addr(), "t", 4, 9); ok || err != nil {

@@ -31,7 +31,7 @@ func answers(t *testing.T, n *node, err error) {
 }
 
 // one is the smallest batch.
-func one() []model.Record { return []model.Record{{Payload: []byte("p")}} }
+func one() []model.Record { return []model.Record{{Content: model.Content{Payload: []byte("p")}}} }
 
 // Every sentinel that may cross arrives as itself, with the status, code and text the API
 // answers for it.

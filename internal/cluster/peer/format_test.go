@@ -31,7 +31,7 @@ func TestALeaderRejectsAFormatThatItDoesNotKnow(t *testing.T) {
 // A new field of model.Record fails this test until every shape of a commit carries it. For a
 // record that has the field set, commitRequest.encode has to leave out the shapes that end before it.
 func TestFMT26NoFallbackCutsOffUserData(t *testing.T) {
-	full := model.Record{Key: []byte("k"), Payload: []byte("v"), AcceptedAt: 5, Incarnation: life1, Source: model.KeySource("once", nil, nil)}
+	full := model.Record{Content: model.Content{Key: []byte("k"), Payload: []byte("v")}, AcceptedAt: 5, Incarnation: life1, Source: model.KeySource("once", nil, nil)}
 	for field, value := range reflect.ValueOf(full).Fields() {
 		if value.IsZero() {
 			t.Fatalf("set Record.%s in this test", field.Name)
@@ -46,7 +46,7 @@ func TestFMT26NoFallbackCutsOffUserData(t *testing.T) {
 		}
 		return r
 	}
-	plain := model.Record{Payload: []byte("plain")}
+	plain := model.Record{Content: model.Content{Payload: []byte("plain")}}
 	for _, recs := range [][]model.Record{{full}, {numbered}, {plain, full, plain}, {plain, numbered, plain}} {
 		var e noderpc.Encoder
 		shapes, err := (&commitRequest{topic: "t", recs: recs}).encode(&e)

@@ -63,7 +63,7 @@ func TestLevelsCommit(t *testing.T) {
 		n, c := newNode(t), newCaller(t, client)
 		var s stored
 		Server{RPC: n, Level: server}.ServeCommits(&s)
-		recs := []model.Record{{Payload: []byte("p"), Incarnation: life1}, {Payload: []byte("q")}}
+		recs := []model.Record{{Content: model.Content{Payload: []byte("p")}, Incarnation: life1}, {Content: model.Content{Payload: []byte("q")}}}
 		want := slices.Clone(recs)
 		if !both(client, server, featureRuns) {
 			want[0].Incarnation = ""
@@ -102,7 +102,7 @@ func TestLevelsSources(t *testing.T) {
 		n, c := newNode(t), newCaller(t, client)
 		var s stored
 		Server{RPC: n, Level: server}.ServeCommits(&s)
-		recs := []model.Record{{Payload: []byte("p"), Source: model.Source{Origin: 1, Seq: 2}}, {Payload: []byte("q"), Source: model.Source{Origin: 1, Seq: 3}}}
+		recs := []model.Record{{Content: model.Content{Payload: []byte("p")}, Source: model.Source{Origin: 1, Seq: 2}}, {Content: model.Content{Payload: []byte("q")}, Source: model.Source{Origin: 1, Seq: 3}}}
 		if _, err := c.Commit(t.Context(), n.Addr(), "t", 0, recs); err != nil {
 			t.Fatal(err)
 		}
@@ -377,7 +377,7 @@ func TestOlderMax(t *testing.T) {
 func TestOtherRefusalsAreNotOlderPeers(t *testing.T) {
 	n, c := newNode(t), newCaller(t, model.LevelNewest)
 	answers(t, n, model.ErrInvalid)
-	recs := []model.Record{{Payload: []byte("p"), Incarnation: life1}}
+	recs := []model.Record{{Content: model.Content{Payload: []byte("p")}, Incarnation: life1}}
 	if _, err := c.Commit(t.Context(), n.Addr(), "t", 0, recs); !errors.Is(err, model.ErrInvalid) {
 		t.Errorf("commit: %v", err)
 	}

@@ -108,7 +108,7 @@ func TestMIG7OnlyAGapInTheLastGroupIsATornWrite(t *testing.T) {
 }
 
 func TestMIG8AmbiguousWALRecordsAreKept(t *testing.T) {
-	r := &walRecord{Record: model.Record{Incarnation: "0123456789abcdef", Key: []byte("k"), Payload: []byte("ping"), AcceptedAt: 100}}
+	r := &walRecord{Record: model.Record{Incarnation: "0123456789abcdef", Content: model.Content{Key: []byte("k"), Payload: []byte("ping")}, AcceptedAt: 100}}
 	for _, c := range []struct {
 		name      string
 		inWALs    int
@@ -127,7 +127,7 @@ func TestMIG8AmbiguousWALRecordsAreKept(t *testing.T) {
 			_ = d.accepted(r)
 		}
 		for _, at := range c.commits {
-			d.stored(r.Incarnation, &commitlog.Record{Key: r.Key, Payload: r.Payload, CommittedAt: at})
+			d.stored(r.Incarnation, &commitlog.Record{Content: model.Content{Key: r.Key, Payload: r.Payload}, CommittedAt: at})
 		}
 		if d.committed(r) != c.committed {
 			t.Errorf("%s: committed is %v", c.name, !c.committed)

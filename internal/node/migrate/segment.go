@@ -7,6 +7,7 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 
+	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
@@ -127,5 +128,5 @@ func decodeRecord(b []byte) (r commitlog.Record, ok bool) {
 	if b = b[1+max(n, 0):]; n <= 0 || len(b) < 8 || keySize > uint64(len(b)-8) {
 		return r, false
 	}
-	return commitlog.Record{Key: b[:keySize], CommittedAt: int64(binary.BigEndian.Uint64(b[keySize:])), Payload: b[keySize+8:]}, true
+	return commitlog.Record{Content: model.Content{Key: b[:keySize], Payload: b[keySize+8:]}, CommittedAt: int64(binary.BigEndian.Uint64(b[keySize:]))}, true
 }

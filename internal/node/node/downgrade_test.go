@@ -157,7 +157,7 @@ func TestAUTH15NoConsumeWaitsPastTheRefusal(t *testing.T) {
 	if err := n.store.Propose(t.Context(), catalog.CreateUser{Username: model.RootUsername, PasswordHash: "x", Root: true}); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := n.ingress.Commit(t.Context(), "t", ingress.Message{Payload: []byte("1"), Partition: ingress.AnyPartition}); err != nil {
+	if _, err := n.ingress.Commit(t.Context(), "t", ingress.Message{Content: model.Content{Payload: []byte("1")}, Partition: ingress.AnyPartition}); err != nil {
 		t.Fatal(err)
 	}
 	if <-done; answer.Code != 503 {

@@ -38,7 +38,7 @@ func BenchmarkCommit(b *testing.B) {
 			br, ctx := benchBroker(b), context.Background()
 			rs := make([]model.Record, n)
 			for i := range rs {
-				rs[i] = model.Record{Payload: make([]byte, 256)}
+				rs[i] = model.Record{Content: model.Content{Payload: make([]byte, 256)}}
 			}
 			b.ReportAllocs()
 			for b.Loop() {
@@ -56,7 +56,7 @@ func BenchmarkCommitParallel(b *testing.B) {
 	b.ReportAllocs()
 	b.SetParallelism(32)
 	b.RunParallel(func(pb *testing.PB) {
-		rs := []model.Record{{Payload: make([]byte, 256)}}
+		rs := []model.Record{{Content: model.Content{Payload: make([]byte, 256)}}}
 		for pb.Next() {
 			if _, err := br.Commit(ctx, "orders", 0, rs); err != nil {
 				b.Error(err)
@@ -72,7 +72,7 @@ func BenchmarkConsumeAck(b *testing.B) {
 			br, ctx := benchBroker(b), context.Background()
 			rs := make([]model.Record, 1000)
 			for i := range rs {
-				rs[i] = model.Record{Payload: make([]byte, 256)}
+				rs[i] = model.Record{Content: model.Content{Payload: make([]byte, 256)}}
 			}
 			left, done := 0, 0
 			b.ReportAllocs()
@@ -122,7 +122,7 @@ func BenchmarkHandOver(b *testing.B) {
 			}
 		}
 	}()
-	rs := []model.Record{{Payload: make([]byte, 256)}}
+	rs := []model.Record{{Content: model.Content{Payload: make([]byte, 256)}}}
 	b.ReportAllocs()
 	for b.Loop() {
 		if _, err := br.Commit(ctx, "orders", 0, rs); err != nil {

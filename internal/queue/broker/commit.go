@@ -16,13 +16,13 @@ var errPartitionRange = fmt.Errorf("%w: partition out of range", model.ErrInvali
 const resolveTriesMax = 3
 
 // recordOverheadMax is the most bytes that a record takes in a log in addition to
-// its key and payload, which is when it has a frame to itself.
+// its content, which is when it has a frame to itself.
 const recordOverheadMax = 88
 
 // storedMax returns an upper bound on the disk space that recs take.
 func storedMax(recs []model.Record) (bytes int64) {
 	for i := range recs {
-		bytes += int64(recordOverheadMax + len(recs[i].Key) + len(recs[i].Payload))
+		bytes += int64(recordOverheadMax + recs[i].Size())
 	}
 	return bytes
 }

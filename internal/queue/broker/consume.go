@@ -114,7 +114,7 @@ func (c *Consumer) TopUp(got []model.Delivery) []model.Delivery {
 	c.got = got
 	for i := range got {
 		c.budget.Messages--
-		c.budget.Bytes -= len(got[i].Key) + len(got[i].Payload)
+		c.budget.Bytes -= got[i].Size()
 	}
 	c.topUp()
 	return c.got

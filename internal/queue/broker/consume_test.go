@@ -16,7 +16,7 @@ import (
 func TestC_1_DeliversWithALease(t *testing.T) {
 	r := newRig(t)
 	r.create(view("orders", 3))
-	if off, err := r.b.Commit(context.Background(), "orders", 1, []model.Record{{Key: []byte("k"), Payload: []byte("a")}}); err != nil || off != 0 {
+	if off, err := r.b.Commit(context.Background(), "orders", 1, []model.Record{{Content: model.Content{Key: []byte("k"), Payload: []byte("a")}}}); err != nil || off != 0 {
 		t.Fatalf("commit: offset %d, %v", off, err)
 	}
 	d := r.one("orders")
@@ -92,7 +92,7 @@ func TestScanStopsAtTheByteBound(t *testing.T) {
 	r.create(view("orders", 1))
 	var rs []model.Record
 	for range 6 {
-		rs = append(rs, model.Record{Payload: make([]byte, 1<<20)})
+		rs = append(rs, model.Record{Content: model.Content{Payload: make([]byte, 1<<20)}})
 	}
 	if _, err := r.b.Commit(context.Background(), "orders", 0, rs); err != nil {
 		t.Fatal(err)
@@ -354,7 +354,7 @@ func TestPumpTopsUpABatch(t *testing.T) {
 func TestDSP9PartitionWithoutRecordsRemembersASearch(t *testing.T) {
 	r := newRig(t)
 	r.create(view("orders", 1))
-	m := []model.Record{{Payload: []byte("m"), Source: model.NumberSource(7, 1)}}
+	m := []model.Record{{Content: model.Content{Payload: []byte("m")}, Source: model.NumberSource(7, 1)}}
 	if at, err := r.b.Find(t.Context(), "orders", 0, []model.Source{m[0].Source}, 1); err != nil || at[0] != model.NotStored {
 		t.Fatal(at, err)
 	}

@@ -235,7 +235,7 @@ func TestF14_DiskFull(t *testing.T) {
 	r.settleDown()
 	used := r.usage()
 	r.sim.SetCapacity(used + 64)
-	_, err := r.b.Commit(context.Background(), "orders", 0, []model.Record{{Payload: make([]byte, 4096)}})
+	_, err := r.b.Commit(context.Background(), "orders", 0, []model.Record{{Content: model.Content{Payload: make([]byte, 4096)}}})
 	wantErr(t, err, syscall.ENOSPC)
 	r.ack(ds[1]) // acks go on
 	r.none("orders")

@@ -155,7 +155,7 @@ func (r *rig) remove(name string) {
 	r.b.TopicChanged(name, nil)
 }
 
-func rec(s string) model.Record { return model.Record{Payload: []byte(s)} }
+func rec(s string) model.Record { return model.Record{Content: model.Content{Payload: []byte(s)}} }
 
 func recs(from, n int) []model.Record {
 	out := make([]model.Record, n)

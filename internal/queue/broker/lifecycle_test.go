@@ -65,10 +65,10 @@ func TestCommitRefusesAnotherIncarnation(t *testing.T) {
 	r := newRig(t)
 	v := r.create(view("orders", 1))
 	ctx := context.Background()
-	other := model.Record{Payload: []byte("x"), Incarnation: model.NewIncarnation()}
+	other := model.Record{Content: model.Content{Payload: []byte("x")}, Incarnation: model.NewIncarnation()}
 	_, err := r.b.Commit(ctx, "orders", 0, []model.Record{rec("by name"), other})
 	wantErr(t, err, model.ErrIncarnation)
-	if _, err = r.b.Commit(ctx, "orders", 0, []model.Record{{Payload: []byte("ok"), Incarnation: v.ID}, rec("by name")}); err != nil {
+	if _, err = r.b.Commit(ctx, "orders", 0, []model.Record{{Content: model.Content{Payload: []byte("ok")}, Incarnation: v.ID}, rec("by name")}); err != nil {
 		t.Fatal(err)
 	}
 	if ds := r.consume("orders", 10); len(ds) != 2 {
@@ -88,7 +88,7 @@ func TestF47_DeleteAndRecreateUnderLoad(t *testing.T) { // INV-11, O2
 				if !ok {
 					continue
 				}
-				rs := []model.Record{{Payload: []byte(v.ID), Incarnation: v.ID}}
+				rs := []model.Record{{Content: model.Content{Payload: []byte(v.ID)}, Incarnation: v.ID}}
 				if _, err := r.b.Commit(ctx, "orders", p, rs); err != nil && !expectedInRecreate(err) {
 					t.Errorf("commit: %v", err)
 				}

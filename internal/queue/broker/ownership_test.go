@@ -23,7 +23,7 @@ func TestNothingIsOwnedBeforeTheFirstCatchUp(t *testing.T) {
 	ctx := context.Background()
 	calls := map[string]func() error{
 		"commit": func() error {
-			_, err := r.b.Commit(ctx, "orders", 0, []model.Record{{Payload: []byte("b"), Incarnation: v.ID}})
+			_, err := r.b.Commit(ctx, "orders", 0, []model.Record{{Content: model.Content{Payload: []byte("b")}, Incarnation: v.ID}})
 			return err
 		},
 		"consume": func() error {

@@ -432,7 +432,7 @@ func TestTopUp(t *testing.T) {
 	r.b.Refer("orders", "n2")
 	r.wantReferral(c, "n2")
 	r.commit("orders", 0, "near", "nearer", "too many")
-	far := []model.Delivery{{Message: model.Message{Topic: "orders", Partition: 9, Payload: []byte("far")}, Count: 1}}
+	far := []model.Delivery{{Message: model.Message{Topic: "orders", Partition: 9, Content: model.Content{Payload: []byte("far")}}, Count: 1}}
 	if got := payloads(c.TopUp(far)); !slices.Equal(got, []string{"far", "near", "nearer"}) {
 		t.Fatal(got)
 	}

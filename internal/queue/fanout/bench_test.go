@@ -35,7 +35,7 @@ func benchRecords(n int) []model.Record {
 	payload := make([]byte, benchPayload)
 	recs := make([]model.Record, n)
 	for i := range recs {
-		recs[i] = model.Record{Key: fmt.Appendf(nil, "key-%06d", i), Payload: payload}
+		recs[i] = model.Record{Content: model.Content{Key: fmt.Appendf(nil, "key-%06d", i), Payload: payload}}
 	}
 	return recs
 }

@@ -204,7 +204,7 @@ func TestPartOfABucketIsNotRepeated(t *testing.T) {
 	r.attach("p", "c", 0)
 	recs := make([]model.Record, 12)
 	for i := range recs {
-		recs[i] = model.Record{Key: fmt.Append(nil, i), Payload: make([]byte, 1<<20-10)}
+		recs[i] = model.Record{Content: model.Content{Key: fmt.Append(nil, i), Payload: make([]byte, 1<<20-10)}}
 	}
 	r.own.after = 1
 	r.own.failing(model.PartitionKey{Topic: "c"}, errors.New("owner restarts"))

@@ -195,7 +195,7 @@ func TestBucketsAreStable(t *testing.T) {
 		keys := rapid.SliceOfN(rapid.StringMatching(`[a-e]{0,2}`), 0, 60).Draw(t, "keys")
 		recs := make([]model.Record, len(keys))
 		for i, k := range keys {
-			recs[i] = model.Record{Key: []byte(k), AcceptedAt: int64(i)}
+			recs[i] = model.Record{Content: model.Content{Key: []byte(k)}, AcceptedAt: int64(i)}
 		}
 		rule := placement{count: count, keepsIndex: true, parent: count - 1}
 		b.sort(recs, make([]int64, len(recs)), count, rule.of)

@@ -376,7 +376,7 @@ var accepted atomic.Uint64
 func (r *rig) tryCommit(topic string, p int, payloads ...string) error {
 	recs := make([]model.Record, len(payloads))
 	for i, s := range payloads {
-		recs[i] = model.Record{Key: []byte(s), Payload: []byte("payload of " + s), Source: model.Source{Origin: 1, Seq: accepted.Add(1)}}
+		recs[i] = model.Record{Content: model.Content{Key: []byte(s), Payload: []byte("payload of " + s)}, Source: model.Source{Origin: 1, Seq: accepted.Add(1)}}
 	}
 	_, err := r.b.Commit(context.Background(), topic, p, recs)
 	return err

@@ -83,7 +83,7 @@ func (c *cursor) readNow(ctx context.Context, a *admission, next int64, d demand
 // size is the bytes of the batch's keys and payloads.
 func (b *batch) size() (n int) {
 	for i := range b.slab.Records {
-		n += len(b.slab.Records[i].Key) + len(b.slab.Records[i].Payload)
+		n += b.slab.Records[i].Size()
 	}
 	return n
 }

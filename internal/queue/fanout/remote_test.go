@@ -138,7 +138,7 @@ func TestRC23ABacklogStaysOnTheDisk(t *testing.T) {
 	})), func(r *rig) { r.beforeSlab = func(string) { reading.Store(true) } })
 	r.topic("p", partitions)
 	for p := range partitions {
-		_, err := r.b.Commit(t.Context(), "p", p, slices.Repeat([]model.Record{{Payload: make([]byte, size)}}, each))
+		_, err := r.b.Commit(t.Context(), "p", p, slices.Repeat([]model.Record{{Content: model.Content{Payload: make([]byte, size)}}}, each))
 		must(t, err)
 	}
 	r.attachRemote()

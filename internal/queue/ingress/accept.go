@@ -14,11 +14,11 @@ import (
 // topic's rotation when there is no key.
 const AnyPartition = -1
 
-// Message is one message to accept. Key and Payload belong to the ingress from
-// the call on: the caller must not write to them again, whatever the outcome.
+// Message is one message to accept. Its content belongs to the ingress from
+// the call on: the caller must not write to it again, whatever the outcome.
 type Message struct {
-	Key, Payload []byte
-	Partition    int // AnyPartition, or the partition that wins over the key
+	model.Content
+	Partition int // AnyPartition, or the partition that wins over the key
 
 	// IdempotencyKey is the producer's id for the message. A duplicate with the same key is not stored
 	// again. Empty means no key.
@@ -200,7 +200,7 @@ func (in *Ingress) fill(r *record, view *model.TopicView, m Message, now int64) 
 		return err
 	}
 	r.partition = int32(p)
-	r.Key, r.Payload, r.AcceptedAt, r.Incarnation, r.Source = m.Key, m.Payload, now, view.ID, in.dedupIDs.next()
+	r.Content, r.AcceptedAt, r.Incarnation, r.Source = m.Content, now, view.ID, in.dedupIDs.next()
 	if m.IdempotencyKey != "" {
 		r.Source = model.KeySource(m.IdempotencyKey, m.Key, m.Payload)
 	}

@@ -39,8 +39,8 @@ func TestAcceptRefusals(t *testing.T) {
 			{"P-3 partition = count", "t", Message{Partition: 3}, model.ErrInvalid, "invalid argument: partition out of range"},
 			{"P-3 partition -2", "t", Message{Partition: -2}, model.ErrInvalid, "invalid argument: partition out of range"},
 			{"last partition", "t", Message{Partition: 2}, nil, ""},
-			{"record of exactly 2 MiB", "t", Message{Partition: 0, Key: make([]byte, 1<<20), Payload: make([]byte, 1<<20-63)}, nil, ""},
-			{"record of one byte more", "t", Message{Partition: 0, Key: make([]byte, 1<<20), Payload: make([]byte, 1<<20-62)}, model.ErrTooLarge, ""},
+			{"record of exactly 2 MiB", "t", Message{Partition: 0, Content: model.Content{Key: make([]byte, 1<<20), Payload: make([]byte, 1<<20-63)}}, nil, ""},
+			{"record of one byte more", "t", Message{Partition: 0, Content: model.Content{Key: make([]byte, 1<<20), Payload: make([]byte, 1<<20-62)}}, model.ErrTooLarge, ""},
 			{"id that would not decode", "odd", Message{Partition: 0}, errors.ErrUnsupported, ""},
 		} {
 			err := in.Accept(bg, c.topic, c.m)
@@ -67,7 +67,7 @@ func TestAcceptManyIsAllOrNothing(t *testing.T) {
 	w := newWorld()
 	w.create("t", idA, 3)
 	run(t, w, func(t *testing.T, in *Ingress) {
-		bad := []Message{{Payload: text("a"), Partition: 0}, {Payload: text("b"), Partition: 7}, {Payload: text("c"), Partition: 8}}
+		bad := []Message{{Content: model.Content{Payload: text("a")}, Partition: 0}, {Content: model.Content{Payload: text("b")}, Partition: 7}, {Content: model.Content{Payload: text("c")}, Partition: 8}}
 		err := in.AcceptMany(bg, "t", bad)
 		var me *MessageError
 		if !errors.As(err, &me) || me.Index != 1 || !errors.Is(err, model.ErrInvalid) {
@@ -180,7 +180,7 @@ func TestAcceptAllocations(t *testing.T) {
 	in.StopDispatch()
 	payload := make([]byte, 100)
 	n := testing.AllocsPerRun(200, func() {
-		if err := in.Accept(bg, "t", Message{Payload: payload, Partition: AnyPartition}); err != nil {
+		if err := in.Accept(bg, "t", Message{Content: model.Content{Payload: payload}, Partition: AnyPartition}); err != nil {
 			t.Fatal(err)
 		}
 	})
@@ -207,13 +207,13 @@ func TestAcceptChecksSchemas(t *testing.T) {
 			index       int // of the refused message
 			want        error
 		}{
-			{"good", "t", bg, []Message{{Payload: text("good")}}, 0, nil},
-			{"bad", "t", bg, []Message{{Payload: text("bad")}}, 0, model.ErrInvalid},
-			{"partition before schema", "t", bg, []Message{{Payload: text("busy"), Partition: 9}}, 0, errPartitionRange},
-			{"busy", "t", bg, []Message{{Payload: text("busy")}}, 0, model.ErrSchemaBusy},
-			{"left", "t", gone, []Message{{Payload: text("good")}}, 0, context.Canceled},
-			{"first bad one", "t", bg, []Message{{Payload: text("good")}, {Payload: text("busy")}, {Payload: text("bad")}}, 1, model.ErrSchemaBusy},
-			{"no schema", "plain", bg, []Message{{Payload: text("bad")}}, 0, nil},
+			{"good", "t", bg, []Message{{Content: model.Content{Payload: text("good")}}}, 0, nil},
+			{"bad", "t", bg, []Message{{Content: model.Content{Payload: text("bad")}}}, 0, model.ErrInvalid},
+			{"partition before schema", "t", bg, []Message{{Content: model.Content{Payload: text("busy")}, Partition: 9}}, 0, errPartitionRange},
+			{"busy", "t", bg, []Message{{Content: model.Content{Payload: text("busy")}}}, 0, model.ErrSchemaBusy},
+			{"left", "t", gone, []Message{{Content: model.Content{Payload: text("good")}}}, 0, context.Canceled},
+			{"first bad one", "t", bg, []Message{{Content: model.Content{Payload: text("good")}}, {Content: model.Content{Payload: text("busy")}}, {Content: model.Content{Payload: text("bad")}}}, 1, model.ErrSchemaBusy},
+			{"no schema", "plain", bg, []Message{{Content: model.Content{Payload: text("bad")}}}, 0, nil},
 		} {
 			if len(c.ms) == 1 {
 				if err := in.Accept(c.ctx, c.topic, c.ms[0]); !errors.Is(err, c.want) || c.want == nil && err != nil {
@@ -244,7 +244,7 @@ func TestP25DrainingNodeTakesNoMessages(t *testing.T) {
 	run(t, w, func(t *testing.T, in *Ingress) {
 		draining := true
 		in.draining = func() bool { return draining }
-		m := Message{Payload: []byte("m"), Partition: AnyPartition}
+		m := Message{Content: model.Content{Payload: []byte("m")}, Partition: AnyPartition}
 		if err := in.Accept(bg, "t", m); !errors.Is(err, model.ErrNodeDraining) {
 			t.Errorf("a message: %v", err)
 		}
@@ -261,7 +261,7 @@ func TestP7UnknownTopicIsNotRefusedBeforeTheNodeHasCaughtUp(t *testing.T) {
 	w := newWorld()
 	w.create("t", idA, 3)
 	run(t, w, func(t *testing.T, in *Ingress) {
-		m := Message{Payload: []byte("m"), Partition: AnyPartition}
+		m := Message{Content: model.Content{Payload: []byte("m")}, Partition: AnyPartition}
 		for caughtUp, want := range map[bool]error{false: model.ErrUnavailable, true: model.ErrTopicNotFound} {
 			in.caughtUp = func() bool { return caughtUp }
 			if err := in.Accept(bg, "unknown", m); !errors.Is(err, want) {

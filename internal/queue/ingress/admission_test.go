@@ -26,7 +26,7 @@ func slowCommits(n *node, d time.Duration) {
 func keyedBatch(n int) []Message {
 	ms := make([]Message, n)
 	for i := range ms {
-		ms[i] = Message{Key: text("%d", i), Payload: text("m"), Partition: AnyPartition}
+		ms[i] = Message{Content: model.Content{Key: text("%d", i), Payload: text("m")}, Partition: AnyPartition}
 	}
 	return ms
 }
@@ -56,7 +56,7 @@ func TestDSP11ProducersWaitForCommitsAndAQuietTopicDoesNot(t *testing.T) {
 				t.Errorf("%d records are pending and %d produces wait", n, in.admission.throttled())
 			}
 			began := time.Now()
-			mustAccept(t, in, "quiet", Message{Payload: text("q"), Partition: AnyPartition})
+			mustAccept(t, in, "quiet", Message{Content: model.Content{Payload: text("q")}, Partition: AnyPartition})
 			if d := time.Since(began); d != 0 {
 				t.Errorf("a produce to the quiet topic waited %v", d)
 			}
@@ -164,12 +164,12 @@ func TestDSP11AnOutageSlowsNobodyAndItsBacklogDrainsUnderLoad(t *testing.T) {
 		defer mustClose(t, in)
 		backlog := 8 * in.disp.sched.bounds.runs
 		for i := range backlog {
-			mustAccept(t, in, "t", Message{Payload: text("m"), Partition: AnyPartition})
+			mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m")}, Partition: AnyPartition})
 			if i%500 == 0 {
 				after(time.Second)
 			}
 		}
-		mustAccept(t, in, "other", Message{Payload: text("o"), Partition: AnyPartition})
+		mustAccept(t, in, "other", Message{Content: model.Content{Payload: text("o")}, Partition: AnyPartition})
 		after(3 * time.Second)
 		if used := o.Memory.Used(); used == 0 || used > o.Memory.Size() || w.all()["o"] != 1 || in.Pending()[idA] != int64(backlog) {
 			t.Fatalf("%d bytes used, stored %v, pending %v of %d", used, w.all(), in.Pending(), backlog)
@@ -204,7 +204,7 @@ func TestDSP12ABacklogLargerThanMemoryIsCommittedInLargeBatches(t *testing.T) {
 		in := mustOpen(t, o)
 		in.StopDispatch()
 		for range backlog {
-			mustAccept(t, in, "t", Message{Payload: text("m"), Partition: AnyPartition})
+			mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m")}, Partition: AnyPartition})
 		}
 		mustClose(t, in)
 
@@ -299,7 +299,7 @@ func TestP15ProducesThatWaitForADeadOwnerDoNotHoldUpTheWAL(t *testing.T) {
 		for i := range 60 {
 			after(time.Second)
 			began := time.Now()
-			if err := in.Accept(t.Context(), "t", Message{Payload: text("m"), Partition: AnyPartition}); err != nil || time.Since(began) != 0 {
+			if err := in.Accept(t.Context(), "t", Message{Content: model.Content{Payload: text("m")}, Partition: AnyPartition}); err != nil || time.Since(began) != 0 {
 				t.Fatalf("produce %d: %v after %v", i, err, time.Since(began))
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
@@ -21,7 +22,7 @@ func TestBAK2ReadBacklogFollowsRecordsThatMove(t *testing.T) {
 		in := mustOpen(t, smallSegmentsOf(w.options(disktest.NewSim(1), clock.Real()), 64<<10))
 		defer mustClose(t, in)
 		batches(t, in, "stuck", 1, backlogRecordsMax, text("s"))
-		mustAccept(t, in, "stuck", Message{Payload: text("the last")})
+		mustAccept(t, in, "stuck", Message{Content: model.Content{Payload: text("the last")}})
 		page, err := in.ReadBacklog(0)
 		if err != nil || len(page.Records) != backlogRecordsMax || page.End != page.Next+1 {
 			t.Fatalf("%d records, %d more, %v", len(page.Records), page.End-page.Next, err)

@@ -121,7 +121,7 @@ func BenchmarkAccept(b *testing.B) {
 			b.Fatal(err)
 		}
 		r := &record{topic: view.Name}
-		if err := in.fill(r, view, Message{Payload: payload, Partition: AnyPartition}, in.clock.Now().UnixMilli()); err != nil {
+		if err := in.fill(r, view, Message{Content: model.Content{Payload: payload}, Partition: AnyPartition}, in.clock.Now().UnixMilli()); err != nil {
 			b.Fatal(err)
 		}
 		staged = wal.Entry(r).AppendTo(staged[:0])
@@ -233,7 +233,7 @@ func produceFor(b *testing.B, in *Ingress, producers int) float64 {
 	for range producers {
 		wg.Go(func() {
 			for time.Since(start) < benchSlice {
-				if err := in.Accept(context.Background(), "t", Message{Payload: payload, Partition: AnyPartition}); err != nil {
+				if err := in.Accept(context.Background(), "t", Message{Content: model.Content{Payload: payload}, Partition: AnyPartition}); err != nil {
 					b.Error(err)
 					return
 				}

@@ -78,14 +78,14 @@ func TestCommitSaysWhere(t *testing.T) {
 	w.create("t", idA, 3)
 	run(t, w, func(t *testing.T, in *Ingress) {
 		for i := range 9 {
-			m := Message{Payload: text("m%d", i), Partition: i % 3}
+			m := Message{Content: model.Content{Payload: text("m%d", i)}, Partition: i % 3}
 			p, err := in.Commit(t.Context(), "t", m)
 			if want := (Place{i % 3, int64(i / 3)}); err != nil || p != want {
 				t.Fatalf("message %d is at %+v, %v; want %+v", i, p, err, want)
 			}
 			foundAt(t, w, "t", []Message{m}, []Place{p})
 		}
-		if _, err := in.Commit(t.Context(), "t", Message{Payload: text("x"), Partition: 3}); err == nil || strings.Contains(err.Error(), "message 0") {
+		if _, err := in.Commit(t.Context(), "t", Message{Content: model.Content{Payload: text("x")}, Partition: 3}); err == nil || strings.Contains(err.Error(), "message 0") {
 			t.Errorf("a partition out of range: %v", err)
 		}
 		nobodyWaits(t, in)
@@ -100,7 +100,7 @@ func TestPB20BatchesWaitAsAWhole(t *testing.T) {
 	run(t, w, func(t *testing.T, in *Ingress) {
 		ms := make([]Message, 1000)
 		for i := range ms {
-			ms[i] = Message{Payload: text("m%d", i), Partition: i * 7 % 3}
+			ms[i] = Message{Content: model.Content{Payload: text("m%d", i)}, Partition: i * 7 % 3}
 		}
 		o := commitLater(bg, in, "t", ms...)
 		after(199 * time.Millisecond)
@@ -130,13 +130,13 @@ func TestWaitedForRecordsLeaveAtOnce(t *testing.T) {
 		var load sync.WaitGroup
 		load.Go(func() {
 			for i := range 600 {
-				mustAccept(t, in, "other", Message{Payload: text("o%d", i), Partition: i % 40})
+				mustAccept(t, in, "other", Message{Content: model.Content{Payload: text("o%d", i)}, Partition: i % 40})
 				clock.Sleep(bg, clock.Real(), time.Millisecond)
 			}
 		})
 		for i := range 40 {
 			began := time.Now()
-			if _, err := in.Commit(t.Context(), "t", Message{Payload: text("m%d", i), Partition: i % 3}); err != nil {
+			if _, err := in.Commit(t.Context(), "t", Message{Content: model.Content{Payload: text("m%d", i)}, Partition: i % 3}); err != nil {
 				t.Fatal(err)
 			}
 			if took := time.Since(began); took > 2*commit { // at worst a slot has to come free
@@ -156,9 +156,9 @@ func TestP21NoCommitInTime(t *testing.T) {
 	w.create("t", idA, 1)
 	w.setUnowned("t", 0, true)
 	run(t, w, func(t *testing.T, in *Ingress) {
-		late := commitLater(bg, in, "t", Message{Payload: text("late"), Partition: 0})
+		late := commitLater(bg, in, "t", Message{Content: model.Content{Payload: text("late")}, Partition: 0})
 		after(time.Millisecond)
-		intime := commitLater(bg, in, "t", Message{Payload: text("in time"), Partition: 0})
+		intime := commitLater(bg, in, "t", Message{Content: model.Content{Payload: text("in time")}, Partition: 0})
 		after(commitWaitMax - 2*time.Millisecond)
 		if late.over.Load() {
 			t.Fatalf("over after %v: %v", late.took, late.err)
@@ -169,14 +169,14 @@ func TestP21NoCommitInTime(t *testing.T) {
 		intime.is(t, model.ErrCommitUnknown, commitWaitMax)
 		nobodyWaits(t, in)
 
-		soon := commitLater(bg, in, "t", Message{Payload: text("soon"), Partition: 0})
+		soon := commitLater(bg, in, "t", Message{Content: model.Content{Payload: text("soon")}, Partition: 0})
 		after(commitWaitMax - 2*unownedRetryMax)
 		w.setUnowned("t", 0, false)
 		after(2*unownedRetryMax - time.Millisecond)
 		if !soon.over.Load() || soon.err != nil {
 			t.Fatalf("its partition has an owner again in time: %+v", soon)
 		}
-		foundAt(t, w, "t", []Message{{Payload: text("soon")}}, soon.places)
+		foundAt(t, w, "t", []Message{{Content: model.Content{Payload: text("soon")}}}, soon.places)
 		if n := len(w.all()); n != 3 {
 			t.Errorf("%d of 3 messages are stored in the end", n)
 		}
@@ -189,7 +189,7 @@ func TestClientThatLeavesFreesWhatWaited(t *testing.T) {
 	w.setUnowned("t", 0, true)
 	run(t, w, func(t *testing.T, in *Ingress) {
 		ctx, leave := context.WithCancel(bg)
-		o := commitLater(ctx, in, "t", Message{Payload: text("a"), Partition: 0}, Message{Payload: text("b"), Partition: 0})
+		o := commitLater(ctx, in, "t", Message{Content: model.Content{Payload: text("a")}, Partition: 0}, Message{Content: model.Content{Payload: text("b")}, Partition: 0})
 		leave()
 		synctest.Wait()
 		o.is(t, context.Canceled, 0)
@@ -210,16 +210,16 @@ func TestStopEndsWhoWaits(t *testing.T) {
 	w.setUnowned("t", 1, true)
 	w.node(self).block = takes(func(int) time.Duration { return 300 * time.Millisecond })
 	run(t, w, func(t *testing.T, in *Ingress) {
-		sent := commitLater(bg, in, "t", Message{Payload: text("sent"), Partition: 0})
-		waits := commitLater(bg, in, "t", Message{Payload: text("waits"), Partition: 1})
+		sent := commitLater(bg, in, "t", Message{Content: model.Content{Payload: text("sent")}, Partition: 0})
+		waits := commitLater(bg, in, "t", Message{Content: model.Content{Payload: text("waits")}, Partition: 1})
 		in.StopDispatch()
 		synctest.Wait()
 		sent.is(t, nil, 300*time.Millisecond)
 		waits.is(t, model.ErrCommitUnknown, 300*time.Millisecond)
-		if _, err := in.Commit(t.Context(), "t", Message{Payload: text("x"), Partition: 0}); !errors.Is(err, model.ErrShuttingDown) {
+		if _, err := in.Commit(t.Context(), "t", Message{Content: model.Content{Payload: text("x")}, Partition: 0}); !errors.Is(err, model.ErrShuttingDown) {
 			t.Errorf("after the stop: %v", err)
 		}
-		mustAccept(t, in, "t", Message{Payload: text("late"), Partition: 0})
+		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("late")}, Partition: 0})
 		nobodyWaits(t, in)
 	})
 }
@@ -231,10 +231,10 @@ func TestStopEndsWhoStillStores(t *testing.T) {
 		w.create("t", idA, 3)
 		v := &slowVolume{Sim: disktest.NewSim(1), letGo: make(chan struct{})}
 		in := mustOpen(t, w.options(v, clock.Real()))
-		mustAccept(t, in, "t", Message{Payload: text("first"), Partition: 0})
+		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("first")}, Partition: 0})
 		after(time.Second)
 		v.syncs.Store(1)
-		o := commitLater(bg, in, "t", Message{Payload: text("m"), Partition: 0})
+		o := commitLater(bg, in, "t", Message{Content: model.Content{Payload: text("m")}, Partition: 0})
 		in.StopDispatch()
 		close(v.letGo)
 		synctest.Wait()
@@ -291,7 +291,7 @@ func TestP22TopicGoesMeanwhile(t *testing.T) {
 			w.create("t", idA, 3)
 			w.setUnowned("t", 0, true)
 			run(t, w, func(t *testing.T, in *Ingress) {
-				o := commitLater(bg, in, "t", Message{Payload: text("a"), Partition: 0}, Message{Payload: text("b"), Partition: 1})
+				o := commitLater(bg, in, "t", Message{Content: model.Content{Payload: text("a")}, Partition: 0}, Message{Content: model.Content{Payload: text("b")}, Partition: 1})
 				after(time.Second)
 				c.change(w)
 				w.setUnowned("t", 0, false)
@@ -312,9 +312,9 @@ func TestCommitElsewhere(t *testing.T) {
 	w.own("t", 0, "n1")
 	w.node("n1").set(func(n *node) { n.refuse = refuseAll })
 	run(t, w, func(t *testing.T, in *Ingress) {
-		mustAccept(t, in, "t", Message{Payload: text("first"), Partition: 1})
+		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("first")}, Partition: 1})
 		after(time.Second) // committed
-		m := Message{Payload: text("m"), Partition: 0}
+		m := Message{Content: model.Content{Payload: text("m")}, Partition: 0}
 		p, err := in.Commit(t.Context(), "t", m)
 		if want := (Place{1, 1}); err != nil || p != want {
 			t.Fatalf("at %+v, %v; want %+v", p, err, want)
@@ -336,7 +336,7 @@ func TestWaitedForRecordsComeBackFromTheFile(t *testing.T) {
 		for b := range 80 { // more than the freshQueue holds
 			ms := make([]Message, 1000)
 			for i := range ms {
-				ms[i] = Message{Payload: text("%d-%d", b, i), Partition: i % 3}
+				ms[i] = Message{Content: model.Content{Payload: text("%d-%d", b, i)}, Partition: i % 3}
 			}
 			sent = append(sent, ms)
 			waiting = append(waiting, commitLater(bg, in, "t", ms...))
@@ -365,13 +365,13 @@ func TestWaitedForRecordsAreAppendedAgain(t *testing.T) {
 		w.setUnowned("t", 0, true)
 		in := mustOpen(t, smallSegments(w.options(disktest.NewSim(1), clock.Real())))
 		defer mustClose(t, in)
-		ms := []Message{{Payload: text("a"), Partition: 0}, {Payload: text("b"), Partition: 0}}
+		ms := []Message{{Content: model.Content{Payload: text("a")}, Partition: 0}, {Content: model.Content{Payload: text("b")}, Partition: 0}}
 		o := commitLater(bg, in, "t", ms...)
-		left := commitLater(t.Context(), in, "t", Message{Payload: text("c"), Partition: 0})
+		left := commitLater(t.Context(), in, "t", Message{Content: model.Content{Payload: text("c")}, Partition: 0})
 		before := in.log.Next()
 		const others = 12
 		for i := range others {
-			mustAccept(t, in, "well", Message{Payload: text("w%d%s", i, padding), Partition: 0})
+			mustAccept(t, in, "well", Message{Content: model.Content{Payload: text("w%d%s", i, padding)}, Partition: 0})
 			after(250 * time.Millisecond)
 		}
 		if in.log.Next() == before+others {
@@ -413,8 +413,12 @@ func TestP23CopiesAreWaitedFor(t *testing.T) {
 	w.node(self).block = takes(func(int) time.Duration { return time.Second / 2 })
 	run(t, w, func(t *testing.T, in *Ingress) {
 		for name, accept := range map[string]func() error{
-			"one":  func() error { return in.Accept(t.Context(), "t", Message{Payload: text("m"), Partition: 0}) },
-			"many": func() error { return in.AcceptMany(t.Context(), "t", []Message{{Payload: text("m"), Partition: 1}}) },
+			"one": func() error {
+				return in.Accept(t.Context(), "t", Message{Content: model.Content{Payload: text("m")}, Partition: 0})
+			},
+			"many": func() error {
+				return in.AcceptMany(t.Context(), "t", []Message{{Content: model.Content{Payload: text("m")}, Partition: 1}})
+			},
 		} {
 			began := time.Now()
 			if err := accept(); err != nil || time.Since(began) != time.Second/2 {
@@ -424,7 +428,7 @@ func TestP23CopiesAreWaitedFor(t *testing.T) {
 		w.setUnowned("t", 0, true)
 		w.setUnowned("t", 1, true)
 		w.setUnowned("t", 2, true)
-		if err := in.Accept(t.Context(), "t", Message{Payload: text("m"), Partition: 0}); !errors.Is(err, model.ErrCommitUnknown) {
+		if err := in.Accept(t.Context(), "t", Message{Content: model.Content{Payload: text("m")}, Partition: 0}); !errors.Is(err, model.ErrCommitUnknown) {
 			t.Errorf("without a commit: %v", err)
 		}
 	})
@@ -436,7 +440,7 @@ func TestP24TooFewCopiesInSync(t *testing.T) {
 	w.withCopies("none", 1, 0, 1)
 	w.withCopies("some", 2, 1, 2)
 	run(t, w, func(t *testing.T, in *Ingress) {
-		m := Message{Payload: text("m"), Partition: AnyPartition}
+		m := Message{Content: model.Content{Payload: text("m")}, Partition: AnyPartition}
 		_, one := in.Commit(t.Context(), "none", m)
 		for i, err := range []error{one, in.Accept(t.Context(), "none", m), in.AcceptMany(t.Context(), "none", []Message{m})} {
 			if !errors.Is(err, model.ErrNotEnoughReplicas) {
@@ -473,7 +477,7 @@ func TestP24OwnerWithTooFewCopiesIsPassedBy(t *testing.T) {
 		commit := func(want int) {
 			t.Helper()
 			began := time.Now()
-			p, err := in.Commit(t.Context(), "t", Message{Payload: text("m"), Partition: 0})
+			p, err := in.Commit(t.Context(), "t", Message{Content: model.Content{Payload: text("m")}, Partition: 0})
 			if took := time.Since(began); err != nil || p.Partition != want || took != 0 {
 				t.Fatalf("in partition %d after %v, %v; want %d at once", p.Partition, took, err, want)
 			}
@@ -501,7 +505,7 @@ func TestCrashBetweenWALAndCommit(t *testing.T) {
 		})
 		sim := disktest.NewSim(1)
 		in := mustOpen(t, w.options(sim, clock.Real()))
-		o := commitLater(bg, in, "t", Message{Payload: text("m"), Partition: 0})
+		o := commitLater(bg, in, "t", Message{Content: model.Content{Payload: text("m")}, Partition: 0})
 		if o.over.Load() {
 			t.Fatalf("answered without a commit: %+v", o)
 		}

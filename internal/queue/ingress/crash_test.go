@@ -33,7 +33,7 @@ func (h *history) produce(in *Ingress, payloads ...string) {
 	}
 	ms := make([]Message, len(payloads))
 	for i, p := range payloads {
-		ms[i] = Message{Payload: []byte(p), Partition: AnyPartition}
+		ms[i] = Message{Content: model.Content{Payload: []byte(p)}, Partition: AnyPartition}
 	}
 	var err error
 	if len(ms) == 1 {
@@ -194,11 +194,11 @@ func TestUndecodableRecordIsKept(t *testing.T) {
 		sim := disktest.NewSim(1)
 		in := mustOpen(t, w.options(sim, clock.Real()))
 		in.StopDispatch()
-		mustAccept(t, in, "t", Message{Payload: text("before"), Partition: 0})
+		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("before")}, Partition: 0})
 		if err := in.log.Append(bg, strange{}); err != nil {
 			t.Fatal(err)
 		}
-		mustAccept(t, in, "t", Message{Payload: text("behind"), Partition: 0})
+		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("behind")}, Partition: 0})
 		mustClose(t, in)
 
 		l := &lines{}
@@ -236,7 +236,7 @@ func TestRealDisk(t *testing.T) {
 	for g := range 8 {
 		wg.Go(func() {
 			for i := range 50 {
-				if err := in.Accept(bg, "t", Message{Payload: text("%d-%d", g, i), Partition: AnyPartition}); err != nil {
+				if err := in.Accept(bg, "t", Message{Content: model.Content{Payload: text("%d-%d", g, i)}, Partition: AnyPartition}); err != nil {
 					t.Error(err)
 				}
 			}

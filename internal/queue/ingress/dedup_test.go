@@ -60,7 +60,7 @@ func TestDSP9LostAnswersStoreNothingTwice(t *testing.T) {
 		said := 0
 		say := func(n int) {
 			for range n {
-				mustAccept(t, in, "t", Message{Payload: text("m%d", said), Partition: 0})
+				mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m%d", said)}, Partition: 0})
 				said++
 			}
 		}
@@ -68,7 +68,7 @@ func TestDSP9LostAnswersStoreNothingTwice(t *testing.T) {
 		after(time.Second)
 		losing.Store(true)
 		say(10)
-		first := commitLater(bg, in, "t", Message{Payload: text("waited for"), Partition: 0})
+		first := commitLater(bg, in, "t", Message{Content: model.Content{Payload: text("waited for")}, Partition: 0})
 		after(2 * time.Second)
 		losing.Store(false)
 		say(10)
@@ -84,7 +84,7 @@ func TestDSP9LostAnswersStoreNothingTwice(t *testing.T) {
 		after(2 * time.Second)
 		others := 0
 		for ; in.log.Next() <= uint64(said+others+2) && others < 1000; others++ { // which have those of t appended again
-			mustAccept(t, in, "other", Message{Payload: text("x"), Partition: 0})
+			mustAccept(t, in, "other", Message{Content: model.Content{Payload: text("x")}, Partition: 0})
 			after(37 * time.Millisecond)
 		}
 		if others == 1000 {
@@ -126,7 +126,7 @@ func TestDSP9RecordWhoseEarlierTryComesLateGoesToNoOtherPartition(t *testing.T) 
 		return nil
 	}
 	run(t, w, func(t *testing.T, in *Ingress) {
-		o := commitLater(t.Context(), in, "t", Message{Payload: text("m"), Partition: 0})
+		o := commitLater(t.Context(), in, "t", Message{Content: model.Content{Payload: text("m")}, Partition: 0})
 		after(20 * time.Second)
 		if stored := w.all()["m"]; stored != 1 || o.err != nil {
 			t.Errorf("stored %d times: %v", stored, o.err)

@@ -4,6 +4,8 @@ import (
 	"context"
 	"testing"
 	"time"
+
+	"github.com/narad-mq/narad/internal/base/model"
 )
 
 func TestClientThatLeavesClosesNoLane(t *testing.T) {
@@ -12,11 +14,11 @@ func TestClientThatLeavesClosesNoLane(t *testing.T) {
 	w.node(self).block = takes(func(int) time.Duration { return 10 * time.Millisecond })
 	run(t, w, func(t *testing.T, in *Ingress) {
 		ctx, leave := context.WithCancel(t.Context())
-		commitLater(ctx, in, "t", Message{Payload: text("gone"), Partition: 0})
+		commitLater(ctx, in, "t", Message{Content: model.Content{Payload: text("gone")}, Partition: 0})
 		leave()
 		after(2 * time.Second)
 		before := in.log.Next()
-		mustAccept(t, in, "t", Message{Payload: text("other"), Partition: 0})
+		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("other")}, Partition: 0})
 		if in.log.Next() != before {
 			t.Error("another producer goes through the WAL 2 s later")
 		}
@@ -38,7 +40,7 @@ func TestSlowDirectCommitOfManyIsStoredOnce(t *testing.T) {
 	}
 	run(t, w, func(t *testing.T, in *Ingress) {
 		for i := range 10 {
-			commitLater(t.Context(), in, "t", Message{Payload: text("m%d", i), Partition: 0})
+			commitLater(t.Context(), in, "t", Message{Content: model.Content{Payload: text("m%d", i)}, Partition: 0})
 			after(20 * time.Millisecond)
 		}
 		after(20 * time.Second)

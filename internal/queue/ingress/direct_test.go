@@ -25,7 +25,7 @@ func TestDirectCommitsAreShared(t *testing.T) {
 		var all []*outcomeOf
 		var sent [][]Message
 		for i := range 50 {
-			ms := []Message{{Payload: text("a%d", i), Partition: 0}, {Payload: text("b%d", i), Partition: 1}, {Payload: text("c%d", i), Partition: 0}}
+			ms := []Message{{Content: model.Content{Payload: text("a%d", i)}, Partition: 0}, {Content: model.Content{Payload: text("b%d", i)}, Partition: 1}, {Content: model.Content{Payload: text("c%d", i)}, Partition: 0}}
 			sent, all = append(sent, ms), append(all, commitLater(t.Context(), in, "t", ms...))
 		}
 		after(time.Second)
@@ -71,7 +71,7 @@ func TestDirectCommitThatFailsIsMadeUpFor(t *testing.T) {
 				w.node(self).set(func(n *node) { ill(n, &losing) })
 				var all []*outcomeOf
 				for i := range 5 {
-					all = append(all, commitLater(t.Context(), in, "t", Message{Payload: text("m%d", i), Partition: 0}))
+					all = append(all, commitLater(t.Context(), in, "t", Message{Content: model.Content{Payload: text("m%d", i)}, Partition: 0}))
 				}
 				after(1500 * time.Millisecond)
 				losing.Store(false)
@@ -83,7 +83,7 @@ func TestDirectCommitThatFailsIsMadeUpFor(t *testing.T) {
 						t.Errorf("producer %d: %v", i, o.err)
 						continue
 					}
-					foundAt(t, w, "t", []Message{{Payload: text("m%d", i), Partition: 0}}, o.places)
+					foundAt(t, w, "t", []Message{{Content: model.Content{Payload: text("m%d", i)}, Partition: 0}}, o.places)
 					if n := count[fmt.Sprint("m", i)]; n != 1 {
 						t.Errorf("m%d is stored %d times", i, n)
 					}
@@ -100,8 +100,8 @@ func TestClientLeavesADirectCommit(t *testing.T) {
 	w.node(self).block = takes(func(int) time.Duration { return 100 * time.Millisecond })
 	run(t, w, func(t *testing.T, in *Ingress) {
 		ctx, leave := context.WithCancel(t.Context())
-		gone := commitLater(ctx, in, "t", Message{Payload: text("gone"), Partition: 0})
-		stays := commitLater(t.Context(), in, "t", Message{Payload: text("stays"), Partition: 0})
+		gone := commitLater(ctx, in, "t", Message{Content: model.Content{Payload: text("gone")}, Partition: 0})
+		stays := commitLater(t.Context(), in, "t", Message{Content: model.Content{Payload: text("stays")}, Partition: 0})
 		leave()
 		after(10 * time.Second)
 		if !errors.Is(gone.err, context.Canceled) || stays.err != nil || w.all()["stays"] != 1 {

@@ -57,7 +57,7 @@ func TestDiscardNeedsTheLeader(t *testing.T) {
 	w.setUnowned("t", 0, true)
 	runLogged(t, w, func(t *testing.T, in *Ingress, l *lines) {
 		for i := range 5 {
-			mustAccept(t, in, "t", Message{Payload: text("m%d", i), Partition: 0})
+			mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m%d", i)}, Partition: 0})
 		}
 		after(time.Second)
 		w.setLeader(false)
@@ -90,7 +90,7 @@ func TestReappearedTopicKeepsItsRecords(t *testing.T) {
 	w.create("t", idA, 3)
 	run(t, w, func(t *testing.T, in *Ingress) {
 		w.setUnowned("t", 0, true)
-		mustAccept(t, in, "t", Message{Payload: text("m"), Partition: 0})
+		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m")}, Partition: 0})
 		synctest.Wait()
 		w.setLeader(false)
 		w.remove("t")
@@ -124,13 +124,13 @@ func TestDSP5RecreateAtEveryState(t *testing.T) {
 			n.set(func(n *node) { hold(w, n) })
 			runLogged(t, w, func(t *testing.T, in *Ingress, l *lines) {
 				for i := range 20 {
-					mustAccept(t, in, "t", Message{Payload: text("old%d", i), Partition: 0})
+					mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("old%d", i)}, Partition: 0})
 				}
 				after(1200 * time.Millisecond)
 				w.remove("t")
 				w.create("t", idB, 1)
 				for i := range 20 {
-					mustAccept(t, in, "t", Message{Payload: text("new%d", i), Partition: 0})
+					mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("new%d", i)}, Partition: 0})
 				}
 				after(100 * time.Millisecond)
 				w.setUnowned("t", 0, false)
@@ -164,7 +164,7 @@ func TestDSP5RecreateWithFewerPartitions(t *testing.T) {
 	w.setUnowned("t", 5, true)
 	run(t, w, func(t *testing.T, in *Ingress) {
 		for range 5 {
-			mustAccept(t, in, "t", Message{Payload: text("old"), Partition: 5})
+			mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("old")}, Partition: 5})
 		}
 		after(time.Second)
 		w.remove("t")
@@ -189,7 +189,7 @@ func TestOwnerRefusesIncarnation(t *testing.T) {
 	})
 	runLogged(t, w, func(t *testing.T, in *Ingress, l *lines) {
 		for i := range 10 {
-			mustAccept(t, in, "t", Message{Payload: text("m%d", i), Partition: 0})
+			mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m%d", i)}, Partition: 0})
 		}
 		after(5 * time.Second)
 		if refusals < 3 || refusals > 15 || len(w.all()) != 0 || in.Backlog() != 10 {
@@ -216,7 +216,7 @@ func TestDiscardAfterFailedCommit(t *testing.T) {
 		n.set(func(n *node) {
 			n.block = func(context.Context, string, int) { time.Sleep(100 * time.Millisecond) }
 		})
-		mustAccept(t, in, "t", Message{Payload: text("m"), Partition: 0})
+		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m")}, Partition: 0})
 		synctest.Wait()
 		w.remove("t")
 		after(time.Second)
@@ -241,7 +241,7 @@ func TestRerouteLines(t *testing.T) {
 			bad.set(func(n *node) { n.refuse, n.alive = refuseAll, !dead })
 			runLogged(t, w, func(t *testing.T, in *Ingress, l *lines) {
 				for i := range 80 {
-					mustAccept(t, in, "t", Message{Payload: text("m%d", i), Partition: 0})
+					mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m%d", i)}, Partition: 0})
 					after(time.Second)
 				}
 				if n := l.count("rerouting produce records for " + reason + " partition owner"); n != 2 {
@@ -269,13 +269,13 @@ func TestDeletedTopicsAreForgotten(t *testing.T) {
 		for i := range 50 {
 			name := fmt.Sprint("t", i)
 			w.create(name, idA, 3)
-			mustAccept(t, in, name, Message{Payload: text("m"), Partition: 0})
+			mustAccept(t, in, name, Message{Content: model.Content{Payload: text("m")}, Partition: 0})
 			after(time.Second)
 			w.remove(name)
 		}
 		w.create("last", idA, 3)
 		after(surveyEvery)
-		mustAccept(t, in, "last", Message{Payload: text("m"), Partition: 0})
+		mustAccept(t, in, "last", Message{Content: model.Content{Payload: text("m")}, Partition: 0})
 		after(time.Second)
 		in.StopDispatch()
 		if s := in.disp.sched; len(s.topics) != 1 || s.survey.destinations != 1 {

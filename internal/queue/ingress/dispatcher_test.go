@@ -37,7 +37,7 @@ func TestDispatchCommitsAndAdvances(t *testing.T) {
 	w.create("t", idA, 3)
 	run(t, w, func(t *testing.T, in *Ingress) {
 		for i := range 10 {
-			mustAccept(t, in, "t", Message{Payload: text("m%d", i), Partition: 1})
+			mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m%d", i)}, Partition: 1})
 		}
 		after(lingerMax)
 		if got := w.node(self).stored("t", 1); len(got) != 10 || !slices.IsSorted(got) {
@@ -54,7 +54,7 @@ func TestLowLoadCommitsAtOnce(t *testing.T) {
 	w.create("t", idA, 3)
 	run(t, w, func(t *testing.T, in *Ingress) {
 		for i := range 5 {
-			mustAccept(t, in, "t", Message{Payload: text("m%d", i), Partition: i % 3})
+			mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m%d", i)}, Partition: i % 3})
 			synctest.Wait() // no time passes
 			if in.Backlog() != 0 {
 				t.Fatalf("message %d waits although nothing is in flight", i)
@@ -89,8 +89,8 @@ func TestDSP4StuckOwnerDelaysNoOther(t *testing.T) {
 			bad.set(func(n *node) { breakIt(w, n) })
 			run(t, w, func(t *testing.T, in *Ingress) {
 				for i := range 200 {
-					mustAccept(t, in, "bad", Message{Payload: text("b%d", i), Partition: 0})
-					mustAccept(t, in, "good", Message{Payload: text("g%d", i), Partition: i % 3})
+					mustAccept(t, in, "bad", Message{Content: model.Content{Payload: text("b%d", i)}, Partition: 0})
+					mustAccept(t, in, "good", Message{Content: model.Content{Payload: text("g%d", i)}, Partition: i % 3})
 					after(20 * time.Millisecond)
 					if got := w.all()[fmt.Sprintf("g%d", i)]; got != 1 {
 						t.Fatalf("g%d stored %d times 20 ms after its 202", i, got)
@@ -124,9 +124,9 @@ func TestRerouteAfterGraceAndReturn(t *testing.T) {
 	bad := w.node("n1")
 	bad.set(func(n *node) { n.refuse = refuseAll })
 	run(t, w, func(t *testing.T, in *Ingress) {
-		mustAccept(t, in, "t", Message{Payload: text("a"), Partition: 1, Key: []byte("k")})
+		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("a"), Key: []byte("k")}, Partition: 1})
 		after(2900 * time.Millisecond)
-		mustAccept(t, in, "t", Message{Payload: text("b"), Partition: 1})
+		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("b")}, Partition: 1})
 		if n := len(w.all()); n != 0 {
 			t.Fatalf("%d records stored inside the grace", n)
 		}
@@ -139,9 +139,9 @@ func TestRerouteAfterGraceAndReturn(t *testing.T) {
 		}
 		bad.set(func(n *node) { n.refuse = nil })
 		after(time.Second)
-		mustAccept(t, in, "t", Message{Payload: text("c"), Partition: 1})
+		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("c")}, Partition: 1})
 		after(2 * time.Second)
-		mustAccept(t, in, "t", Message{Payload: text("d"), Partition: 1})
+		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("d")}, Partition: 1})
 		after(2 * time.Second)
 		if got := bad.stored("t", 1); !slices.Contains(got, "d") {
 			t.Fatalf("partition 1 has %q after its owner came back, want d", got)
@@ -157,7 +157,7 @@ func TestRerouteAtOnceWhenDead(t *testing.T) {
 	bad.set(func(n *node) { n.refuse, n.alive = refuseAll, false })
 	run(t, w, func(t *testing.T, in *Ingress) {
 		for i := range 50 {
-			mustAccept(t, in, "t", Message{Payload: text("m%d", i), Partition: 0})
+			mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m%d", i)}, Partition: 0})
 		}
 		after(100 * time.Millisecond)
 		if got := w.node(self).stored("t", 1); len(got) != 50 {
@@ -181,7 +181,7 @@ func TestShortFreezeReroutesNothing(t *testing.T) {
 	})
 	run(t, w, func(t *testing.T, in *Ingress) {
 		for i := range 20 {
-			mustAccept(t, in, "t", Message{Payload: text("m%02d", i), Partition: 0})
+			mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m%02d", i)}, Partition: 0})
 		}
 		after(1500 * time.Millisecond)
 		n.set(func(n *node) { n.refuse = nil })
@@ -206,10 +206,10 @@ func TestHungCommitIsNeverResent(t *testing.T) {
 	run(t, w, func(t *testing.T, in *Ingress) {
 		release = make(chan struct{})
 		n.set(func(n *node) { n.block = func(context.Context, string, int) { <-release } })
-		mustAccept(t, in, "t", Message{Payload: text("a"), Partition: 0})
+		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("a")}, Partition: 0})
 		after(1500 * time.Millisecond)
 		for i := range 100 {
-			mustAccept(t, in, "t", Message{Payload: text("b%02d", i), Partition: 0})
+			mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("b%02d", i)}, Partition: 0})
 		}
 		after(10 * time.Second)
 		if in.Backlog() != 101 || len(w.all()) != 0 {
@@ -238,14 +238,14 @@ func TestUnresolvedDoesNotFillTheWindow(t *testing.T) {
 		for range 40 {
 			batch := make([]Message, 1000)
 			for i := range batch {
-				batch[i] = Message{Payload: text("l%d", total), Partition: AnyPartition}
+				batch[i] = Message{Content: model.Content{Payload: text("l%d", total)}, Partition: AnyPartition}
 				total++
 			}
 			if err := in.AcceptMany(t.Context(), "lost", batch); err != nil {
 				t.Fatal(err)
 			}
 		}
-		mustAccept(t, in, "good", Message{Payload: text("g"), Partition: 0})
+		mustAccept(t, in, "good", Message{Content: model.Content{Payload: text("g")}, Partition: 0})
 		after(100 * time.Millisecond)
 		if w.all()["g"] != 1 {
 			t.Fatal("a topic with an owner waits behind one without")
@@ -273,7 +273,7 @@ func TestLaggingDispatcherReadsTheFile(t *testing.T) {
 		for b := range batches {
 			batch := make([]Message, size)
 			for i := range batch {
-				batch[i] = Message{Payload: text("%06d", b*size+i), Partition: i % 3}
+				batch[i] = Message{Content: model.Content{Payload: text("%06d", b*size+i)}, Partition: i % 3}
 			}
 			if err := in.AcceptMany(t.Context(), "t", batch); err != nil {
 				t.Fatal(err)
@@ -302,7 +302,7 @@ func TestIdleHasNoTimer(t *testing.T) {
 	w := newWorld()
 	w.create("t", idA, 3)
 	run(t, w, func(t *testing.T, in *Ingress) {
-		mustAccept(t, in, "t", Message{Payload: text("m"), Partition: 0})
+		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m")}, Partition: 0})
 		after(time.Minute)
 		in.StopDispatch()
 		if at := in.disp.sched.wakeAt(time.Now()); !at.IsZero() {
@@ -320,7 +320,7 @@ func TestStopDispatchLeavesTheRest(t *testing.T) {
 		sim := disktest.NewSim(1)
 		in := mustOpen(t, w.options(sim, clock.Real()))
 		in.StopDispatch()
-		mustAccept(t, in, "t", Message{Payload: text("late"), Partition: 0})
+		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("late")}, Partition: 0})
 		after(time.Second)
 		if len(w.all()) != 0 || in.Backlog() != 1 {
 			t.Fatalf("stored %v, backlog %d after StopDispatch", w.all(), in.Backlog())
@@ -345,7 +345,7 @@ func TestStopIsBounded(t *testing.T) {
 		release := make(chan struct{})
 		w.node(self).set(func(n *node) { n.block = func(context.Context, string, int) { <-release } })
 		in := mustOpen(t, w.options(disktest.NewSim(1), clock.Real()))
-		mustAccept(t, in, "t", Message{Payload: text("m"), Partition: 0})
+		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m")}, Partition: 0})
 		synctest.Wait()
 		start := time.Now()
 		in.StopDispatch()

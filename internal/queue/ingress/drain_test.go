@@ -21,7 +21,7 @@ func TestDrain(t *testing.T) {
 		}
 		run(t, w, func(t *testing.T, in *Ingress) {
 			for range 100 {
-				mustAccept(t, in, "t", Message{Payload: text("m"), Partition: 0})
+				mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m")}, Partition: 0})
 			}
 			began := time.Now()
 			in.Drain(time.Second)

@@ -23,7 +23,7 @@ func TestP28OwnerOfTheKeyIsSilent(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld()
 			w.create("t", idA, 2)
-			m := Message{Payload: text("m"), Partition: AnyPartition, IdempotencyKey: "k"}
+			m := Message{Content: model.Content{Payload: text("m")}, Partition: AnyPartition, IdempotencyKey: "k"}
 			p := model.KeyPartition([]byte("k"), 2)
 			w.node("n1")
 			w.own("t", p, "n1")

@@ -99,7 +99,7 @@ func TestSilentOwnerOfManyTopicsHoldsUpNoOther(t *testing.T) {
 		for i := range topics {
 			batches(t, in, fmt.Sprint("bad", i), 1, size, text("b"))
 		}
-		mustAccept(t, in, "good", Message{Payload: text("g"), Partition: 0})
+		mustAccept(t, in, "good", Message{Content: model.Content{Payload: text("g")}, Partition: 0})
 		began := time.Now()
 		for w.all()["g"] == 0 {
 			after(10 * time.Millisecond)

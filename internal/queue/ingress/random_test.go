@@ -99,7 +99,7 @@ func (c *chaos) produce(n int) {
 	for i := range ms {
 		payload := fmt.Sprintf("%s/%s/%d", name, v.ID, len(c.records))
 		c.records = append(c.records, accepted{payload, identity{name, v.ID}})
-		ms[i] = Message{Payload: []byte(payload), Partition: c.r.IntN(3)}
+		ms[i] = Message{Content: model.Content{Payload: []byte(payload)}, Partition: c.r.IntN(3)}
 	}
 	if err := c.in.AcceptMany(bg, name, ms); err != nil {
 		c.t.Fatal(err)

@@ -25,7 +25,7 @@ func batches(t *testing.T, in *Ingress, topic string, n, size int, payload []byt
 	for range n {
 		ms := make([]Message, size)
 		for i := range ms {
-			ms[i] = Message{Payload: payload, Partition: AnyPartition}
+			ms[i] = Message{Content: model.Content{Payload: payload}, Partition: AnyPartition}
 		}
 		if err := in.AcceptMany(t.Context(), topic, ms); err != nil {
 			t.Fatal(err)
@@ -81,7 +81,7 @@ func TestSilentNodeFillsNoMemory(t *testing.T) {
 			batches(t, in, "bad", 1, size, text("b"))
 			after(time.Duration(i) * 100 * time.Millisecond)
 		}
-		mustAccept(t, in, "good", Message{Payload: text("g"), Partition: 0})
+		mustAccept(t, in, "good", Message{Content: model.Content{Payload: text("g")}, Partition: 0})
 		after(50 * time.Millisecond)
 		if w.all()["g"] != 1 {
 			t.Fatal("a record of another topic waits for memory")
@@ -106,13 +106,13 @@ func TestUnreadableRecordsHoldUpNoOther(t *testing.T) {
 		in := mustOpen(t, w.options(s, clock.Real()))
 		defer mustClose(t, in)
 		for i := range 5 {
-			mustAccept(t, in, "was-stuck", Message{Payload: text("s%d", i), Partition: 0})
+			mustAccept(t, in, "was-stuck", Message{Content: model.Content{Payload: text("s%d", i)}, Partition: 0})
 		}
 		after(time.Second)
 		s.Fail(disktest.Rule{Op: disktest.OpRead, Path: "*.wal", Err: syscall.EIO})
 		w.setUnowned("was-stuck", 0, false)
 		for i := range 50 {
-			mustAccept(t, in, "well", Message{Payload: text("w%d", i), Partition: 0})
+			mustAccept(t, in, "well", Message{Content: model.Content{Payload: text("w%d", i)}, Partition: 0})
 			after(100 * time.Millisecond)
 			if w.all()[fmt.Sprint("w", i)] != 1 {
 				t.Fatalf("record %d waits for what cannot be read", i)
@@ -152,7 +152,7 @@ func TestLongUnreadableStretch(t *testing.T) {
 		in.StopDispatch()
 		const records = 400
 		for i := range records {
-			mustAccept(t, in, "t", Message{Payload: text("%01000d", i), Partition: AnyPartition})
+			mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("%01000d", i)}, Partition: AnyPartition})
 		}
 		mustClose(t, in)
 		in = mustOpen(t, w.options(&unreadableOnceOpen{Sim: s}, clock.Real()))
@@ -162,7 +162,7 @@ func TestLongUnreadableStretch(t *testing.T) {
 			t.Errorf("%d reads tried in vain in one turn", n)
 		}
 		after(3 * unreadableRetry)
-		mustAccept(t, in, "t", Message{Payload: text("fresh"), Partition: 0})
+		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("fresh")}, Partition: 0})
 		after(time.Second)
 		if n := len(w.all()); in.disp.unread.Load() != records || n != 1 {
 			t.Fatalf("%v of %d records unreadable, %d stored", in.disp.unread.Load(), records, n)
@@ -185,7 +185,7 @@ func TestCheckpointIsStoredInTheEnd(t *testing.T) {
 		defer mustClose(t, in)
 		s.Fail(disktest.Rule{Op: disktest.OpWrite, Path: "dispatch.checkpoint*", Err: syscall.EIO})
 		for range 3 {
-			mustAccept(t, in, "t", Message{Payload: text("m"), Partition: 0})
+			mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m")}, Partition: 0})
 			after(time.Second)
 		}
 		if in.Backlog() == 0 {
@@ -273,11 +273,11 @@ func TestStopRepeatsNothing(t *testing.T) {
 			}
 			in := mustOpen(t, w.options(sim, clock.Real()))
 			for i := range 300 {
-				mustAccept(t, in, "well", Message{Payload: text("w%d-%d", round, i), Partition: AnyPartition})
-				mustAccept(t, in, "stuck", Message{Payload: text("s%d-%d", round, i), Partition: AnyPartition})
+				mustAccept(t, in, "well", Message{Content: model.Content{Payload: text("w%d-%d", round, i)}, Partition: AnyPartition})
+				mustAccept(t, in, "stuck", Message{Content: model.Content{Payload: text("s%d-%d", round, i)}, Partition: AnyPartition})
 			}
 			in.StopDispatch()
-			mustAccept(t, in, "well", Message{Payload: text("late%d", round), Partition: 0})
+			mustAccept(t, in, "well", Message{Content: model.Content{Payload: text("late%d", round)}, Partition: 0})
 			mustClose(t, in)
 		}
 		for p := range 3 {
@@ -320,7 +320,7 @@ func TestFullDiskKeepsWhatWaits(t *testing.T) {
 		for i := 0; refused < 200 && i < 50_000; i++ {
 			topic := []string{"stuck", "well", "stuck"}[i%3]
 			payload := fmt.Sprintf("%0500d", i)
-			switch err := in.Accept(bg, topic, Message{Payload: []byte(payload), Partition: AnyPartition}); {
+			switch err := in.Accept(bg, topic, Message{Content: model.Content{Payload: []byte(payload)}, Partition: AnyPartition}); {
 			case err == nil:
 				accepted[payload]++
 			case errors.Is(err, model.ErrDiskReserve):
@@ -341,7 +341,7 @@ func TestFullDiskKeepsWhatWaits(t *testing.T) {
 		if all := w.all(); len(all) != len(accepted) {
 			t.Errorf("%d records stored, %d accepted", len(all), len(accepted))
 		}
-		mustAccept(t, in, "well", Message{Payload: text("after"), Partition: 0})
+		mustAccept(t, in, "well", Message{Content: model.Content{Payload: text("after")}, Partition: 0})
 	})
 }
 
@@ -358,7 +358,7 @@ func TestDamagedRecordHoldsUpNothing(t *testing.T) {
 		o := smallSegmentsOf(w.options(sim, clock.Real()), segment)
 		in := mustOpen(t, o)
 		for i := range 4 {
-			mustAccept(t, in, "stuck", Message{Payload: text("record %d %0500d", i, 0), Partition: 0})
+			mustAccept(t, in, "stuck", Message{Content: model.Content{Payload: text("record %d %0500d", i, 0)}, Partition: 0})
 		}
 		after(time.Second)
 		damage := func(text string) {
@@ -400,7 +400,7 @@ func TestRefusedSectorHoldsUpNothing(t *testing.T) {
 		in := mustOpen(t, o)
 		in.StopDispatch()
 		for i := range 20 {
-			mustAccept(t, in, "t", Message{Payload: text("early %02d %01000d", i, 0), Partition: 0})
+			mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("early %02d %01000d", i, 0)}, Partition: 0})
 		}
 		mustClose(t, in)
 		first := firstSegment(t, sim)
@@ -414,7 +414,7 @@ func TestRefusedSectorHoldsUpNothing(t *testing.T) {
 		}
 		in = mustOpen(t, o)
 		for i := range 1000 {
-			mustAccept(t, in, "t", Message{Payload: text("late %04d %0500d", i, 0), Partition: 0})
+			mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("late %04d %0500d", i, 0)}, Partition: 0})
 		}
 		after(2 * unreadableRetry)
 		if in.Backlog() != 0 || promtest.ToFloat64(in.metrics.damaged) != 1 {
@@ -447,7 +447,7 @@ func TestStopSetsAsideWhatCannotBeRead(t *testing.T) {
 		in := mustOpen(t, w.options(sim, clock.Real()))
 		in.StopDispatch()
 		for i := range 100 {
-			mustAccept(t, in, "t", Message{Payload: text("record %02d %0500d", i, 0), Partition: 0})
+			mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("record %02d %0500d", i, 0)}, Partition: 0})
 		}
 		mustClose(t, in)
 		if err := sim.Refuse(firstSegment(t, sim), 10_000, 10_100); err != nil {
@@ -475,7 +475,7 @@ func TestStartWithDamagedRecords(t *testing.T) {
 		in := mustOpen(t, w.options(sim, clock.Real()))
 		in.StopDispatch()
 		for i := range 100 {
-			mustAccept(t, in, "t", Message{Payload: text("record %02d %0500d", i, 0), Partition: AnyPartition})
+			mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("record %02d %0500d", i, 0)}, Partition: AnyPartition})
 		}
 		mustClose(t, in)
 		if err := sim.Corrupt(firstSegment(t, sim), func(b []byte) []byte {
@@ -516,7 +516,7 @@ func TestRefusedRecordsHoldUpNoOther(t *testing.T) {
 		in := mustOpen(t, w.options(disktest.NewSim(1), clock.Real()))
 		defer func() { mustClose(t, in) }()
 		batches(t, in, "again", 60, 1000, text("a"))
-		mustAccept(t, in, "good", Message{Payload: text("g")})
+		mustAccept(t, in, "good", Message{Content: model.Content{Payload: text("g")}})
 		began := time.Now()
 		for w.all()["g"] == 0 && time.Since(began) < 5*time.Minute {
 			after(10 * time.Millisecond)

@@ -47,12 +47,12 @@ func (r *record) AppendTo(dst []byte) []byte {
 
 // memory is what holding the record costs, in bytes.
 func (r *record) memory() int64 {
-	return int64(len(r.Key)+len(r.Payload)) + recordOverhead
+	return int64(r.Content.Size()) + recordOverhead
 }
 
 // release drops the message's bytes, so that a record of a batch whose siblings
 // are still held does not keep its payload alive.
-func (r *record) release() { r.Key, r.Payload = nil, nil }
+func (r *record) release() { r.Content = model.Content{} }
 
 // fields is a record body taken apart; every slice aliases the body.
 type fields struct {

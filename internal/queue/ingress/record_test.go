@@ -15,7 +15,7 @@ import (
 
 func vectorRecord() *record {
 	return &record{topic: "t1", partition: 2, tried: true, Record: model.Record{
-		Key: []byte("k1"), Payload: []byte(`{"n":1}`), AcceptedAt: 1700000000000, Incarnation: idA,
+		Content: model.Content{Key: []byte("k1"), Payload: []byte(`{"n":1}`)}, AcceptedAt: 1700000000000, Incarnation: idA,
 		Source: model.Source{Origin: 0xa1a2a3a4a5a6a7a8, Seq: 9},
 	}}
 }
@@ -47,8 +47,7 @@ func TestRecordRoundTrip(t *testing.T) {
 			topic:     rapid.StringN(1, 50, 200).Draw(t, "topic"),
 			partition: rapid.Int32Min(0).Draw(t, "partition"),
 			Record: model.Record{
-				Key:         rapid.SliceOf(rapid.Byte()).Draw(t, "key"),
-				Payload:     rapid.SliceOf(rapid.Byte()).Draw(t, "payload"),
+				Content:     model.Content{Key: rapid.SliceOf(rapid.Byte()).Draw(t, "key"), Payload: rapid.SliceOf(rapid.Byte()).Draw(t, "payload")},
 				AcceptedAt:  rapid.Int64().Draw(t, "at"),
 				Incarnation: rapid.SampledFrom([]model.Incarnation{idA, idB}).Draw(t, "id"),
 				Source:      model.Source{Origin: rapid.Uint64().Draw(t, "origin"), Seq: rapid.Uint64().Draw(t, "number")},

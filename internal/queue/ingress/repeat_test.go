@@ -27,7 +27,7 @@ func TestDSP10RecordThatIsAlwaysUnderWayIsHandedOn(t *testing.T) {
 		o.Draining, o.HandOn = leaves.Load, func(context.Context, [][]byte) error { return nil }
 		in := mustOpen(t, o)
 		defer mustClose(t, in)
-		mustAccept(t, in, "t", Message{Payload: text("m"), Partition: 0})
+		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m")}, Partition: 0})
 		after(90 * time.Second)
 		leaves.Store(true)
 		if after(time.Minute); in.Backlog() != 0 {
@@ -46,7 +46,7 @@ func TestDSP9RecordThatWasUnreadableIsStoredOnce(t *testing.T) {
 		o.Placement = lossy{w, &losing}
 		in := mustOpen(t, o)
 		defer mustClose(t, in)
-		mustAccept(t, in, "t", Message{Payload: text("m"), Partition: 0})
+		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m")}, Partition: 0})
 		after(500 * time.Millisecond)
 		sim.Fail(disktest.Rule{Op: disktest.OpRead, Err: errInjected})
 		after(2 * time.Second)
@@ -72,7 +72,7 @@ func TestDSP10HandOnThatHangsKeepsNoRecordFromAPartition(t *testing.T) {
 		o.Draining, o.HandOn = leaves.Load, func(ctx context.Context, _ [][]byte) error { <-ctx.Done(); return ctx.Err() }
 		in := mustOpen(t, o)
 		defer mustClose(t, in)
-		mustAccept(t, in, "t", Message{Payload: text("m"), Partition: 0})
+		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m")}, Partition: 0})
 		after(100 * time.Millisecond)
 		leaves.Store(true)
 		if after(2 * time.Minute); in.Backlog() != 0 {
@@ -93,10 +93,10 @@ func TestDSP9AppendThatFailsHalfwayStoresNothingTwice(t *testing.T) {
 		pad := strings.Repeat("x", 100)
 		const n = 100
 		for i := range n {
-			mustAccept(t, in, "t", Message{Payload: text("m%d%s", i, pad), Partition: 0})
+			mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m%d%s", i, pad)}, Partition: 0})
 		}
 		for copied := uint64(0); copied == 0; { // until enough is accepted for them to be appended again
-			mustAccept(t, in, "other", Message{Payload: text("o%s", pad), Partition: 0})
+			mustAccept(t, in, "other", Message{Content: model.Content{Payload: text("o%s", pad)}, Partition: 0})
 			before := in.log.Next()
 			for k := range uint64(4) {
 				sim.Fail(disktest.Rule{Op: disktest.OpOpen, Path: fmt.Sprintf("%020d-*", before+50+k), Err: errInjected})

@@ -397,9 +397,9 @@ func TestDSP4SilentNodeWithManyPartitions(t *testing.T) {
 	run(t, w, func(t *testing.T, in *Ingress) {
 		for i := range 600 {
 			for range 4 {
-				mustAccept(t, in, "bad", Message{Payload: text("b"), Partition: AnyPartition})
+				mustAccept(t, in, "bad", Message{Content: model.Content{Payload: text("b")}, Partition: AnyPartition})
 			}
-			mustAccept(t, in, "good", Message{Payload: text("g%d", i), Partition: i % 3})
+			mustAccept(t, in, "good", Message{Content: model.Content{Payload: text("g%d", i)}, Partition: i % 3})
 			after(50 * time.Millisecond)
 			if got := w.all()[fmt.Sprintf("g%d", i)]; got != 1 {
 				t.Fatalf("g%d stored %d times 50 ms after its 202", i, got)

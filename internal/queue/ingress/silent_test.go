@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
@@ -45,7 +46,7 @@ func TestCutOffNodeServesItsOwnPartitions(t *testing.T) {
 						}
 					}
 					for j := range good {
-						mustAccept(t, in, fmt.Sprint("good", j), Message{Payload: text("g%d", i)})
+						mustAccept(t, in, fmt.Sprint("good", j), Message{Content: model.Content{Payload: text("g%d", i)}})
 					}
 					began := time.Now()
 					for w.all()[fmt.Sprint("g", i)] < good && time.Since(began) < time.Minute {

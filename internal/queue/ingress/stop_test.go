@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/storage/disk"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
@@ -56,8 +57,8 @@ func waitingBehindDone(t *testing.T, w *world, v *slowVolume) *Ingress {
 	w.setUnowned("stuck", 0, true)
 	in := mustOpen(t, w.options(v, clock.Real()))
 	for i := range 10 {
-		mustAccept(t, in, "stuck", Message{Payload: text("s%d%040000d", i, 0), Partition: 0})
-		mustAccept(t, in, "well", Message{Payload: text("w%d%040000d", i, 0), Partition: 0})
+		mustAccept(t, in, "stuck", Message{Content: model.Content{Payload: text("s%d%040000d", i, 0)}, Partition: 0})
+		mustAccept(t, in, "well", Message{Content: model.Content{Payload: text("w%d%040000d", i, 0)}, Partition: 0})
 	}
 	after(time.Second)
 	if n := len(w.all()); n != 10 {

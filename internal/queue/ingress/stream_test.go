@@ -11,7 +11,7 @@ import (
 func TestORG6StreamsAreNotRerouted(t *testing.T) {
 	w := newWorld()
 	w.create("t", idA, 2)
-	m := Message{Key: text("k"), Payload: text("m"), Partition: AnyPartition}
+	m := Message{Content: model.Content{Key: text("k"), Payload: text("m")}, Partition: AnyPartition}
 	p := model.KeyPartition(m.Key, 2)
 	w.node("n1")
 	w.own("t", p, "n1")
@@ -38,7 +38,7 @@ func TestORG2ARestoredTopicWantsItsWholeID(t *testing.T) {
 			string(idA): model.ErrTopicChanged, model.TargetID(idA, model.NewID()): model.ErrTopicChanged, model.TargetID(idA, v.RestoreID): nil, "": nil,
 		} {
 			s := Stream{Origin: "a", TopicID: id, Positions: []SourcePosition{{}}}
-			if err := in.CommitStream(t.Context(), "t", s, []Message{{Payload: text("m"), Partition: AnyPartition}}); !errors.Is(err, want) {
+			if err := in.CommitStream(t.Context(), "t", s, []Message{{Content: model.Content{Payload: text("m")}, Partition: AnyPartition}}); !errors.Is(err, want) {
 				t.Errorf("%q: %v, want %v", id, err, want)
 			}
 		}

@@ -1,7 +1,6 @@
 package partition
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -92,7 +91,8 @@ func (p *Partition) Peek(ctx context.Context, q model.PeekRequest) (page model.P
 			return page, ctx.Err()
 		case ok:
 			seen := model.Peeked{Message: m, Size: len(m.Payload), AgeMS: max(0, now-m.CommittedAt), Deliveries: u.Count, LeaseMS: u.Left.Milliseconds()}
-			seen.Key, seen.Payload = bytes.Clone(m.Key), bytes.Clone(preview(m.Payload, q.Preview)) // otherwise the page would keep whole frames alive
+			m.Payload = preview(m.Payload, q.Preview)
+			seen.Content = m.Clone() // otherwise the page would keep whole frames alive
 			q.Take(&seen)
 			page.Messages = append(page.Messages, seen)
 		case err != nil && !errors.Is(err, model.ErrDamaged) && !errors.Is(err, model.ErrOffsetGone):

@@ -38,7 +38,7 @@ func (b *batch) set(ctx context.Context, recs []model.Record) *batch {
 	b.ctx, b.recs, b.bytes, b.first, b.err = ctx, recs, 0, 0, nil
 	b.taken, b.done, b.keyed = false, false, false
 	for i := range recs {
-		b.bytes += len(recs[i].Key) + len(recs[i].Payload)
+		b.bytes += recs[i].Size()
 	}
 	return b
 }

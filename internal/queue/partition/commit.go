@@ -96,7 +96,7 @@ func (p *Partition) cycle(run []*batch) {
 		b.first = int64(len(recs))
 		for i := range b.recs {
 			r := &b.recs[i]
-			recs = append(recs, commitlog.Record{Key: r.Key, Payload: r.Payload, CommittedAt: now, Source: r.Source})
+			recs = append(recs, commitlog.Record{Content: r.Content, CommittedAt: now, Source: r.Source})
 		}
 	}
 	stored := len(recs) == 0 || p.commit(run, recs)

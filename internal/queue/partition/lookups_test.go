@@ -12,7 +12,7 @@ import (
 )
 
 func numbered(seq int) []model.Record {
-	return []model.Record{{Payload: []byte("m"), Source: model.NumberSource(7, uint64(seq))}}
+	return []model.Record{{Content: model.Content{Payload: []byte("m")}, Source: model.NumberSource(7, uint64(seq))}}
 }
 
 // search asks for the records with the numbers from first up to end, as of a time that the log does not reach.

@@ -93,7 +93,7 @@ func (r *rig) commit(payloads ...string) int64 {
 	r.t.Helper()
 	var recs []model.Record
 	for _, s := range payloads {
-		recs = append(recs, model.Record{Payload: []byte(s)})
+		recs = append(recs, model.Record{Content: model.Content{Payload: []byte(s)}})
 	}
 	first, err := r.Commit(context.Background(), recs)
 	if err != nil {
@@ -179,7 +179,7 @@ func TestCombinerSharesOneCycle(t *testing.T) {
 	errs := make(chan error, callers)
 	for i := range callers {
 		go func() {
-			_, err := r.Commit(context.Background(), []model.Record{{Payload: fmt.Append(nil, i)}})
+			_, err := r.Commit(context.Background(), []model.Record{{Content: model.Content{Payload: fmt.Append(nil, i)}}})
 			errs <- err
 		}()
 	}
@@ -207,7 +207,7 @@ func TestCombinerBoundsACycle(t *testing.T) {
 		t.Fatalf("took %d batches of half the record bound, left %d", len(c.run), len(c.queue))
 	}
 	c.queue = c.queue[:0]
-	big := []model.Record{{Payload: make([]byte, CycleBytesMax+1)}}
+	big := []model.Record{{Content: model.Content{Payload: make([]byte, CycleBytesMax+1)}}}
 	c.queue = append(c.queue, new(batch).set(context.Background(), big), new(batch).set(context.Background(), big))
 	c.take()
 	if len(c.run) != 1 || len(c.queue) != 1 {
@@ -222,7 +222,7 @@ func TestCombinerLeavesOutWhoGaveUp(t *testing.T) {
 	results := make(chan error, 3)
 	submit := func(ctx context.Context, s string, n int) {
 		go func() {
-			_, err := r.Commit(ctx, []model.Record{{Payload: []byte(s)}})
+			_, err := r.Commit(ctx, []model.Record{{Content: model.Content{Payload: []byte(s)}}})
 			results <- err
 		}()
 		testutil.Eventually(t, 5*time.Second, func() bool { return queued(r.Partition) == n }, s+" to queue")
@@ -258,7 +258,7 @@ func TestCombinerCancelStorm(t *testing.T) {
 				if i%2 == 0 {
 					go cancel()
 				}
-				if _, err := r.Commit(ctx, []model.Record{{Payload: []byte("x")}}); err == nil {
+				if _, err := r.Commit(ctx, []model.Record{{Content: model.Content{Payload: []byte("x")}}}); err == nil {
 					stored.Add(1)
 				} else if !errors.Is(err, context.Canceled) {
 					t.Error(err)
@@ -292,7 +292,7 @@ func TestCombinerSurvivesAPanic(t *testing.T) { // F32
 				t.Error("the panic was swallowed")
 			}
 		}()
-		r.Commit(context.Background(), []model.Record{{Payload: []byte("x")}})
+		r.Commit(context.Background(), []model.Record{{Content: model.Content{Payload: []byte("x")}}})
 	}()
 	r.commit("locks were released")
 }
@@ -303,7 +303,7 @@ func TestChecksUnderTheLock(t *testing.T) {
 	r.live.Store(id)
 	ctx := context.Background()
 	batch := func(inc model.Incarnation) []model.Record {
-		return []model.Record{{Payload: []byte("x")}, {Payload: []byte("y"), Incarnation: inc}}
+		return []model.Record{{Content: model.Content{Payload: []byte("x")}}, {Content: model.Content{Payload: []byte("y")}, Incarnation: inc}}
 	}
 	_, err := r.Commit(ctx, batch(model.NewIncarnation()))
 	wantErr(t, err, model.ErrIncarnation)
@@ -558,7 +558,7 @@ func TestRS13LeadBeginsBetweenCommits(t *testing.T) {
 // while the two nodes' clocks disagreed.
 func TestDSP9FindWaitsForTheCommitUnderWay(t *testing.T) {
 	r := newRig(t)
-	recs := []model.Record{{Payload: []byte("a"), Source: model.Source{Origin: 1, Seq: 1}}, {Payload: []byte("b"), Source: model.Source{Origin: 1, Seq: 2}}}
+	recs := []model.Record{{Content: model.Content{Payload: []byte("a")}, Source: model.Source{Origin: 1, Seq: 1}}, {Content: model.Content{Payload: []byte("b")}, Source: model.Source{Origin: 1, Seq: 2}}}
 	release := hold(r.Partition)
 	committed := make(chan error, 1)
 	go func() {
@@ -614,7 +614,7 @@ func TestClosedPartitionAnswersOnlyClosed(t *testing.T) {
 	}
 	_, err := r.Take(nil, &Budget{Messages: 1, Bytes: 1})
 	wantErr(t, err, model.ErrLogClosed)
-	_, err = r.Commit(context.Background(), []model.Record{{Payload: []byte("x")}})
+	_, err = r.Commit(context.Background(), []model.Record{{Content: model.Content{Payload: []byte("x")}}})
 	wantErr(t, err, model.ErrLogClosed)
 	_, _, err = r.Read(0)
 	wantErr(t, err, model.ErrLogClosed)
@@ -669,7 +669,7 @@ func TestCombinerHandsTheLeadToTheOldestWaiter(t *testing.T) {
 	})
 	results := make(chan error, 3)
 	submit := func() {
-		_, err := r.Commit(context.Background(), []model.Record{{Payload: []byte("x")}})
+		_, err := r.Commit(context.Background(), []model.Record{{Content: model.Content{Payload: []byte("x")}}})
 		results <- err
 	}
 	go submit()

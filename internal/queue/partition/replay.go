@@ -1,10 +1,6 @@
 package partition
 
-import (
-	"bytes"
-
-	"github.com/narad-mq/narad/internal/base/model"
-)
+import "github.com/narad-mq/narad/internal/base/model"
 
 // replayPage reads up to limit consecutive visible messages from an offset on, within
 // model.PeekBytesMax unless the first alone is larger. It stops before a damaged record. Errors are
@@ -18,7 +14,7 @@ func (p *Partition) replayPage(from int64, limit int) (page model.PeekPage, err 
 	page.Messages = make([]model.Peeked, len(records))
 	for i := range records {
 		m := p.message(&records[i])
-		m.Key, m.Payload = bytes.Clone(m.Key), bytes.Clone(m.Payload) // otherwise the page would keep whole frames alive
+		m.Content = m.Clone() // otherwise the page would keep whole frames alive
 		page.Messages[i] = model.Peeked{Message: m, Size: len(m.Payload)}
 	}
 	return page, err

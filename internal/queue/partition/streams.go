@@ -154,7 +154,7 @@ func (p *Partition) searchBefore(ctx context.Context, s *streams, origin uint64)
 			if r.Source.InStream() {
 				h.step.last[r.Source.Origin] = r.Source
 			}
-			h.step.searched += int64(streamSearchCharge + len(r.Key) + len(r.Payload))
+			h.step.searched += int64(streamSearchCharge + r.Size())
 			h.next = r.Offset + 1
 			return true
 		})

@@ -19,7 +19,7 @@ import (
 func (r *rig) send(origin uint64, offset, end int64) error {
 	var recs []model.Record
 	for ; offset < end; offset++ {
-		recs = append(recs, model.Record{Payload: strconv.AppendInt(nil, offset, 10), Source: model.StreamSource(origin, 0, offset)})
+		recs = append(recs, model.Record{Content: model.Content{Payload: strconv.AppendInt(nil, offset, 10)}, Source: model.StreamSource(origin, 0, offset)})
 	}
 	_, err := r.Commit(context.Background(), recs)
 	return err

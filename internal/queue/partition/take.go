@@ -164,7 +164,7 @@ func (p *Partition) fetch(dst []model.Delivery, sc *scratch, leases []lease.Leas
 		for i := range sc.stored {
 			dst = append(dst, p.delivery(&sc.stored[i], &leases[i]))
 			b.Messages--
-			b.Bytes -= len(sc.stored[i].Key) + len(sc.stored[i].Payload)
+			b.Bytes -= sc.stored[i].Size()
 		}
 		leases = leases[len(sc.stored):]
 	}
@@ -197,10 +197,7 @@ func (p *Partition) delivery(r *commitlog.Stored, l *lease.Lease) model.Delivery
 }
 
 func (p *Partition) message(r *commitlog.Stored) model.Message {
-	return model.Message{
-		Topic: p.key.Topic, Partition: p.key.Partition, Offset: r.Offset,
-		Key: r.Key, Payload: r.Payload, CommittedAt: r.CommittedAt,
-	}
+	return model.Message{Topic: p.key.Topic, Partition: p.key.Partition, Offset: r.Offset, Content: r.Content, CommittedAt: r.CommittedAt}
 }
 
 // consecutive counts the leases at the head whose offsets follow each other.

@@ -88,7 +88,7 @@ func TestRS4bWaitForASilentCopyIsBounded(t *testing.T) {
 // What a copy out of sync has at an offset may never have been committed.
 func TestRS4bNothingIsBorrowedFromAnotherHistory(t *testing.T) {
 	inBubble(t, []string{"a", "b"}, []string{"a"}, func(p *pair) {
-		_, err := p.join("b", disktest.NewSim(2), 0).log.Append([]commitlog.Record{{Payload: []byte("other")}})
+		_, err := p.join("b", disktest.NewSim(2), 0).log.Append([]commitlog.Record{{Content: model.Content{Payload: []byte("other")}}})
 		p.must(err)
 		p.hear = func(string, *peer.CopyStep) error { return errors.New("lost") }
 		p.lead()

@@ -28,13 +28,11 @@ func room(got []model.Delivery, most int) int {
 	}
 	size := 0
 	for i := range got {
-		size += sizeOf(&got[i])
+		size += got[i].Size()
 	}
 	each := max(size/len(got), 1)
 	return min(most-len(got), (max(broker.ScanBytesMax-size, 0)+each-1)/each)
 }
-
-func sizeOf(d *model.Delivery) int { return len(d.Key) + len(d.Payload) }
 
 // join adds another leader's messages to a batch, and releases those beyond the batch's size limit (CB-3).
 func (r *Router) join(ctx context.Context, topic string, got, more []model.Delivery) []model.Delivery {
@@ -44,7 +42,7 @@ func (r *Router) join(ctx context.Context, topic string, got, more []model.Deliv
 	got = append(got, more...)
 	n := 0
 	for size := 0; n < len(got) && size < broker.ScanBytesMax; n++ {
-		size += sizeOf(&got[n])
+		size += got[n].Size()
 	}
 	r.Release(ctx, topic, got[n:])
 	return got[:n]

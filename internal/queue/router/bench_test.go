@@ -33,7 +33,7 @@ func BenchmarkConsumeHere(b *testing.B) {
 			c := benchCluster(b, n)
 			rs := make([]model.Record, 1000)
 			for i := range rs {
-				rs[i] = model.Record{Payload: make([]byte, 256)}
+				rs[i] = model.Record{Content: model.Content{Payload: make([]byte, 256)}}
 			}
 			r, ctx, left := c.nodes[0].router, context.Background(), 0
 			b.ReportAllocs()
@@ -78,7 +78,7 @@ func BenchmarkHandOver(b *testing.B) {
 					got <- ds[0]
 				}
 			}()
-			rs := []model.Record{{Payload: make([]byte, 256)}}
+			rs := []model.Record{{Content: model.Content{Payload: make([]byte, 256)}}}
 			b.ReportAllocs()
 			for b.Loop() {
 				if _, err := c.nodes[tc.from].broker.Commit(ctx, "t", tc.from, rs); err != nil {

@@ -261,7 +261,7 @@ func (c *cluster) commit(node int, topic string, p int, payloads ...string) {
 	c.t.Helper()
 	var rs []model.Record
 	for _, s := range payloads {
-		rs = append(rs, model.Record{Payload: []byte(s)})
+		rs = append(rs, model.Record{Content: model.Content{Payload: []byte(s)}})
 	}
 	if _, err := c.nodes[node].broker.Commit(context.Background(), topic, p, rs); err != nil {
 		c.t.Errorf("commit at n%d: %v", node, err)

@@ -5,13 +5,14 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
 // A new field of a stored record fails this test until it is listed here. What a user sent has to
 // be in every form of a batch: a target that does not know it rejects the batch, and the link waits.
 func TestFMT27EveryFormOfABatchCarriesUserData(t *testing.T) {
-	rec := commitlog.Stored{Key: []byte("the-key"), Payload: []byte("\x00\x00\x00")}
+	rec := commitlog.Stored{Content: model.Content{Key: []byte("the-key"), Payload: []byte("\x00\x00\x00")}}
 	sent := map[string]string{"Key": `"key":"the-key"`, "Payload": `"payload":"AAAA"`}
 	local := map[string]bool{"Offset": true, "CommittedAt": true, "Source": true} // the target assigns its own
 	for _, b := range []batch{{}, {opaque: true}, {origin: "o", topicID: "id"}} {

@@ -59,8 +59,8 @@ func TestRC25OneProbeForEachBackoff(t *testing.T) {
 
 func TestBatchGolden(t *testing.T) {
 	recs := []*commitlog.Stored{
-		{Offset: 7, CommittedAt: 100, Key: []byte("k"), Payload: []byte(`{"a": 1}`)},
-		{Offset: 9, CommittedAt: 101, Key: []byte(`"`), Payload: []byte("1 ")},
+		{Offset: 7, CommittedAt: 100, Content: model.Content{Key: []byte("k"), Payload: []byte(`{"a": 1}`)}},
+		{Offset: 9, CommittedAt: 101, Content: model.Content{Key: []byte(`"`), Payload: []byte("1 ")}},
 	}
 	b := batch{origin: "o", topicID: "0123456789abcdef"}
 	const want = `{"origin":"o","topic_id":"0123456789abcdef","messages":[{"source_offset":7,"source_time_ms":100,"key":"k","payload":{"a": 1}},` +
@@ -79,7 +79,7 @@ func TestBatchGolden(t *testing.T) {
 func TestLanesGolden(t *testing.T) {
 	var got []int
 	for i := range 10 {
-		got = append(got, laneOf(&commitlog.Stored{Key: fmt.Append(nil, "key-", i)}, 8))
+		got = append(got, laneOf(&commitlog.Stored{Content: model.Content{Key: fmt.Append(nil, "key-", i)}}, 8))
 	}
 	for _, offset := range []int64{127, 128, 1023, 1024} {
 		got = append(got, laneOf(&commitlog.Stored{Offset: offset}, 8))

@@ -22,7 +22,7 @@ func TestCachesOfAllLogsShareThePool(t *testing.T) {
 		for first := 0; first < records; first += 100 {
 			recs := make([]Record, 100)
 			for i := range recs {
-				recs[i] = Record{Payload: []byte("m"), Source: source(first + i)}
+				recs[i] = Record{Content: model.Content{Payload: []byte("m")}, Source: source(first + i)}
 			}
 			if _, err := l.Commit(recs); err != nil {
 				t.Fatal(err)
@@ -59,7 +59,7 @@ func TestCacheDoesNotReferToTheCallersBuffer(t *testing.T) {
 	defer l.Close()
 	_, _ = l.Read(0) // a log that is read caches its commits
 	body := []byte("keypayload")
-	if _, err := l.Commit([]Record{{Key: body[:3], Payload: body[3:]}}); err != nil || l.opt.Cache.Used() == 0 {
+	if _, err := l.Commit([]Record{{Content: model.Content{Key: body[:3], Payload: body[3:]}}}); err != nil || l.opt.Cache.Used() == 0 {
 		t.Fatalf("the commit was not cached: %v", err)
 	}
 	clear(body)

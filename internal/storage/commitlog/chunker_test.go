@@ -1,6 +1,10 @@
 package commitlog
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/narad-mq/narad/internal/base/model"
+)
 
 func TestChunkerKeepsGapsAndStartsNewSegments(t *testing.T) {
 	const inc, oldest, count = "0123456789abcdef", 1000, 70
@@ -8,7 +12,7 @@ func TestChunkerKeepsGapsAndStartsNewSegments(t *testing.T) {
 	next, records, bases := int64(oldest), int64(0), map[int64]bool{}
 	payload := make([]byte, 1<<20)
 	for i := range int64(count) {
-		if !c.Add(oldest+2*i+1, &Record{Payload: payload}) && i < count-1 {
+		if !c.Add(oldest+2*i+1, &Record{Content: model.Content{Payload: payload}}) && i < count-1 {
 			continue
 		}
 		chunk := c.Chunk()

@@ -239,7 +239,7 @@ func TestSegmentReachingPastItsEnd(t *testing.T) {
 	fsys = disktest.NewSim(2)
 	l = openTest(t, fsys, func(o *Options) { o.SegmentBytes = 300 })
 	commit(t, l, 2, damageRecordBytes)
-	if _, err := l.Commit([]Record{{Payload: []byte("the successor's")}}); err != nil {
+	if _, err := l.Commit([]Record{{Content: model.Content{Payload: []byte("the successor's")}}}); err != nil {
 		t.Fatal(err)
 	}
 	closeLog(t, l)

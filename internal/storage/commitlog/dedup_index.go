@@ -70,7 +70,7 @@ func (l *Log) readRun(ctx context.Context, in span) (*sourceRun, error) {
 		}
 		run.coded = binary.AppendVarint(binary.AppendUvarint(run.coded, uint64(i)), int64(r.Source.Seq-last[i]))
 		run.to, last[i] = r.Offset+1, r.Source.Seq
-		payload += len(r.Key) + len(r.Payload)
+		payload += r.Size()
 		return run.to-run.from < runRecordsMax && payload < runPayloadMax
 	})
 	run.coded = slices.Clone(run.coded) // without spare capacity

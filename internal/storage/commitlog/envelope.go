@@ -17,21 +17,21 @@ const (
 
 // Record is one record to commit.
 type Record struct {
-	Key, Payload []byte // an empty key is no key
-	CommittedAt  int64  // Unix milliseconds; raised to the newest commit time of the log
-	Source       model.Source
+	model.Content
+	CommittedAt int64 // Unix milliseconds; raised to the newest commit time of the log
+	Source      model.Source
 }
 
-// Stored is one committed record. Key and Payload alias memory that is never
-// written again, so they may be kept, and must not be written to.
+// Stored is one committed record. Its content aliases memory that is never
+// written again, so it may be kept, and must not be written to.
 type Stored struct {
-	Offset       int64
-	Key, Payload []byte // Key is nil when there is none
-	CommittedAt  int64  // Unix milliseconds
-	Source       model.Source
-	damaged      bool  // the frame checks out, the envelope does not decode
-	unknown      bool  // the frame checks out, the envelope has another version
-	version      uint8 // of an unknown envelope
+	Offset        int64
+	model.Content       // Key is nil when there is none
+	CommittedAt   int64 // Unix milliseconds
+	Source        model.Source
+	damaged       bool  // the frame checks out, the envelope does not decode
+	unknown       bool  // the frame checks out, the envelope has another version
+	version       uint8 // of an unknown envelope
 }
 
 // envelopeSize is the bytes of r as stored, without its length prefix.

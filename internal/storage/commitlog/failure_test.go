@@ -352,11 +352,11 @@ func TestCommitBounds(t *testing.T) {
 		t.Fatalf("empty commit: %d %v", first, err)
 	}
 	huge := make([]byte, maxFrameBytes)
-	if _, err := l.Commit([]Record{{Payload: huge}}); !errors.Is(err, model.ErrInvalid) {
+	if _, err := l.Commit([]Record{{Content: model.Content{Payload: huge}}}); !errors.Is(err, model.ErrInvalid) {
 		t.Fatalf("record above the frame limit: %v", err)
 	}
 	// A record larger than a frame of several is a frame of its own.
-	recs := []Record{{Payload: huge[:10]}, {Payload: huge[:framePayloadMax+1]}, {Payload: huge[:10]}}
+	recs := []Record{{Content: model.Content{Payload: huge[:10]}}, {Content: model.Content{Payload: huge[:framePayloadMax+1]}}, {Content: model.Content{Payload: huge[:10]}}}
 	if _, err := l.Commit(recs); err != nil {
 		t.Fatal(err)
 	}

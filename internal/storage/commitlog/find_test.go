@@ -26,7 +26,7 @@ func TestFind(t *testing.T) {
 	l := open()
 	source := func(i int) model.Source { return model.Source{Origin: 1<<63 + uint64(i%2), Seq: uint64(i) << 20} }
 	for i := range 200 {
-		recs := []Record{{Payload: make([]byte, 100), CommittedAt: fake.Now().UnixMilli(), Source: source(i)}}
+		recs := []Record{{Content: model.Content{Payload: make([]byte, 100)}, CommittedAt: fake.Now().UnixMilli(), Source: source(i)}}
 		if _, err := l.Commit(recs); err != nil {
 			t.Fatal(err)
 		}
@@ -199,7 +199,7 @@ func badSectors(t *testing.T, fake *clock.Fake, rejectForeign func()) (l *Log, a
 	l = openTest(t, fsys)
 	for i := range commits {
 		all = append(all, model.Source{Origin: 1, Seq: uint64(commits - i)})
-		if _, err := l.Commit([]Record{{Payload: make([]byte, size), Source: all[i]}}); err != nil {
+		if _, err := l.Commit([]Record{{Content: model.Content{Payload: make([]byte, size)}, Source: all[i]}}); err != nil {
 			t.Fatal(err)
 		}
 	}

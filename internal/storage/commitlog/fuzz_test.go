@@ -31,7 +31,7 @@ func appendFrame(dst []byte, id identity, h frameHeader, recs []Record) []byte {
 }
 
 func goldenRecord() []Record {
-	return []Record{{Key: []byte("k1"), Payload: []byte(`{"n":1}`), CommittedAt: 1700000000000}}
+	return []Record{{Content: model.Content{Key: []byte("k1"), Payload: []byte(`{"n":1}`)}, CommittedAt: 1700000000000}}
 }
 
 // FuzzSegmentHeader: any bytes are a header that encodes to the same, or none.
@@ -109,7 +109,7 @@ func FuzzFrame(f *testing.F) {
 // FuzzEnvelope: what decodes encodes to a record that decodes to the same.
 func FuzzEnvelope(f *testing.F) {
 	f.Add(appendRecords(nil, goldenRecord())[recordLenSize:])
-	f.Add(appendRecord(nil, &Record{Key: []byte("k"), Payload: []byte("p"), Source: model.Source{Origin: 7, Seq: 300}})[recordLenSize:])
+	f.Add(appendRecord(nil, &Record{Content: model.Content{Key: []byte("k"), Payload: []byte("p")}, Source: model.Source{Origin: 7, Seq: 300}})[recordLenSize:])
 	f.Add([]byte{2, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x01})
 	f.Add([]byte{2, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f, 0, 0, 0, 0, 0, 0, 0, 0})
 	f.Fuzz(func(t *testing.T, b []byte) {
@@ -120,7 +120,7 @@ func FuzzEnvelope(f *testing.F) {
 		if s.damaged || s.unknown {
 			return
 		}
-		r := Record{Key: s.Key, Payload: s.Payload, CommittedAt: s.CommittedAt, Source: s.Source}
+		r := Record{Content: model.Content{Key: s.Key, Payload: s.Payload}, CommittedAt: s.CommittedAt, Source: s.Source}
 		out := appendRecord(nil, &r)
 		if n := binary.BigEndian.Uint32(out); int64(n) != envelopeSize(&r) || int(n) != len(out)-recordLenSize {
 			t.Fatalf("length %d of %d bytes", n, len(out))
@@ -170,7 +170,7 @@ func FuzzRecover(f *testing.F) {
 			return
 		}
 		next := l.HighWatermark()
-		recs := []Record{{Payload: []byte("new")}, {Payload: []byte("newer")}}
+		recs := []Record{{Content: model.Content{Payload: []byte("new")}}, {Content: model.Content{Payload: []byte("newer")}}}
 		if first, err := l.Commit(recs); err != nil || first != next {
 			t.Fatalf("commit at %d: %v, want %d", first, err, next)
 		}

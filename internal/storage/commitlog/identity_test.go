@@ -33,7 +33,7 @@ func damageLast(t testing.TB, fsys *disktest.Sim) {
 // damaged: neither a frame made by somebody who knows all but the salt, nor a copy of the
 // segment's own bytes, which have lower offsets.
 func TestPayloadNeverBecomesARecord(t *testing.T) {
-	forged := []Record{{Key: []byte("k"), Payload: []byte("forged")}}
+	forged := []Record{{Content: model.Content{Key: []byte("k"), Payload: []byte("forged")}}}
 	for _, closed := range []bool{false, true} {
 		fsys := disktest.NewSim(1)
 		l := openTest(t, fsys)
@@ -42,7 +42,7 @@ func TestPayloadNeverBecomesARecord(t *testing.T) {
 		}
 		commit(t, l, 2, 50)
 		own := activeBytes(t, fsys, 0)
-		if _, err := l.Commit([]Record{{Payload: []byte("not "), Key: own[segmentHeaderSize:]}}); err != nil {
+		if _, err := l.Commit([]Record{{Content: model.Content{Payload: []byte("not "), Key: own[segmentHeaderSize:]}}}); err != nil {
 			t.Fatal(err)
 		}
 		var inner []byte
@@ -50,7 +50,7 @@ func TestPayloadNeverBecomesARecord(t *testing.T) {
 			h := testHeader()
 			inner = appendFrame(inner, h.identity(), frameHeader{base: base}, forged)
 		}
-		if _, err := l.Commit([]Record{{Payload: inner}}); err != nil {
+		if _, err := l.Commit([]Record{{Content: model.Content{Payload: inner}}}); err != nil {
 			t.Fatal(err)
 		}
 		if closed {
@@ -80,13 +80,13 @@ func TestPayloadNeverBecomesARecord(t *testing.T) {
 // The look behind a damaged frame goes over each byte once, whatever stands there: it was
 // quadratic in the number of look-alikes, and took minutes for what this test has.
 func TestLookBehindDamageIsLinear(t *testing.T) {
-	lookalike := appendFrame(nil, testHeader().identity(), frameHeader{base: 1}, []Record{{Payload: []byte("x")}})
+	lookalike := appendFrame(nil, testHeader().identity(), frameHeader{base: 1}, []Record{{Content: model.Content{Payload: []byte("x")}}})
 	left := framePayloadMax * 16
 	payload := bytes.Repeat(lookalike, left/len(lookalike))
 	fsys := disktest.NewSim(1)
 	l := openTest(t, fsys)
 	commit(t, l, 2, 50)
-	if _, err := l.Commit([]Record{{Payload: payload}}); err != nil {
+	if _, err := l.Commit([]Record{{Content: model.Content{Payload: payload}}}); err != nil {
 		t.Fatal(err)
 	}
 	fsys = fsys.Crash(1)

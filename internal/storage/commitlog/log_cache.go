@@ -3,6 +3,7 @@ package commitlog
 import (
 	"slices"
 
+	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
@@ -39,7 +40,7 @@ func (l *Log) cacheRead(p plan, recs []Stored) {
 func blockOf(recs []Stored) *block {
 	b := &block{base: recs[0].Offset, recs: recs}
 	for i := range recs {
-		b.size += cachedSize(recs[i].Key, recs[i].Payload)
+		b.size += cachedSize(&recs[i].Content)
 	}
 	return b
 }
@@ -70,7 +71,7 @@ func (l *Log) admit(b *block) {
 func (l *Log) cacheWritten(recs []Record, first int64) {
 	var total int64
 	for i := range recs {
-		total += cachedSize(recs[i].Key, recs[i].Payload)
+		total += cachedSize(&recs[i].Content)
 	}
 	if total > min(writeThroughMax, l.opt.Cache.limit) {
 		return
@@ -79,7 +80,7 @@ func (l *Log) cacheWritten(recs []Record, first int64) {
 		n, _ := splitFrame(recs)
 		var size int64
 		for i := range recs[:n] {
-			size += cachedSize(recs[i].Key, recs[i].Payload)
+			size += cachedSize(&recs[i].Content)
 		}
 		if !l.extendBlock(recs[:n], first, size) {
 			l.admit(&block{base: first, recs: appendStored(nil, recs[:n], first), size: size})
@@ -100,27 +101,21 @@ func (l *Log) extendBlock(recs []Record, first, size int64) bool {
 }
 
 // cachedSize returns the bytes that a record is charged in the cache.
-func cachedSize(key, payload []byte) int64 {
-	return int64(len(key)+len(payload)) + storedOverhead
-}
+func cachedSize(c *model.Content) int64 { return int64(c.Size()) + storedOverhead }
 
-// appendStored appends committed records as readers see them. It copies keys and payloads: they are slices of
+// appendStored appends committed records as readers see them. It copies their content, which is slices of
 // a request body or of another log's block, all of which one small cached record would keep in memory.
 func appendStored(dst []Stored, recs []Record, first int64) []Stored {
 	size := 0
 	for i := range recs {
-		size += len(recs[i].Key) + len(recs[i].Payload)
+		size += recs[i].Size()
 	}
 	arena := make([]byte, 0, size)
-	clone := func(b []byte) []byte {
-		arena = append(arena, b...)
-		return arena[len(arena)-len(b) : len(arena) : len(arena)]
-	}
 	dst = slices.Grow(dst, len(recs))
 	for i := range recs {
-		s := Stored{Offset: first + int64(i), Payload: clone(recs[i].Payload), CommittedAt: recs[i].CommittedAt, Source: recs[i].Source}
-		if len(recs[i].Key) > 0 {
-			s.Key = clone(recs[i].Key)
+		s := Stored{Offset: first + int64(i), Content: recs[i].CopyTo(&arena), CommittedAt: recs[i].CommittedAt, Source: recs[i].Source}
+		if len(s.Key) == 0 {
+			s.Key = nil
 		}
 		dst = append(dst, s)
 	}

@@ -78,7 +78,7 @@ func record(offset int64, size int) Record {
 	for len(p) < size {
 		p = append(p, byte(offset)+byte(len(p)))
 	}
-	r := Record{Payload: p, CommittedAt: start.UnixMilli() + offset}
+	r := Record{Content: model.Content{Payload: p}, CommittedAt: start.UnixMilli() + offset}
 	if offset%2 == 1 {
 		r.Key = []byte(fmt.Sprintf("key %d", offset))
 	}

@@ -107,7 +107,7 @@ func (r *run) full() bool { return r.records == 0 || r.gated != 0 || r.bad }
 
 // take reports whether the record at next is within the run's limits, and counts it if so.
 func (r *run) take(s *Stored) bool {
-	n := len(s.Key) + len(s.Payload)
+	n := s.Size()
 	first := len(r.dst) == r.had && r.size == 0
 	switch {
 	case r.records == 0:

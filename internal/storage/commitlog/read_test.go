@@ -391,7 +391,7 @@ func TestCommitTimesNeverDecrease_F42(t *testing.T) {
 	put := func(times ...int64) {
 		recs := make([]Record, len(times))
 		for i, at := range times {
-			recs[i] = Record{Payload: []byte{1}, CommittedAt: at}
+			recs[i] = Record{Content: model.Content{Payload: []byte{1}}, CommittedAt: at}
 		}
 		if _, err := l.Commit(recs); err != nil {
 			t.Fatal(err)

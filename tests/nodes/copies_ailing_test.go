@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/queue/broker"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
@@ -38,11 +37,11 @@ func TestRS7bLeaderWhoseDiskRefusesHandsOver(t *testing.T) {
 				w.rested(2)
 				n0 := w.nodes[0]
 				must(t, n0.store(1))
-				leased, err := n0.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
+				leased, err := n0.running().Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
 				must(t, err)
 				n0.fs.Fail(r)
 				w.commitsWithin(5)
-				must(t, w.leader().running().Settle(t.Context(), "t", leased[0].Handle, model.Ack))
+				must(t, w.leader().running().Settle(t.Context(), "t", model.Settlement{Handle: leased[0].Handle, Op: model.Ack}))
 				n0.fs.ClearRules()
 				w.settled(time.Minute)
 			})
@@ -56,7 +55,7 @@ func TestRS7bLeadStaysWhereAllDisksAreFull(t *testing.T) {
 		w.rested(2)
 		n0 := w.nodes[0]
 		must(t, n0.store(1))
-		leased, err := n0.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
+		leased, err := n0.running().Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
 		must(t, err)
 		pass(3 * time.Second)
 		for _, n := range w.nodes {
@@ -68,7 +67,7 @@ func TestRS7bLeadStaysWhereAllDisksAreFull(t *testing.T) {
 			}
 			pass(time.Second)
 		}
-		must(t, n0.running().Settle(t.Context(), "t", leased[0].Handle, model.Ack))
+		must(t, n0.running().Settle(t.Context(), "t", model.Settlement{Handle: leased[0].Handle, Op: model.Ack}))
 		for _, n := range w.nodes {
 			n.fs.ClearRules()
 		}
@@ -177,7 +176,7 @@ func TestRS7bAnyReadThatHangsCounts(t *testing.T) {
 	for name, use := range map[string]func(*node){
 		"for the copies": func(n *node) { _ = n.store(1) },
 		"for a consumer": func(n *node) {
-			_, _ = n.running().Consume(context.Background(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
+			_, _ = n.running().Consume(context.Background(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
 		},
 		"for repeats": func(n *node) {
 			_, _ = n.running().Find(context.Background(), "t", 0, []model.Source{{Origin: 1, Seq: 1}}, 0)
@@ -250,13 +249,13 @@ func TestRS9StopTriesEachSuccessor(t *testing.T) {
 		w.nodes[1].kill(1)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
-		leased, err := n0.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
+		leased, err := n0.running().Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
 		must(t, err)
 		n0.running().HandOverAll(ctx, w.Range, func(string) bool { return true })
 		if pass(time.Second); w.leader() != w.nodes[2] {
 			t.Fatalf("%s leads", w.leader().id)
 		}
-		must(t, w.leader().running().Settle(t.Context(), "t", leased[0].Handle, model.Ack))
+		must(t, w.leader().running().Settle(t.Context(), "t", model.Settlement{Handle: leased[0].Handle, Op: model.Ack}))
 	})
 }
 

@@ -8,7 +8,6 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
-	"github.com/narad-mq/narad/internal/queue/broker"
 	"github.com/narad-mq/narad/internal/storage/disk"
 	"github.com/narad-mq/narad/internal/storage/position"
 	"github.com/narad-mq/narad/internal/testing/disktest"
@@ -100,10 +99,10 @@ func TestRS4CopyOfAnotherHistoryStaysOut(t *testing.T) {
 		for range 5 {
 			w.commit("t", 0, "lost")
 		}
-		ds, err := n0.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 2})
+		ds, err := n0.running().Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 2})
 		must(t, err)
 		for _, d := range ds {
-			must(t, n0.running().Settle(t.Context(), "t", d.Handle, model.Ack))
+			must(t, n0.running().Settle(t.Context(), "t", model.Settlement{Handle: d.Handle, Op: model.Ack}))
 		}
 		pass(3 * time.Second)
 		n1.stop()
@@ -221,7 +220,7 @@ func TestRS9QueueThatIsLoadedDuringAHandOverLeasesNothing(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {
 		w.copies()
 		n0 := w.nodes[0]
-		must(t, n0.running().Settle(t.Context(), "t", n0.leased(1)[0].Handle, model.Ack))
+		must(t, n0.running().Settle(t.Context(), "t", model.Settlement{Handle: n0.leased(1)[0].Handle, Op: model.Ack}))
 		must(t, n0.store(1))
 		pass(3 * time.Second)
 		n0.restart(func() {
@@ -233,7 +232,7 @@ func TestRS9QueueThatIsLoadedDuringAHandOverLeasesNothing(t *testing.T) {
 		w.link("n0", metadata, fault{delay: 500 * time.Millisecond})
 		w.wish(0, "n1", "n0", "n2")
 		pass(300 * time.Millisecond)
-		if ds, _ := n0.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1}); len(ds) > 0 {
+		if ds, _ := n0.running().Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 1}); len(ds) > 0 {
 			t.Errorf("offset %d is leased, and the successor does not know", ds[0].Offset)
 		}
 		pass(3 * time.Second)

@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/queue/broker"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
@@ -115,7 +114,7 @@ func TestRS9HandedQueueOutlivesAFailedOpen(t *testing.T) {
 		n0, n1 := w.nodes[0], w.nodes[1]
 		must(t, n0.store(3))
 		take := func(n *node) []model.Delivery {
-			ds, err := n.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: -1, Max: 10})
+			ds, err := n.running().Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: -1, Max: 10})
 			must(t, err)
 			return ds
 		}
@@ -130,7 +129,7 @@ func TestRS9HandedQueueOutlivesAFailedOpen(t *testing.T) {
 			t.Errorf("%d messages were out, and %d are delivered again", len(out), len(ds))
 		}
 		for _, d := range out {
-			must(t, n1.running().Settle(t.Context(), "t", d.Handle, model.Ack))
+			must(t, n1.running().Settle(t.Context(), "t", model.Settlement{Handle: d.Handle, Op: model.Ack}))
 		}
 	})
 }

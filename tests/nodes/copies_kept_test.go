@@ -11,7 +11,6 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
-	"github.com/narad-mq/narad/internal/queue/broker"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
@@ -129,7 +128,7 @@ func TestRS9HandOverOfVeryManyLeases(t *testing.T) {
 			must(t, w.nodes[0].store(1000))
 		}
 		for out := 100; out == 100; {
-			ds, err := w.nodes[0].running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 100})
+			ds, err := w.nodes[0].running().Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 100})
 			must(t, err)
 			out = len(ds)
 		}
@@ -147,7 +146,7 @@ func TestRS9EmptyPartitionIsHandedOver(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {
 		w.late = rand.New(rand.NewPCG(1, 1))
 		w.createCopied("t", 1)
-		if ds, err := w.nodes[0].running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1}); err != nil || len(ds) != 0 {
+		if ds, err := w.nodes[0].running().Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 1}); err != nil || len(ds) != 0 {
 			t.Fatal(ds, err)
 		}
 		w.wish(0, "n1", "n0", "n2")
@@ -166,7 +165,7 @@ func TestRS9LeasesSurviveTwoHandOversAtOnce(t *testing.T) {
 		w.createCopied("t", 1)
 		n1 := w.nodes[1]
 		must(t, w.nodes[0].store(1))
-		ds, err := w.nodes[0].running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
+		ds, err := w.nodes[0].running().Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
 		must(t, err)
 		n1.setDeaf(true)
 		w.wish(0, "n1", "n0", "n2")
@@ -183,7 +182,7 @@ func TestRS9LeasesSurviveTwoHandOversAtOnce(t *testing.T) {
 		if v, _ = w.Topic("t"); v.Sets[0].Leader != "n2" {
 			t.Fatalf("%+v", v.Sets[0])
 		}
-		must(t, w.nodes[2].running().Settle(t.Context(), "t", ds[0].Handle, model.Ack))
+		must(t, w.nodes[2].running().Settle(t.Context(), "t", model.Settlement{Handle: ds[0].Handle, Op: model.Ack}))
 	})
 }
 
@@ -283,11 +282,11 @@ func TestRS10LastAckReachesTheCopies(t *testing.T) {
 			w.createCopied("t", 1)
 			n0, n1 := w.nodes[0], w.nodes[1]
 			must(t, n0.store(2))
-			ds, err := n0.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 2})
+			ds, err := n0.running().Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 2})
 			must(t, err)
 			for i, d := range ds {
 				pass(time.Duration(i*(900+10*ms)) * time.Millisecond)
-				must(t, n0.running().Settle(t.Context(), "t", d.Handle, model.Ack))
+				must(t, n0.running().Settle(t.Context(), "t", model.Settlement{Handle: d.Handle, Op: model.Ack}))
 			}
 			pass(10 * time.Second)
 			ctx, stop := context.WithCancel(t.Context())
@@ -296,7 +295,7 @@ func TestRS10LastAckReachesTheCopies(t *testing.T) {
 			pass(5 * time.Second)
 			stop()
 			pass(time.Second)
-			if ds, err = n1.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 2}); err != nil || len(ds) > 0 {
+			if ds, err = n1.running().Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 2}); err != nil || len(ds) > 0 {
 				t.Errorf("%d ms: %d acked messages come again, %v", 900+10*ms, len(ds), err)
 			}
 		})
@@ -333,7 +332,7 @@ func TestRS5CopyGetsTheEndOfItsLogAgain(t *testing.T) {
 			pass(10 * time.Second)
 			w.wish(0, "n1", "n0", "n2")
 			pass(10 * time.Second)
-			ds, err := n1.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 100})
+			ds, err := n1.running().Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 100})
 			if err != nil || len(ds) != 9 {
 				t.Errorf("%s: the copy leads with %d of 9 messages, %v", name, len(ds), err)
 			}

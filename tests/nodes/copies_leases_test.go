@@ -10,7 +10,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/queue/broker"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 	narad "github.com/narad-mq/narad/internal/testing/testutil"
 )
@@ -20,7 +19,7 @@ func (n *node) leased(count int) (all []model.Delivery) {
 	t := n.w.t
 	must(t, n.store(count))
 	for len(all) < count {
-		ds, err := n.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 100})
+		ds, err := n.running().Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 100})
 		if err != nil || len(ds) == 0 {
 			t.Fatalf("after %d leases: %v", len(all), err)
 		}
@@ -40,8 +39,8 @@ func TestRS9ManyLeasesAreHandedOver(t *testing.T) {
 			w.nodes[0].running().HandOverAll(t.Context(), w.Range, func(string) bool { return true })
 			pass(time.Second)
 			b := w.nodes[1].running()
-			again, _ := b.Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
-			if err := b.Settle(t.Context(), "t", all[count-1].Handle, model.Ack); !errors.Is(err, want) || (len(again) == 0) != (want == nil) {
+			again, _ := b.Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
+			if err := b.Settle(t.Context(), "t", model.Settlement{Handle: all[count-1].Handle, Op: model.Ack}); !errors.Is(err, want) || (len(again) == 0) != (want == nil) {
 				t.Errorf("%d leases: ack: %v; %d delivered again", count, err, len(again))
 			}
 		})
@@ -61,7 +60,9 @@ func TestRS9RefusedHandOverFailsNoAck(t *testing.T) {
 		w.wish(0, "n1", "n0", "n2")
 		var acks errgroup.Group
 		for _, d := range all {
-			acks.Go(func() error { return n0.running().Settle(t.Context(), "t", d.Handle, model.Ack) })
+			acks.Go(func() error {
+				return n0.running().Settle(t.Context(), "t", model.Settlement{Handle: d.Handle, Op: model.Ack})
+			})
 			pass(5 * time.Millisecond)
 		}
 		must(t, acks.Wait())
@@ -82,7 +83,7 @@ func TestRS9AckLeavesAHandOverThatIsNotDecided(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		time.AfterFunc(time.Minute, func() { w.link("n0", metadata, fault{}) })
-		if err := n0.running().Settle(ctx, "t", all[0].Handle, model.Ack); !errors.Is(err, context.DeadlineExceeded) {
+		if err := n0.running().Settle(ctx, "t", model.Settlement{Handle: all[0].Handle, Op: model.Ack}); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("answered %v", err)
 		}
 		w.settled(2 * time.Minute)
@@ -103,7 +104,7 @@ func TestRS9AckDoesNotWaitOutAnUndecidedHandOver(t *testing.T) {
 		time.AfterFunc(time.Minute, func() { n0.adrift.Store(false); w.link("n0", metadata, fault{}) })
 		began := time.Now()
 		for _, d := range all { // as those of a batch
-			err := n0.running().Settle(t.Context(), "t", d.Handle, model.Ack)
+			err := n0.running().Settle(t.Context(), "t", model.Settlement{Handle: d.Handle, Op: model.Ack})
 			if took := time.Since(began); took > 5*time.Second || !errors.Is(err, model.ErrUnavailable) {
 				t.Errorf("answered after %v: %v", took, err)
 			}

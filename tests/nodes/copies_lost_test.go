@@ -9,7 +9,6 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/peer"
-	"github.com/narad-mq/narad/internal/queue/broker"
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
@@ -52,10 +51,10 @@ func (w *world) leader() *node {
 func (w *world) consumeFor(seconds int, got map[int64]bool) {
 	for range seconds {
 		if b := w.leader().running(); b != nil {
-			ds, _ := b.Consume(w.t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 100})
+			ds, _ := b.Consume(w.t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 100})
 			for _, d := range ds {
 				got[d.Offset] = true
-				_ = b.Settle(w.t.Context(), "t", d.Handle, model.Ack) // or it comes again
+				_ = b.Settle(w.t.Context(), "t", model.Settlement{Handle: d.Handle, Op: model.Ack}) // or it comes again
 			}
 		}
 		pass(time.Second)

@@ -7,7 +7,6 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
-	"github.com/narad-mq/narad/internal/queue/broker"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
@@ -18,10 +17,10 @@ func TestRS15RecoveredFromHalfACopy(t *testing.T) {
 		w.createCopied("t", 1)
 		n0, n1 := w.nodes[0], w.nodes[1]
 		drain := func(n *node) int {
-			ds, err := n.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 100})
+			ds, err := n.running().Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 100})
 			must(t, err)
 			for _, d := range ds {
-				must(t, n.running().Settle(t.Context(), "t", d.Handle, model.Ack))
+				must(t, n.running().Settle(t.Context(), "t", model.Settlement{Handle: d.Handle, Op: model.Ack}))
 			}
 			return len(ds)
 		}

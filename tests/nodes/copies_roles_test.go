@@ -9,7 +9,6 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
-	"github.com/narad-mq/narad/internal/queue/broker"
 	"github.com/narad-mq/narad/internal/queue/replica"
 )
 
@@ -60,17 +59,17 @@ func TestRS9NoAckIsTakenAfterAnUndecidedHandOver(t *testing.T) {
 		must(t, n0.store(1))
 		pass(time.Second) // the first commit changes the record, and the node is to miss another change
 		b := n0.running()
-		ds, err := b.Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
+		ds, err := b.Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
 		must(t, err)
 		n0.setDeaf(true)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		go b.HandOverAll(ctx, w.Range, func(string) bool { return true })
 		pass(time.Second / 2)
-		if err := b.Settle(t.Context(), "t", ds[0].Handle, model.Ack); err == nil {
+		if err := b.Settle(t.Context(), "t", model.Settlement{Handle: ds[0].Handle, Op: model.Ack}); err == nil {
 			t.Error("the ack was taken by the node that had given its queue away")
 		}
-		must(t, w.nodes[1].running().Settle(t.Context(), "t", ds[0].Handle, model.Ack))
+		must(t, w.nodes[1].running().Settle(t.Context(), "t", model.Settlement{Handle: ds[0].Handle, Op: model.Ack}))
 	})
 }
 

@@ -10,7 +10,6 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
-	"github.com/narad-mq/narad/internal/queue/broker"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
@@ -244,12 +243,12 @@ func TestRS9LeasesSurviveAWantOfDescriptorsAtTheSuccessor(t *testing.T) {
 		w.copies()
 		n0, n1 := w.nodes[0], w.nodes[1]
 		must(t, n0.store(3))
-		leased, err := n0.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: -1, Max: 10})
+		leased, err := n0.running().Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: -1, Max: 10})
 		must(t, err)
 		n1.fs.Fail(disktest.Rule{Op: disktest.OpOpen, Path: "handover", N: 1, Err: syscall.EMFILE})
 		w.wish(0, "n1", "n0", "n2")
 		pass(20 * time.Second) // a partition that is not opened is given away sooner
-		must(t, n1.running().Settle(t.Context(), "t", leased[0].Handle, model.Ack))
+		must(t, n1.running().Settle(t.Context(), "t", model.Settlement{Handle: leased[0].Handle, Op: model.Ack}))
 	})
 }
 
@@ -260,7 +259,7 @@ func TestRS9AckThatMeetsTheEndOfAHandOverIsSentOn(t *testing.T) {
 		w.copies()
 		n0, n1 := w.nodes[0], w.nodes[1]
 		must(t, n0.store(1))
-		leased, err := n0.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: -1, Max: 1})
+		leased, err := n0.running().Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: -1, Max: 1})
 		must(t, err)
 		pass(time.Second) // so that the ack is the next to ask
 		handOver := func() {
@@ -268,9 +267,9 @@ func TestRS9AckThatMeetsTheEndOfAHandOverIsSentOn(t *testing.T) {
 			pass(time.Second)
 		}
 		n0.meanwhile.Store(&handOver)
-		if err := n0.running().Settle(t.Context(), "t", leased[0].Handle, model.Ack); !errors.Is(err, model.ErrNotOwner) {
+		if err := n0.running().Settle(t.Context(), "t", model.Settlement{Handle: leased[0].Handle, Op: model.Ack}); !errors.Is(err, model.ErrNotOwner) {
 			t.Fatalf("ack at the old leader: %v, want %v", err, model.ErrNotOwner)
 		}
-		must(t, n1.running().Settle(t.Context(), "t", leased[0].Handle, model.Ack))
+		must(t, n1.running().Settle(t.Context(), "t", model.Settlement{Handle: leased[0].Handle, Op: model.Ack}))
 	})
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/queue/broker"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
@@ -77,10 +76,10 @@ func TestRS9AcksThatWereHandedOverSurviveAStop(t *testing.T) {
 		n0, n1, hang := w.nodes[0], w.nodes[1], make(chan struct{})
 		must(t, n0.store(4))
 		pass(3 * time.Second)
-		ds, err := n0.running().Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 4})
+		ds, err := n0.running().Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 4})
 		must(t, err)
 		for _, d := range ds {
-			must(t, n0.running().Settle(t.Context(), "t", d.Handle, model.Ack))
+			must(t, n0.running().Settle(t.Context(), "t", model.Settlement{Handle: d.Handle, Op: model.Ack}))
 		}
 		n1.fs.Fail(disktest.Rule{Op: disktest.OpRead, Path: "handover", Hang: hang})
 		n0.running().HandOverAll(t.Context(), w.Range, func(string) bool { return true })

@@ -296,12 +296,12 @@ func TestFiftyLivesWithThePurgeMissed(t *testing.T) {
 			if got := held(t, b, "orders", id); !slices.Equal(got, []string{payload}) {
 				t.Fatalf("life %d serves %v", i, got)
 			}
-			ds, err := b.Consume(t.Context(), broker.ConsumeRequest{Topic: "orders", Partition: 0, Max: 10})
+			ds, err := b.Consume(t.Context(), model.ConsumeRequest{Topic: "orders", Partition: 0, Max: 10})
 			must(t, err)
 			if len(ds) != 1 || string(ds[0].Payload) != payload {
 				t.Fatalf("life %d delivers %d records", i, len(ds))
 			}
-			must(t, b.Settle(t.Context(), "orders", ds[0].Handle, model.Ack))
+			must(t, b.Settle(t.Context(), "orders", model.Settlement{Handle: ds[0].Handle, Op: model.Ack}))
 			_, err = b.Commit(t.Context(), "orders", 0, []model.Record{{Content: model.Content{Payload: []byte("old")}, Incarnation: "0000000000000000"}})
 			if !errors.Is(err, model.ErrIncarnation) {
 				t.Fatalf("life %d takes a record of another: %v", i, err)

@@ -56,7 +56,7 @@ func (a *API) settle(c *call, be *Backends, op model.SettleOp) error {
 		be.Router.CountRejected(broker.RejectBadHandle)
 		return err
 	}
-	if err := be.Router.Settle(c.req.Context(), c.topic, h, op); err != nil {
+	if err := be.Router.Settle(c.req.Context(), c.topic, model.Settlement{Handle: h, Op: op}); err != nil {
 		return err
 	}
 	c.empty(204)
@@ -103,7 +103,7 @@ func (a *API) ackBatch(c *call, be *Backends, op model.SettleOp) error {
 		}
 		handles, places = append(handles, item.handle), append(places, i)
 	}
-	errs, err := be.Router.SettleMany(c.req.Context(), c.topic, handles, op)
+	errs, err := be.Router.SettleMany(c.req.Context(), c.topic, model.Settlements(op, handles))
 	if err != nil {
 		return err
 	}

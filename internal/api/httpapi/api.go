@@ -19,7 +19,6 @@ import (
 	"github.com/narad-mq/narad/internal/base/memory"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
-	"github.com/narad-mq/narad/internal/queue/broker"
 	"github.com/narad-mq/narad/internal/queue/router"
 	"github.com/narad-mq/narad/internal/remote/remote"
 	"github.com/narad-mq/narad/internal/service/users"
@@ -27,12 +26,12 @@ import (
 
 // Router reaches whatever node owns a partition: package router.
 type Router interface {
-	Consume(ctx context.Context, req broker.ConsumeRequest) ([]model.Delivery, error)
+	Consume(ctx context.Context, req model.ConsumeRequest) ([]model.Delivery, error)
 	Read(ctx context.Context, topic string, partition int, offset int64) (model.Message, bool, error)
 	// Release gives back what no client got.
 	Release(ctx context.Context, topic string, ds []model.Delivery)
-	Settle(ctx context.Context, topic string, h model.Handle, op model.SettleOp) error
-	SettleMany(ctx context.Context, topic string, handles []model.Handle, op model.SettleOp) ([]error, error)
+	Settle(ctx context.Context, topic string, s model.Settlement) error
+	SettleMany(ctx context.Context, topic string, list []model.Settlement) ([]error, error)
 	// CountRejected counts a settlement that was refused before Settle.
 	CountRejected(reason string)
 	// Describe reports a topic with the state of its partitions.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/queue/broker"
 )
 
 // batchAnswerMax bounds the encoded records of a batch answer in bytes; the first
@@ -53,7 +52,7 @@ func (a *API) consume(c *call, be *Backends) error {
 	if q.offset >= 0 {
 		return a.replay(c, be, q)
 	}
-	got, err := be.Router.Consume(c.req.Context(), broker.ConsumeRequest{
+	got, err := be.Router.Consume(c.req.Context(), model.ConsumeRequest{
 		Topic: c.topic, Partition: q.partition, Max: max(q.max, 1), Wait: q.wait,
 	})
 	if err != nil {

@@ -22,7 +22,6 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
-	"github.com/narad-mq/narad/internal/queue/broker"
 	"github.com/narad-mq/narad/internal/queue/ingress"
 	"github.com/narad-mq/narad/internal/queue/router"
 	"github.com/narad-mq/narad/internal/service/topics"
@@ -74,7 +73,7 @@ func (f *fake) Delete(context.Context, string, access.Identity) error { return f
 
 func (f *fake) CheckCreate(topics.CreateRequest) error { return nil }
 
-func (f *fake) Consume(ctx context.Context, _ broker.ConsumeRequest) ([]model.Delivery, error) {
+func (f *fake) Consume(ctx context.Context, _ model.ConsumeRequest) ([]model.Delivery, error) {
 	if f.consume != nil {
 		return f.consume(ctx)
 	}
@@ -102,9 +101,9 @@ func (f *fake) releases() int {
 	return len(f.released)
 }
 
-func (f *fake) Settle(context.Context, string, model.Handle, model.SettleOp) error { return f.err }
+func (f *fake) Settle(context.Context, string, model.Settlement) error { return f.err }
 
-func (f *fake) SettleMany(_ context.Context, _ string, hs []model.Handle, _ model.SettleOp) ([]error, error) {
+func (f *fake) SettleMany(_ context.Context, _ string, hs []model.Settlement) ([]error, error) {
 	errs := make([]error, len(hs))
 	for i := range errs {
 		errs[i] = f.err

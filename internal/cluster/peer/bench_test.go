@@ -67,7 +67,7 @@ func BenchmarkSettle(b *testing.B) {
 	b.Run("one at a time", func(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
-			if err := c.Settle(b.Context(), n.Addr(), "t", handleOf(1), model.Ack); err != nil {
+			if err := c.Settle(b.Context(), n.Addr(), "t", model.Settlement{Handle: handleOf(1), Op: model.Ack}); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -77,7 +77,7 @@ func BenchmarkSettle(b *testing.B) {
 		b.SetParallelism(256)
 		b.RunParallel(func(pb *testing.PB) {
 			for pb.Next() {
-				if err := c.Settle(b.Context(), n.Addr(), "t", handleOf(1), model.Ack); err != nil {
+				if err := c.Settle(b.Context(), n.Addr(), "t", model.Settlement{Handle: handleOf(1), Op: model.Ack}); err != nil {
 					b.Error(err)
 				}
 			}

@@ -52,13 +52,13 @@ func dataMessages() []message {
 				"00000002"+"00000002"+str(string(life1))+"00000001"+"00000000"),
 		commitMessage("commit by name", commit(byName),
 			str("orders")+"00000007"+"00000001"+"01"+str("k")+"0000000000000003"+str("one")),
-		consumeMessageOf("consume", consume(ConsumeRequest{Topic: "t", Partition: -1, Max: 1, Wait: 1500 * time.Millisecond}, -1),
+		consumeMessageOf("consume", consume(ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Partition: -1, Max: 1, Wait: 1500 * time.Millisecond}}, -1),
 			str("t")+"ffffffff"+"ffffffffffffffff"+"000005dc"),
-		consumeMessageOf("consume of many", consume(ConsumeRequest{Topic: "t", Partition: 2, Max: 100}, -1),
+		consumeMessageOf("consume of many", consume(ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Partition: 2, Max: 100}}, -1),
 			str("t")+"00000002"+"ffffffffffffffff"+"00000000"+"00"+"00000064"),
-		consumeMessageOf("claim", consume(ConsumeRequest{Topic: "t", Partition: -1, Max: 1, Claim: true, Claimer: "narad-1"}, -1),
+		consumeMessageOf("claim", consume(ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Partition: -1, Max: 1}, Claim: true, Claimer: "narad-1"}, -1),
 			str("t")+"ffffffff"+"ffffffffffffffff"+"00000000"+"01"+"00000001"+str("narad-1")),
-		consumeMessageOf("replay", consume(ConsumeRequest{Topic: "t", Partition: 2, Max: 1}, 9),
+		consumeMessageOf("replay", consume(ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Partition: 2, Max: 1}}, 9),
 			str("t")+"00000002"+"0000000000000009"+"00000000"),
 		{
 			name:   "deliveries",
@@ -72,27 +72,27 @@ func dataMessages() []message {
 		{
 			name: "settle",
 			encode: func(e *noderpc.Encoder) error {
-				s := settlement{model.Extend, "t", model.Handle{Partition: 1, Offset: 2, Nonce: 3}}
+				s := settlement{model.Settlement{Handle: model.Handle{Partition: 1, Offset: 2, Nonce: 3}, Op: model.Extend}, "t"}
 				s.appendTarget(e)
 				return nil
 			},
 			decode: func(d *noderpc.Decoder) (any, error) { return decodeSettle(d, model.Extend) },
-			want:   settlement{model.Extend, "t", model.Handle{Partition: 1, Offset: 2, Nonce: 3}},
+			want:   settlement{model.Settlement{Handle: model.Handle{Partition: 1, Offset: 2, Nonce: 3}, Op: model.Extend}, "t"},
 			golden: str("t") + str("1:2:3"),
 		},
 		{
 			name: "ack batch",
 			encode: func(e *noderpc.Encoder) error {
 				appendSettlements(e, []settlement{
-					{model.Ack, "t", model.Handle{Partition: 1, Offset: 2, Nonce: 3}},
-					{model.Extend, "u", model.Handle{Nonce: 1}}, {model.Nack, "t", model.Handle{Nonce: 1}},
+					{model.Settlement{Handle: model.Handle{Partition: 1, Offset: 2, Nonce: 3}, Op: model.Ack}, "t"},
+					{model.Settlement{Handle: model.Handle{Nonce: 1}, Op: model.Extend}, "u"}, {model.Settlement{Handle: model.Handle{Nonce: 1}, Op: model.Nack}, "t"},
 				})
 				return nil
 			},
 			decode: func(d *noderpc.Decoder) (any, error) { return decodeSettlements(d) },
 			want: []entry{
-				{settlement{model.Ack, "t", model.Handle{Partition: 1, Offset: 2, Nonce: 3}}, nil},
-				{settlement{model.Extend, "u", model.Handle{Nonce: 1}}, nil}, {settlement{model.Nack, "t", model.Handle{Nonce: 1}}, nil},
+				{settlement{model.Settlement{Handle: model.Handle{Partition: 1, Offset: 2, Nonce: 3}, Op: model.Ack}, "t"}, nil},
+				{settlement{model.Settlement{Handle: model.Handle{Nonce: 1}, Op: model.Extend}, "u"}, nil}, {settlement{model.Settlement{Handle: model.Handle{Nonce: 1}, Op: model.Nack}, "t"}, nil},
 			},
 			golden: "00000003" + "01" + str("t") + str("1:2:3") + "02" + str("u") + str("0:0:1") + "03" + str("t") + str("0:0:1"),
 		},
@@ -433,10 +433,10 @@ func TestBounds(t *testing.T) {
 		{"any partition", commitMessage("", commitRequest{"t", -1, rec}, ""), true},
 		{"65536 records", commitMessage("", commitRequest{"t", 0, make([]model.Record, commitRecordsMax)}, ""), false},
 		{"65537 records", commitMessage("", commitRequest{"t", 0, make([]model.Record, commitRecordsMax+1)}, ""), true},
-		{"100 messages", consumeMessageOf("", consumeMessage{ConsumeRequest{Topic: "t", Max: 100}, -1}, ""), false},
-		{"101 messages", consumeMessageOf("", consumeMessage{ConsumeRequest{Topic: "t", Max: 101}, -1}, ""), true},
-		{"longest wait", consumeMessageOf("", consumeMessage{ConsumeRequest{Topic: "t", Max: 1, Wait: MaxWait}, -1}, ""), false},
-		{"replay of no partition", consumeMessageOf("", consumeMessage{ConsumeRequest{Topic: "t", Partition: -1, Max: 1}, 0}, ""), true},
+		{"100 messages", consumeMessageOf("", consumeMessage{ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Max: 100}}, -1}, ""), false},
+		{"101 messages", consumeMessageOf("", consumeMessage{ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Max: 101}}, -1}, ""), true},
+		{"longest wait", consumeMessageOf("", consumeMessage{ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Max: 1, Wait: MaxWait}}, -1}, ""), false},
+		{"replay of no partition", consumeMessageOf("", consumeMessage{ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Partition: -1, Max: 1}}, 0}, ""), true},
 		{"partition -2", message{
 			encode: func(e *noderpc.Encoder) error {
 				e.AppendStr("t")

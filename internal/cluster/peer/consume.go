@@ -16,12 +16,10 @@ const AnyPartition = -1
 
 // ConsumeRequest asks a partition leader to lease records.
 type ConsumeRequest struct {
-	Topic     string
-	Partition int           // or AnyPartition
-	Max       int           // 1 to 100
-	Wait      time.Duration // whole milliseconds, at most MaxWait; 0 = do not wait
-	Claim     bool          // follows a token notification, and ends the hold that the notification placed
-	Claimer   string        // member id of the claiming node, set by Client; "" from an older release
+	model.ConsumeRequest // Wait travels as whole milliseconds, at most MaxWait
+
+	Claim   bool   // follows a token notification, and ends the hold that the notification placed
+	Claimer string // member id of the claiming node, set by Client; "" from an older release
 }
 
 // MaxWait is the longest wait a request can carry.
@@ -34,7 +32,7 @@ type Queue interface {
 	Backlogged(topic string) int
 	Consume(ctx context.Context, req ConsumeRequest) ([]model.Delivery, error)
 	Read(ctx context.Context, topic string, partition int, offset int64) (model.Message, bool, error)
-	Settle(ctx context.Context, topic string, h model.Handle, op model.SettleOp) error
+	Settle(ctx context.Context, topic string, s model.Settlement) error
 	Release(topic string, hs []model.Handle)
 }
 
@@ -150,7 +148,7 @@ func (c *Client) Read(ctx context.Context, addr, topic string, partition int, of
 	if offset < 0 {
 		return model.Message{}, false, fmt.Errorf("%w: offset %d", model.ErrInvalid, offset)
 	}
-	m := consumeMessage{ConsumeRequest{Topic: topic, Partition: partition, Max: 1}, offset}
+	m := consumeMessage{ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: topic, Partition: partition, Max: 1}}, offset}
 	out, _, err := c.consume(ctx, addr, replayBudget, m)
 	if err != nil || len(out) == 0 {
 		return model.Message{}, false, err

@@ -37,8 +37,8 @@ func (q *queue) Read(_ context.Context, topic string, p int, offset int64) (mode
 	return q.read(topic, p, offset)
 }
 
-func (q *queue) Settle(_ context.Context, topic string, h model.Handle, op model.SettleOp) error {
-	return q.settle(topic, h, op)
+func (q *queue) Settle(_ context.Context, topic string, s model.Settlement) error {
+	return q.settle(topic, s.Handle, s.Op)
 }
 
 func (q *queue) Release(_ string, hs []model.Handle) {
@@ -69,7 +69,7 @@ func leased(topic string, n, size int) []model.Delivery {
 func TestRT2_ResponseReportsTheBacklog(t *testing.T) {
 	q := &queue{consume: func(context.Context, ConsumeRequest) ([]model.Delivery, error) { return leased("t", 1, 1), nil }}
 	old, _ := deliver(leased("t", 1, 1))
-	res, err := serveConsume(t.Context(), q, ConsumeRequest{Topic: "t", Partition: AnyPartition, Max: 1})
+	res, err := serveConsume(t.Context(), q, ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Partition: AnyPartition, Max: 1}})
 	if want := string(old.Body) + "\x00\x00\x00\x03"; err != nil || string(res.Body) != want {
 		t.Fatalf("response %x, want %x: %v", res.Body, want, err)
 	}
@@ -94,9 +94,9 @@ func TestConsume(t *testing.T) {
 	}
 	Server{RPC: n}.ServeQueue(q)
 	for _, r := range []ConsumeRequest{
-		{Topic: "t", Partition: AnyPartition, Max: 1},
-		{Topic: "t", Partition: 2, Max: 100, Wait: 3 * time.Second},
-		{Topic: "t", Partition: AnyPartition, Max: 5, Claim: true},
+		{ConsumeRequest: model.ConsumeRequest{Topic: "t", Partition: AnyPartition, Max: 1}},
+		{ConsumeRequest: model.ConsumeRequest{Topic: "t", Partition: 2, Max: 100, Wait: 3 * time.Second}},
+		{ConsumeRequest: model.ConsumeRequest{Topic: "t", Partition: AnyPartition, Max: 5}, Claim: true},
 	} {
 		got, err := c.Consume(t.Context(), n.Addr(), r)
 		if err != nil || !reflect.DeepEqual(got, leased("t", r.Max, 10)) {
@@ -111,13 +111,13 @@ func TestConsume(t *testing.T) {
 	}
 	nothing := &queue{consume: func(context.Context, ConsumeRequest) ([]model.Delivery, error) { return nil, nil }}
 	Server{RPC: n}.ServeQueue(nothing)
-	if got, err := c.Consume(t.Context(), n.Addr(), ConsumeRequest{Topic: "t", Max: 1}); got != nil || err != nil {
+	if got, err := c.Consume(t.Context(), n.Addr(), ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Max: 1}}); got != nil || err != nil {
 		t.Errorf("nothing there: %v, %v", got, err)
 	}
 	if back := q.back(); back != nil {
 		t.Errorf("released %v", back)
 	}
-	for _, r := range []ConsumeRequest{{Topic: "t"}, {Topic: "t", Max: 101}, {Max: 1}, {Topic: "t", Max: 1, Wait: -1}, {Topic: "t", Max: 1, Wait: MaxWait + 1}, {Topic: "t", Max: 1, Partition: -2}} {
+	for _, r := range []ConsumeRequest{{ConsumeRequest: model.ConsumeRequest{Topic: "t"}}, {ConsumeRequest: model.ConsumeRequest{Topic: "t", Max: 101}}, {ConsumeRequest: model.ConsumeRequest{Max: 1}}, {ConsumeRequest: model.ConsumeRequest{Topic: "t", Max: 1, Wait: -1}}, {ConsumeRequest: model.ConsumeRequest{Topic: "t", Max: 1, Wait: MaxWait + 1}}, {ConsumeRequest: model.ConsumeRequest{Topic: "t", Max: 1, Partition: -2}}} {
 		if _, err := c.Consume(t.Context(), n.Addr(), r); !errors.Is(err, model.ErrInvalid) {
 			t.Errorf("%+v: %v", r, err)
 		}
@@ -163,7 +163,7 @@ func TestConsumeReleasesWhatDoesNotFit(t *testing.T) {
 	all := leased("t", 10, 1<<20)
 	q := &queue{consume: func(context.Context, ConsumeRequest) ([]model.Delivery, error) { return all, nil }}
 	Server{RPC: n}.ServeQueue(q)
-	got, err := c.Consume(t.Context(), n.Addr(), ConsumeRequest{Topic: "t", Partition: AnyPartition, Max: 10, Wait: time.Minute})
+	got, err := c.Consume(t.Context(), n.Addr(), ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Partition: AnyPartition, Max: 10, Wait: time.Minute}})
 	if err != nil || len(got) != 7 {
 		t.Fatalf("%d deliveries, %v", len(got), err)
 	}
@@ -176,7 +176,7 @@ func TestConsumeReleasesWhatDoesNotFit(t *testing.T) {
 // reply it left on (SET-3).
 func TestConsumeReleasesWhatNobodyReads(t *testing.T) {
 	all := leased("t", 3, 10)
-	request := ConsumeRequest{Topic: "t", Partition: AnyPartition, Max: 3, Wait: time.Minute}
+	request := ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Partition: AnyPartition, Max: 3, Wait: time.Minute}}
 
 	t.Run("left while it was served", func(t *testing.T) {
 		n, c := newNode(t), newCaller(t, model.LevelNewest)
@@ -226,7 +226,7 @@ func TestConsumeReleasesWhatNobodyReads(t *testing.T) {
 // What may wait holds no slot of the gate of consumes; what does not, does.
 func TestConsumeGate(t *testing.T) {
 	for wait, want := range map[time.Duration]noderpc.Gate{0: noderpc.GateConsume, time.Millisecond: noderpc.GateNone} {
-		m := consumeMessage{ConsumeRequest{Topic: "t", Max: 3, Wait: wait}, queueOffset}
+		m := consumeMessage{ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Max: 3, Wait: wait}}, queueOffset}
 		var e noderpc.Encoder
 		if _, err := m.encode(&e); err != nil {
 			t.Fatal(err)
@@ -251,7 +251,7 @@ func TestReservedRecordsHaveOneEnd(t *testing.T) {
 		return d, nil
 	}}
 	Server{RPC: n}.ServeQueue(q)
-	if _, err := c.Consume(t.Context(), n.Addr(), ConsumeRequest{Topic: "t", Max: 1}); err != nil { // connects
+	if _, err := c.Consume(t.Context(), n.Addr(), ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Max: 1}}); err != nil { // connects
 		t.Fatal(err)
 	}
 	var mu sync.Mutex
@@ -262,7 +262,7 @@ func TestReservedRecordsHaveOneEnd(t *testing.T) {
 			random := rand.New(rand.NewPCG(uint64(g), 1))
 			for range 100 {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Duration(random.IntN(3000))*time.Microsecond)
-				got, err := c.Consume(ctx, n.Addr(), ConsumeRequest{Topic: "t", Max: 1, Wait: time.Second})
+				got, err := c.Consume(ctx, n.Addr(), ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Max: 1, Wait: time.Second}})
 				cancel()
 				if err == nil {
 					mu.Lock()

@@ -219,7 +219,7 @@ func TestUnreached(t *testing.T) {
 	if _, err := c.Commit(t.Context(), addr, "t", 0, one()); !errors.Is(err, ErrUnreached) {
 		t.Errorf("nobody there: %v", err)
 	}
-	if err := c.Settle(t.Context(), addr, "t", model.Handle{Nonce: 1}, model.Ack); !errors.Is(err, ErrUnreached) {
+	if err := c.Settle(t.Context(), addr, "t", model.Settlement{Handle: model.Handle{Nonce: 1}, Op: model.Ack}); !errors.Is(err, ErrUnreached) {
 		t.Errorf("settle: %v", err)
 	}
 }

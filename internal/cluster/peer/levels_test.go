@@ -124,7 +124,7 @@ func TestLevelsAckBatch(t *testing.T) {
 		Server{RPC: n, Level: server}.ServeQueue(&queue{settle: verdict})
 		hs := []model.Handle{handleOf(0), handleOf(1), handleOf(2), handleOf(3), handleOf(4)}
 		for i := range 2 {
-			errs, err := c.SettleMany(t.Context(), n.Addr(), "t", hs, model.Ack)
+			errs, err := c.SettleMany(t.Context(), n.Addr(), "t", model.Settlements(model.Ack, hs))
 			if err != nil || len(errs) != len(hs) {
 				t.Fatalf("%v, %v", errs, err)
 			}
@@ -193,7 +193,7 @@ func TestLevelsConsume(t *testing.T) {
 		if both(client, server, featureMax) {
 			many = 7
 		}
-		probe := ConsumeRequest{Topic: "t", Partition: AnyPartition, Max: 7}
+		probe := ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Partition: AnyPartition, Max: 7}}
 		for _, times := range []int{tries(client, server, featureMax), 1} {
 			got, err := c.Consume(t.Context(), n.Addr(), probe)
 			if err != nil || len(got) != many {
@@ -204,8 +204,8 @@ func TestLevelsConsume(t *testing.T) {
 			}
 			sent(t, c, noderpc.OpConsume, times)
 		}
-		claim := ConsumeRequest{Topic: "t", Partition: AnyPartition, Max: 7, Claim: true}
-		want := ConsumeRequest{Topic: "t", Partition: AnyPartition, Max: many, Claim: both(client, server, featureClaim)}
+		claim := ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Partition: AnyPartition, Max: 7}, Claim: true}
+		want := ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Partition: AnyPartition, Max: many}, Claim: both(client, server, featureClaim)}
 		if both(client, server, featureClaimer) {
 			want.Claimer = "narad-1"
 		}
@@ -233,7 +233,7 @@ func TestClaimShrinksInOrder(t *testing.T) {
 		}
 		return empty()
 	}, nil)
-	if _, err := c.Consume(t.Context(), n.Addr(), ConsumeRequest{Topic: "t", Partition: -1, Max: 3, Claim: true}); err != nil {
+	if _, err := c.Consume(t.Context(), n.Addr(), ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Partition: -1, Max: 3}, Claim: true}); err != nil {
 		t.Fatal(err)
 	}
 	plain := 4 + 1 + 4 + 8 + 4

@@ -38,17 +38,19 @@ func TestEveryOperationEnds(t *testing.T) {
 			return err
 		}},
 		"consume": {probeBudget, func(ctx context.Context, c *Client) error {
-			_, err := c.Consume(ctx, addr, ConsumeRequest{Topic: "t", Max: 1})
+			_, err := c.Consume(ctx, addr, ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Max: 1}})
 			return err
 		}},
 		"long poll": {time.Minute + pollMargin, func(ctx context.Context, c *Client) error {
-			_, err := c.Consume(ctx, addr, ConsumeRequest{Topic: "t", Max: 1, Wait: time.Minute})
+			_, err := c.Consume(ctx, addr, ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Max: 1, Wait: time.Minute}})
 			return err
 		}},
-		"read":   {replayBudget, func(ctx context.Context, c *Client) error { _, _, err := c.Read(ctx, addr, "t", 0, 0); return err }},
-		"settle": {settleBudget, func(ctx context.Context, c *Client) error { return c.Settle(ctx, addr, "t", h, model.Ack) }},
+		"read": {replayBudget, func(ctx context.Context, c *Client) error { _, _, err := c.Read(ctx, addr, "t", 0, 0); return err }},
+		"settle": {settleBudget, func(ctx context.Context, c *Client) error {
+			return c.Settle(ctx, addr, "t", model.Settlement{Handle: h, Op: model.Ack})
+		}},
 		"settle many": {settleBudget, func(ctx context.Context, c *Client) error {
-			_, err := c.SettleMany(ctx, addr, "t", []model.Handle{h, h}, model.Ack)
+			_, err := c.SettleMany(ctx, addr, "t", model.Settlements(model.Ack, []model.Handle{h, h}))
 			return err
 		}},
 		"stats": {statsBudget, func(ctx context.Context, c *Client) error { _, err := c.Stats(ctx, addr, "t", 0); return err }},

@@ -15,9 +15,8 @@ var settleOps = [...]noderpc.Op{model.Ack: noderpc.OpAck, model.Extend: noderpc.
 
 // settlement is an ack, extend or nack, sent alone or as an entry of an AckBatch.
 type settlement struct {
-	op     model.SettleOp
-	topic  string
-	handle model.Handle
+	model.Settlement
+	topic string
 }
 
 // settlementBytesMin is the minimum size of an entry: the kind and two string lengths.
@@ -27,20 +26,20 @@ const settlementBytesMin = 1 + 4 + 4
 func (s *settlement) appendTarget(e *noderpc.Encoder) {
 	e.AppendStr(s.topic)
 	var text [model.HandleTextMax]byte
-	e.AppendBytes(s.handle.AppendTo(text[:0]))
+	e.AppendBytes(s.Handle.AppendTo(text[:0]))
 }
 
 func appendSettlements(e *noderpc.Encoder, list []settlement) {
 	e.AppendU32(uint32(len(list)))
 	for i := range list {
-		e.AppendU8(uint8(list[i].op) + 1)
+		e.AppendU8(uint8(list[i].Op) + 1)
 		list[i].appendTarget(e)
 	}
 }
 
 // decodeSettle reads ops 3, 18 and 19.
 func decodeSettle(d *noderpc.Decoder, op model.SettleOp) (s settlement, err error) {
-	s.op, s.topic = op, d.Str()
+	s.Op, s.topic = op, d.Str()
 	handle := d.Bytes()
 	if err := d.Done(); err != nil {
 		return s, err
@@ -48,7 +47,7 @@ func decodeSettle(d *noderpc.Decoder, op model.SettleOp) (s settlement, err erro
 	if err := topicName(s.topic); err != nil {
 		return s, err
 	}
-	s.handle, err = model.ParseHandle(string(handle))
+	s.Handle, err = model.ParseHandle(string(handle))
 	return s, err
 }
 
@@ -82,9 +81,9 @@ func newEntry(kind uint8, topic, handle string) (e entry) {
 	if kind < 1 || int(kind) > len(settleOps) {
 		return entry{err: fmt.Errorf("%w: settlement of kind %d", model.ErrInvalid, kind)}
 	}
-	e.op, e.topic, e.err = model.SettleOp(kind-1), topic, topicName(topic)
+	e.Op, e.topic, e.err = model.SettleOp(kind-1), topic, topicName(topic)
 	if e.err == nil {
-		e.handle, e.err = model.ParseHandle(handle)
+		e.Handle, e.err = model.ParseHandle(handle)
 	}
 	return e
 }
@@ -184,7 +183,7 @@ func (c *Client) Release(ctx context.Context, addr, topic string, hs []model.Han
 		}
 		c.unsupported.remember(addr, featureRelease)
 	}
-	_, err := c.SettleMany(ctx, addr, topic, hs, model.Nack)
+	_, err := c.SettleMany(ctx, addr, topic, model.Settlements(model.Nack, hs))
 	return err
 }
 
@@ -193,7 +192,7 @@ func (s Server) serveSettles(q Queue) {
 	for op, number := range settleOps {
 		decode := func(d *noderpc.Decoder) (settlement, error) { return decodeSettle(d, model.SettleOp(op)) }
 		handle(s, number, gate, decode, func(ctx context.Context, one settlement) (any, error) {
-			return nil, q.Settle(ctx, one.topic, one.handle, one.op)
+			return nil, q.Settle(ctx, one.topic, one.Settlement)
 		})
 	}
 	handle(s, noderpc.OpRelease, gate, decodeRelease, func(_ context.Context, m releaseMessage) (any, error) {
@@ -207,7 +206,7 @@ func (s Server) serveSettles(q Queue) {
 		errs := make([]error, len(list))
 		for i := range list {
 			if errs[i] = list[i].err; errs[i] == nil {
-				errs[i] = unavailableIfBehind(ctx, q.Settle(ctx, list[i].topic, list[i].handle, list[i].op))
+				errs[i] = unavailableIfBehind(ctx, q.Settle(ctx, list[i].topic, list[i].Settlement))
 			}
 		}
 		e := make(noderpc.Encoder, 0, lengthBytes+len(errs)*resultBytesMin)

@@ -61,7 +61,7 @@ func TestSettle(t *testing.T) {
 	for offset := range 4 {
 		for op := range settleOps {
 			want := seen{"t", handleOf(offset), model.SettleOp(op)}
-			if err := c.Settle(t.Context(), n.Addr(), "t", want.h, want.op); !holds(want.h, err) {
+			if err := c.Settle(t.Context(), n.Addr(), "t", model.Settlement{Handle: want.h, Op: want.op}); !holds(want.h, err) {
 				t.Errorf("%v: %v", want, err)
 			}
 			if s := <-got; s != want {
@@ -69,7 +69,7 @@ func TestSettle(t *testing.T) {
 			}
 		}
 	}
-	if err := c.Settle(t.Context(), n.Addr(), "t", handleOf(0), 3); !errors.Is(err, model.ErrInvalid) {
+	if err := c.Settle(t.Context(), n.Addr(), "t", model.Settlement{Handle: handleOf(0), Op: 3}); !errors.Is(err, model.ErrInvalid) {
 		t.Errorf("settle op 3: %v", err)
 	}
 }
@@ -84,7 +84,7 @@ func TestSettleMany(t *testing.T) {
 		for i := range hs {
 			hs[i] = handleOf(i)
 		}
-		errs, err := c.SettleMany(t.Context(), n.Addr(), "t", hs, model.Nack)
+		errs, err := c.SettleMany(t.Context(), n.Addr(), "t", model.Settlements(model.Nack, hs))
 		if err != nil || len(errs) != count {
 			t.Fatalf("%d: %d answers, %v", count, len(errs), err)
 		}
@@ -102,7 +102,7 @@ func TestSettleMany(t *testing.T) {
 		}
 	}
 	for _, count := range []int{0, 101} {
-		if _, err := c.SettleMany(t.Context(), n.Addr(), "t", make([]model.Handle, count), model.Ack); !errors.Is(err, model.ErrInvalid) {
+		if _, err := c.SettleMany(t.Context(), n.Addr(), "t", model.Settlements(model.Ack, make([]model.Handle, count))); !errors.Is(err, model.ErrInvalid) {
 			t.Errorf("%d settlements: %v", count, err)
 		}
 	}
@@ -150,7 +150,7 @@ func TestAckBatchUnapplied(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	var list noderpc.Encoder
-	appendSettlements(&list, []settlement{{model.Ack, "t", handleOf(1)}, {model.Ack, "t", handleOf(2)}})
+	appendSettlements(&list, []settlement{{model.Settlement{Handle: handleOf(1), Op: model.Ack}, "t"}, {model.Settlement{Handle: handleOf(2), Op: model.Ack}, "t"}})
 	if res := s.handlers[noderpc.OpAckBatch](ctx, list); res.Status != http.StatusServiceUnavailable {
 		t.Errorf("answered %d", res.Status)
 	}
@@ -171,7 +171,7 @@ func full(t *testing.T, c *caller, addr string, goOn chan struct{}) *sync.WaitGr
 	var wg sync.WaitGroup
 	for i := range c.slots.limit {
 		wg.Go(func() {
-			if err := c.Settle(t.Context(), addr, "t", handleOf(4*i), model.Ack); err != nil {
+			if err := c.Settle(t.Context(), addr, "t", model.Settlement{Handle: handleOf(4 * i), Op: model.Ack}); err != nil {
 				t.Errorf("settle %d: %v", i, err)
 			}
 		})
@@ -209,7 +209,7 @@ func TestSettlementsCoalesce(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range waiting {
 		wg.Go(func() {
-			if err := c.Settle(t.Context(), n.Addr(), "t", handleOf(i), model.SettleOp(i%3)); !holds(handleOf(i), err) {
+			if err := c.Settle(t.Context(), n.Addr(), "t", model.Settlement{Handle: handleOf(i), Op: model.SettleOp(i % 3)}); !holds(handleOf(i), err) {
 				t.Errorf("settle %d: %v", i, err)
 			}
 		})
@@ -253,7 +253,7 @@ func TestSettlementsLeaveTheQueue(t *testing.T) {
 			if i%2 == 1 {
 				with = ctx
 			}
-			err := c.Settle(with, n.Addr(), "t", handleOf(1000+i), model.Ack)
+			err := c.Settle(with, n.Addr(), "t", model.Settlement{Handle: handleOf(1000 + i), Op: model.Ack})
 			if i%2 == 1 && (!errors.Is(err, ErrUnreached) || !errors.Is(err, context.Canceled)) || i%2 == 0 && err != nil {
 				t.Errorf("settle %d: %v", i, err)
 			}
@@ -264,7 +264,7 @@ func TestSettlementsLeaveTheQueue(t *testing.T) {
 	testutil.Eventually(t, 5*time.Second, func() bool { return c.queued(n.Addr()) == 3 }, "three left")
 	short, stop := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer stop()
-	if err := c.Settle(short, n.Addr(), "t", handleOf(2000), model.Ack); !errors.Is(err, ErrUnreached) || !errors.Is(err, context.DeadlineExceeded) {
+	if err := c.Settle(short, n.Addr(), "t", model.Settlement{Handle: handleOf(2000), Op: model.Ack}); !errors.Is(err, ErrUnreached) || !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("no slot in time: %v", err)
 	}
 	close(goOn)
@@ -324,13 +324,13 @@ func TestABatchOutlivesItsRunner(t *testing.T) {
 	c.wire.mu.Unlock()
 	var wg sync.WaitGroup
 	wg.Go(func() {
-		if err := c.Settle(t.Context(), n.Addr(), "t", handleOf(1), model.Ack); !errors.Is(err, model.ErrNoLease) {
+		if err := c.Settle(t.Context(), n.Addr(), "t", model.Settlement{Handle: handleOf(1), Op: model.Ack}); !errors.Is(err, model.ErrNoLease) {
 			t.Errorf("the other: %v", err)
 		}
 	})
 	testutil.Eventually(t, 5*time.Second, func() bool { return c.queued(n.Addr()) == 1 }, "one waits")
 	wg.Go(func() { // the newest, so it runs the batch
-		if err := c.Settle(ctx, n.Addr(), "t", handleOf(0), model.Ack); err != nil {
+		if err := c.Settle(ctx, n.Addr(), "t", model.Settlement{Handle: handleOf(0), Op: model.Ack}); err != nil {
 			t.Errorf("the runner: %v", err)
 		}
 	})
@@ -351,7 +351,7 @@ func TestSettleBudgetCoversTheQueue(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range 2 {
 		wg.Go(func() {
-			if err := c.Settle(t.Context(), n.Addr(), "t", handleOf(4*i), model.Ack); !errors.Is(err, ErrUnreached) {
+			if err := c.Settle(t.Context(), n.Addr(), "t", model.Settlement{Handle: handleOf(4 * i), Op: model.Ack}); !errors.Is(err, ErrUnreached) {
 				t.Errorf("settle %d: %v", i, err)
 			}
 		})
@@ -377,7 +377,7 @@ func TestSettlementsCoalesceAtOlderPeers(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range waiting {
 		wg.Go(func() {
-			if err := c.Settle(t.Context(), n.Addr(), "t", handleOf(i), model.SettleOp(i%3)); !holds(handleOf(i), err) {
+			if err := c.Settle(t.Context(), n.Addr(), "t", model.Settlement{Handle: handleOf(i), Op: model.SettleOp(i % 3)}); !holds(handleOf(i), err) {
 				t.Errorf("settle %d: %v", i, err)
 			}
 		})
@@ -404,13 +404,13 @@ func TestSettlementsUnderLoad(t *testing.T) {
 				at := g*100 + i
 				if at%7 == 0 {
 					ctx, cancel := context.WithTimeout(t.Context(), time.Duration(at%5)*100*time.Microsecond)
-					_ = c.Settle(ctx, n.Addr(), "t", handleOf(at), model.Ack)
+					_ = c.Settle(ctx, n.Addr(), "t", model.Settlement{Handle: handleOf(at), Op: model.Ack})
 					cancel()
 					continue
 				}
 				if at%11 == 0 {
 					hs := []model.Handle{handleOf(at), handleOf(at + 1), handleOf(at + 2)}
-					errs, err := c.SettleMany(t.Context(), n.Addr(), "t", hs, model.Nack)
+					errs, err := c.SettleMany(t.Context(), n.Addr(), "t", model.Settlements(model.Nack, hs))
 					for k := range errs {
 						if !holds(hs[k], errs[k]) {
 							t.Errorf("%d of a batch: %v", at+k, errs[k])
@@ -421,7 +421,7 @@ func TestSettlementsUnderLoad(t *testing.T) {
 					}
 					continue
 				}
-				if err := c.Settle(t.Context(), n.Addr(), "t", handleOf(at), model.SettleOp(at%3)); !holds(handleOf(at), err) {
+				if err := c.Settle(t.Context(), n.Addr(), "t", model.Settlement{Handle: handleOf(at), Op: model.SettleOp(at % 3)}); !holds(handleOf(at), err) {
 					t.Errorf("settle %d: %v", at, err)
 				}
 			}

@@ -124,9 +124,8 @@ func (s *slots) release(addr string, together bool) {
 // batched with others, but each gets its own result. The errors are those of Queue.Settle. After
 // ErrUnreached nothing was applied; after any other error that is not a *StatusError, the outcome
 // is unknown.
-func (c *Client) Settle(ctx context.Context, addr, topic string, h model.Handle, op model.SettleOp) error {
-	one := settlement{op, topic, h}
-	errs, err := c.settle(ctx, addr, []settlement{one})
+func (c *Client) Settle(ctx context.Context, addr, topic string, s model.Settlement) error {
+	errs, err := c.SettleMany(ctx, addr, topic, []model.Settlement{s})
 	if err != nil {
 		return err
 	}
@@ -136,21 +135,16 @@ func (c *Client) Settle(ctx context.Context, addr, topic string, h model.Handle,
 // SettleMany settles up to 100 deliveries of one topic in one request, or one by one if the
 // leader's release requires that. It returns an error or nil for each delivery. The second result
 // is an error that applies to all of them; see Settle.
-func (c *Client) SettleMany(ctx context.Context, addr, topic string, hs []model.Handle, op model.SettleOp) ([]error, error) {
-	if len(hs) == 0 || len(hs) > repliesMax {
-		return nil, fmt.Errorf("%w: %d settlements, want 1 to %d", model.ErrInvalid, len(hs), repliesMax)
+func (c *Client) SettleMany(ctx context.Context, addr, topic string, batch []model.Settlement) ([]error, error) {
+	if len(batch) == 0 || len(batch) > repliesMax {
+		return nil, fmt.Errorf("%w: %d settlements, want 1 to %d", model.ErrInvalid, len(batch), repliesMax)
 	}
-	list := make([]settlement, len(hs))
-	for i, h := range hs {
-		list[i] = settlement{op, topic, h}
-	}
-	return c.settle(ctx, addr, list)
-}
-
-// settle waits for a slot and sends the settlements, possibly batched with others.
-func (c *Client) settle(ctx context.Context, addr string, list []settlement) ([]error, error) {
-	if list[0].op >= model.SettleOp(len(settleOps)) {
-		return nil, fmt.Errorf("%w: %s", model.ErrInvalid, list[0].op)
+	list := make([]settlement, len(batch))
+	for i, s := range batch {
+		if int(s.Op) >= len(settleOps) {
+			return nil, fmt.Errorf("%w: %s", model.ErrInvalid, s.Op)
+		}
+		list[i] = settlement{s, topic}
 	}
 	ctx, cancel := context.WithTimeout(ctx, settleBudget)
 	defer cancel()
@@ -248,6 +242,6 @@ func (c *Client) settleOne(ctx context.Context, addr string, s *settlement) erro
 	e := c.encoder()
 	defer c.recycle(e)
 	s.appendTarget(e)
-	_, err := accepted(c.send(ctx, addr, settleOps[s.op], *e))
+	_, err := accepted(c.send(ctx, addr, settleOps[s.Op], *e))
 	return err
 }

@@ -45,7 +45,7 @@ func badFile(t *testing.T) (*rig, *badFileFS, *model.TopicView) {
 	r.commit("bad", 0, "x") // a position that cannot be read is no reason to refuse commits
 	fs.slow.Store(true)
 	before := fs.asked.Load()
-	hung := r.poll(context.Background(), ConsumeRequest{Topic: "bad", Partition: -1, Max: 1})
+	hung := r.poll(context.Background(), model.ConsumeRequest{Topic: "bad", Partition: -1, Max: 1})
 	testutil.Eventually(t, 10*time.Second, func() bool { return fs.asked.Load() > before }, "the read to hang")
 	t.Cleanup(func() { close(fs.hang); receive(t, hung) })
 	return r, fs, v
@@ -56,9 +56,9 @@ func badFile(t *testing.T) (*rig, *badFileFS, *model.TopicView) {
 func TestABadPositionFileHoldsUpNobodyElse(t *testing.T) {
 	r, fs, _ := badFile(t)
 	ctx, cancel := context.WithCancel(context.Background())
-	own := r.poll(ctx, ConsumeRequest{Topic: "bad", Partition: -1, Max: 1, Wait: time.Hour})
+	own := r.poll(ctx, model.ConsumeRequest{Topic: "bad", Partition: -1, Max: 1, Wait: time.Hour})
 	r.awaitParked("bad", 1)
-	other := r.poll(ctx, ConsumeRequest{Topic: "good", Partition: -1, Max: 1, Wait: time.Hour})
+	other := r.poll(ctx, model.ConsumeRequest{Topic: "good", Partition: -1, Max: 1, Wait: time.Hour})
 	r.awaitParked("good", 1)
 	asked := fs.asked.Load()
 	r.commit("bad", 0, "y") // wakes the pump

@@ -85,12 +85,12 @@ func BenchmarkConsumeAck(b *testing.B) {
 					left += len(rs)
 					b.StartTimer()
 				}
-				ds, err := br.Consume(ctx, ConsumeRequest{Topic: "orders", Partition: -1, Max: n})
+				ds, err := br.Consume(ctx, model.ConsumeRequest{Topic: "orders", Partition: -1, Max: n})
 				if err != nil || len(ds) != n {
 					b.Fatal(len(ds), err)
 				}
 				for i := range ds {
-					if err := br.Settle(ctx, "orders", ds[i].Handle, model.Ack); err != nil {
+					if err := br.Settle(ctx, "orders", model.Settlement{Handle: ds[i].Handle, Op: model.Ack}); err != nil {
 						b.Fatal(err)
 					}
 				}
@@ -105,7 +105,7 @@ func BenchmarkConsumeAck(b *testing.B) {
 // BenchmarkHandOver is one record through a parked consumer: commit, pump, read, ack.
 func BenchmarkHandOver(b *testing.B) {
 	br, ctx := benchBroker(b), context.Background()
-	req := ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Minute}
+	req := model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Minute}
 	got := make(chan model.Delivery)
 	stop := make(chan struct{})
 	go func() {
@@ -129,7 +129,7 @@ func BenchmarkHandOver(b *testing.B) {
 			b.Fatal(err)
 		}
 		d := <-got
-		if err := br.Settle(ctx, "orders", d.Handle, model.Ack); err != nil {
+		if err := br.Settle(ctx, "orders", model.Settlement{Handle: d.Handle, Op: model.Ack}); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -144,7 +144,7 @@ func BenchmarkConsumeEmpty(b *testing.B) {
 	if _, err := br.Commit(ctx, "orders", 0, recs(0, 1)); err != nil {
 		b.Fatal(err)
 	}
-	req := ConsumeRequest{Topic: "orders", Partition: -1, Max: 1}
+	req := model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1}
 	if _, err := br.Consume(ctx, req); err != nil {
 		b.Fatal(err)
 	}

@@ -19,27 +19,11 @@ const ScanBytesMax = 4 << 20
 // avoidFor is how long consumers skip a partition after a disk error.
 const avoidFor = 30 * time.Second
 
-// ConsumeRequest asks for records with a lease each.
-type ConsumeRequest struct {
-	Topic     string
-	Partition int           // -1 = any partition that this node leads
-	Max       int           // 1 to 100
-	Wait      time.Duration // how long to wait for the first record; 0 = not at all
-}
-
-// Check returns ErrInvalid for a request that is out of bounds.
-func (r *ConsumeRequest) Check() error {
-	if r.Max < 1 || r.Max > model.ScanMessagesMax || r.Partition < anyPartition {
-		return fmt.Errorf("%w: consume of %d messages from partition %d", model.ErrInvalid, r.Max, r.Partition)
-	}
-	return nil
-}
-
 // Consume leases and returns up to Max records from this node's partitions. No
 // records and no error mean that nothing became available within Wait, or that the
 // node is stopping. If ctx ends, reserved records are released and the context's
 // error is returned. Other errors are those of Consumer.Take.
-func (b *Broker) Consume(ctx context.Context, req ConsumeRequest) ([]model.Delivery, error) {
+func (b *Broker) Consume(ctx context.Context, req model.ConsumeRequest) ([]model.Delivery, error) {
 	c := b.Consumer(req)
 	c.local = true
 	for {
@@ -60,7 +44,7 @@ func (b *Broker) Consume(ctx context.Context, req ConsumeRequest) ([]model.Deliv
 // consumer is woken.
 type Consumer struct {
 	b      *Broker
-	req    ConsumeRequest
+	req    model.ConsumeRequest
 	Until  time.Time // the deadline of the wait
 	local  bool      // never referred to another partition leader
 	budget partition.Budget
@@ -76,7 +60,7 @@ type Consumer struct {
 
 // Consumer starts a consume that may be referred to other partition leaders (see
 // Refer).
-func (b *Broker) Consumer(req ConsumeRequest) Consumer {
+func (b *Broker) Consumer(req model.ConsumeRequest) Consumer {
 	c := Consumer{b: b, req: req, budget: partition.Budget{Messages: req.Max, Bytes: ScanBytesMax}}
 	if req.Wait > 0 {
 		c.Until = b.opts.Clock.Now().Add(req.Wait)

@@ -40,15 +40,15 @@ func TestConsumeRefusals(t *testing.T) {
 	r.create(v)
 	ctx := context.Background()
 	for _, c := range []struct {
-		req  ConsumeRequest
+		req  model.ConsumeRequest
 		want error
 	}{
-		{ConsumeRequest{Topic: "nope", Partition: -1, Max: 1}, model.ErrTopicNotFound},
-		{ConsumeRequest{Topic: "orders", Partition: 3, Max: 1}, model.ErrInvalid},
-		{ConsumeRequest{Topic: "orders", Partition: 2, Max: 1}, model.ErrNotOwner},
-		{ConsumeRequest{Topic: "orders", Partition: -2, Max: 1}, model.ErrInvalid},
-		{ConsumeRequest{Topic: "orders", Partition: -1, Max: 0}, model.ErrInvalid},
-		{ConsumeRequest{Topic: "orders", Partition: -1, Max: 101}, model.ErrInvalid},
+		{model.ConsumeRequest{Topic: "nope", Partition: -1, Max: 1}, model.ErrTopicNotFound},
+		{model.ConsumeRequest{Topic: "orders", Partition: 3, Max: 1}, model.ErrInvalid},
+		{model.ConsumeRequest{Topic: "orders", Partition: 2, Max: 1}, model.ErrNotOwner},
+		{model.ConsumeRequest{Topic: "orders", Partition: -2, Max: 1}, model.ErrInvalid},
+		{model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 0}, model.ErrInvalid},
+		{model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 101}, model.ErrInvalid},
 	} {
 		_, err := r.b.Consume(ctx, c.req)
 		wantErr(t, err, c.want)
@@ -133,7 +133,7 @@ func TestC_11_InFlightCap(t *testing.T) {
 	}
 	r.none("orders")
 	// A raised cap reaches the live table and wakes who waits.
-	ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Minute})
+	ch := r.poll(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Minute})
 	r.awaitParked("orders", 1)
 	raised := *v
 	raised.MaxInFlight = 3
@@ -173,7 +173,7 @@ func TestC_22_NackAndExpiryWakeTheNextWaiter(t *testing.T) {
 	r.create(view("orders", 1))
 	r.commit("orders", 0, "a")
 	d := r.one("orders")
-	ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
+	ch := r.poll(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
 	r.awaitParked("orders", 1)
 	if err := r.settle(d, model.Nack); err != nil {
 		t.Fatal(err)
@@ -182,7 +182,7 @@ func TestC_22_NackAndExpiryWakeTheNextWaiter(t *testing.T) {
 	if len(p.ds) != 1 || p.ds[0].Count != 2 {
 		t.Fatalf("after the nack: %+v", p)
 	}
-	ch = r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
+	ch = r.poll(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
 	r.awaitParked("orders", 1)
 	r.clk.Advance(30 * time.Second) // V
 	r.clk.Advance(time.Second)      // INV-7: at most a second more
@@ -195,8 +195,8 @@ func TestC_22_NackAndExpiryWakeTheNextWaiter(t *testing.T) {
 func TestC_20_DeleteEndsTheLongPoll(t *testing.T) {
 	r := newRig(t)
 	r.create(view("orders", 1))
-	any := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
-	pinned := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: 0, Max: 1, Wait: time.Hour})
+	any := r.poll(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
+	pinned := r.poll(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: 0, Max: 1, Wait: time.Hour})
 	r.awaitParked("orders", 2)
 	r.remove("orders")
 	for _, ch := range []<-chan polled{any, pinned} {
@@ -207,7 +207,7 @@ func TestC_20_DeleteEndsTheLongPoll(t *testing.T) {
 func TestReleaseWaitersEndsEveryLongPoll(t *testing.T) {
 	r := newRig(t)
 	r.create(view("orders", 1))
-	ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
+	ch := r.poll(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
 	r.awaitParked("orders", 1)
 	r.b.ReleaseWaiters()
 	if p := receive(t, ch); p.ds != nil || p.err != nil {
@@ -215,7 +215,7 @@ func TestReleaseWaitersEndsEveryLongPoll(t *testing.T) {
 	}
 	r.create(view("later", 1)) // also on a topic first seen afterwards
 	for _, name := range []string{"orders", "later"} {
-		if ds, err := r.b.Consume(context.Background(), ConsumeRequest{Topic: name, Partition: -1, Max: 1, Wait: time.Hour}); ds != nil || err != nil {
+		if ds, err := r.b.Consume(context.Background(), model.ConsumeRequest{Topic: name, Partition: -1, Max: 1, Wait: time.Hour}); ds != nil || err != nil {
 			t.Fatalf("consume of %s after release: %v %v", name, ds, err)
 		}
 	}
@@ -225,7 +225,7 @@ func TestWaitEndsOnTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t)
 		r.create(view("orders", 1))
-		ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: 10 * time.Second})
+		ch := r.poll(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: 10 * time.Second})
 		r.awaitParked("orders", 1)
 		if p := advanceUntil(r, ch, time.Second, 12); p.ds != nil || p.err != nil {
 			t.Fatalf("at the end of the wait: %+v", p)
@@ -254,15 +254,15 @@ func TestPinnedConsumersHaveTheirOwnQueue(t *testing.T) {
 	r := newRig(t)
 	r.create(view("orders", 2))
 	ctx := context.Background()
-	first := r.poll(ctx, ConsumeRequest{Topic: "orders", Partition: 1, Max: 1, Wait: time.Hour})
+	first := r.poll(ctx, model.ConsumeRequest{Topic: "orders", Partition: 1, Max: 1, Wait: time.Hour})
 	r.awaitParked("orders", 1)
-	second := r.poll(ctx, ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
+	second := r.poll(ctx, model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
 	r.awaitParked("orders", 2)
 	r.commit("orders", 0, "for anyone") // must pass by the pinned one, though that came first
 	if p := receive(t, second); len(p.ds) != 1 || p.ds[0].Partition != 0 {
 		t.Fatalf("shared waiter: %+v", p)
 	}
-	third := r.poll(ctx, ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
+	third := r.poll(ctx, model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
 	r.awaitParked("orders", 2)
 	r.commit("orders", 1, "pinned first")
 	if p := receive(t, first); len(p.ds) != 1 || p.ds[0].Partition != 1 {
@@ -284,7 +284,7 @@ func TestINV13_EveryRecordWakesExactlyOneOf5000(t *testing.T) {
 	got := make(chan polled, parked)
 	for range parked {
 		go func() {
-			ds, err := r.b.Consume(ctx, ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
+			ds, err := r.b.Consume(ctx, model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
 			got <- polled{ds, err}
 		}()
 	}
@@ -316,7 +316,7 @@ func TestINV10_HangUpDuringHandOverStrandsNothing(t *testing.T) {
 	r.create(view("orders", 1))
 	for i := range 300 {
 		ctx, cancel := context.WithCancel(context.Background())
-		ch := r.poll(ctx, ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
+		ch := r.poll(ctx, model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
 		r.awaitParked("orders", 1)
 		done := make(chan struct{})
 		go func() {
@@ -342,7 +342,7 @@ func TestINV10_HangUpDuringHandOverStrandsNothing(t *testing.T) {
 func TestPumpTopsUpABatch(t *testing.T) {
 	r := newRig(t)
 	r.create(view("orders", 3))
-	ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 10, Wait: time.Hour})
+	ch := r.poll(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 10, Wait: time.Hour})
 	r.awaitParked("orders", 1)
 	r.commit("orders", 2, "a", "b", "c")
 	p := receive(t, ch)

@@ -80,7 +80,7 @@ func (h *history) load(b *Broker, clk *clock.Fake, n *int) error {
 		for i := range rs {
 			h.committed[string(rs[i].Payload)] = first + int64(i)
 		}
-		ds, err := b.Consume(ctx, ConsumeRequest{Topic: "orders", Partition: -1, Max: 3})
+		ds, err := b.Consume(ctx, model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 3})
 		if err != nil {
 			return err
 		}
@@ -89,7 +89,7 @@ func (h *history) load(b *Broker, clk *clock.Fake, n *int) error {
 				continue // a hole that stays open
 			}
 			h.acked[string(ds[i].Payload)] = true
-			if err := b.Settle(ctx, "orders", ds[i].Handle, model.Ack); err != nil {
+			if err := b.Settle(ctx, "orders", model.Settlement{Handle: ds[i].Handle, Op: model.Ack}); err != nil {
 				return err
 			}
 		}
@@ -131,7 +131,7 @@ func (h *history) check(t *testing.T, sim *disktest.Sim, topics *metadata) {
 	}
 	delivered := map[string]bool{}
 	for {
-		ds, err := b.Consume(ctx, ConsumeRequest{Topic: "orders", Partition: -1, Max: 100})
+		ds, err := b.Consume(ctx, model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 100})
 		if err != nil {
 			t.Fatalf("consume: %v", err)
 		}
@@ -140,7 +140,7 @@ func (h *history) check(t *testing.T, sim *disktest.Sim, topics *metadata) {
 		}
 		for i := range ds {
 			delivered[string(ds[i].Payload)] = true
-			if err := b.Settle(ctx, "orders", ds[i].Handle, model.Ack); err != nil {
+			if err := b.Settle(ctx, "orders", model.Settlement{Handle: ds[i].Handle, Op: model.Ack}); err != nil {
 				t.Fatalf("ack: %v", err)
 			}
 		}
@@ -193,7 +193,7 @@ func TestF6_CrashInRecoveryAtEveryCall(t *testing.T) {
 			sim.CrashAt(k)
 			if b, _, err := openOn(sim, topics); err == nil {
 				_ = b.Recover(context.Background(), topics.all())
-				_, _ = b.Consume(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1})
+				_, _ = b.Consume(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1})
 				b.Close()
 			}
 		}
@@ -212,7 +212,7 @@ func TestINV6_GracefulStopAtTheEndOfTheWorkload(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer b.Close()
-	ds, err := b.Consume(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 100})
+	ds, err := b.Consume(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 100})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -180,7 +180,7 @@ func (r *rig) commit(topic string, p int, payloads ...string) int64 {
 
 func (r *rig) consume(topic string, limit int) []model.Delivery {
 	r.t.Helper()
-	ds, err := r.b.Consume(context.Background(), ConsumeRequest{Topic: topic, Partition: -1, Max: limit})
+	ds, err := r.b.Consume(context.Background(), model.ConsumeRequest{Topic: topic, Partition: -1, Max: limit})
 	r.b.CountConsume(topic, 0, len(ds), 0, err)
 	if err != nil {
 		r.t.Fatalf("consume %s: %v", topic, err)
@@ -205,7 +205,7 @@ func (r *rig) none(topic string) {
 }
 
 func (r *rig) settle(d model.Delivery, op model.SettleOp) error {
-	return r.b.Settle(context.Background(), d.Topic, d.Handle, op)
+	return r.b.Settle(context.Background(), d.Topic, model.Settlement{Handle: d.Handle, Op: op})
 }
 
 func (r *rig) ack(d model.Delivery) {
@@ -221,7 +221,7 @@ type polled struct {
 	err error
 }
 
-func (r *rig) poll(ctx context.Context, req ConsumeRequest) <-chan polled {
+func (r *rig) poll(ctx context.Context, req model.ConsumeRequest) <-chan polled {
 	ch := make(chan polled, 1)
 	go func() {
 		ds, err := r.b.Consume(ctx, req)

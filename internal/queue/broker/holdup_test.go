@@ -66,7 +66,7 @@ func TestShortenedVisibilityWakesInTime(t *testing.T) {
 					r.commit("orders", 0, "b")
 				}
 				second(r, first) // its consumer dies
-				ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
+				ch := r.poll(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
 				r.awaitParked("orders", 1)
 				if p := advanceUntil(r, ch, time.Second, 3); len(p.ds) != 1 || p.ds[0].Count != 2 {
 					t.Errorf("after the end of the short lease: %+v", p)
@@ -100,7 +100,7 @@ func TestC_16_OnePartitionThatCannotBeReadIsPassedOver(t *testing.T) {
 		if !strings.Contains(r.log.String(), "topic=orders partition=1") {
 			t.Errorf("nothing logged of the partition:\n%s", r.log)
 		}
-		ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 3, Wait: time.Hour})
+		ch := r.poll(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 3, Wait: time.Hour})
 		r.awaitParked("orders", 1)
 		r.sim.ClearRules()
 		if p := advanceUntil(r, ch, 10*time.Second, 4); !slices.Equal(payloads(p.ds), []string{"x", "y", "z"}) || p.ds[0].Count != 1 {
@@ -140,7 +140,7 @@ func TestReadingThePositionIsNoFailure(t *testing.T) {
 	r.commit("orders", 0, "a", "b", "c")
 	fs.fails.Store(false)
 	fs.slow.Store(true)
-	first := r.poll(t.Context(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1})
+	first := r.poll(t.Context(), model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1})
 	<-fs.asked
 	r.none("orders")
 	parked := r.parked(1)
@@ -196,7 +196,7 @@ func TestRS9AConsumePassesOverAPartitionThatHasJustGone(t *testing.T) {
 	r.create(now)
 	for range 2 { // each partition is the first once
 		r.commit("orders", 1, "a")
-		c := r.b.Consumer(ConsumeRequest{Topic: "orders", Partition: -1, Max: 1})
+		c := r.b.Consumer(model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1})
 		if err := c.scan(r.b.entry("orders"), &before); err != nil || len(c.got) != 1 {
 			t.Errorf("%v, %v", payloads(c.got), err)
 		}

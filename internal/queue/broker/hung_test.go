@@ -230,7 +230,7 @@ func TestASlowOpenHoldsUpOnlyItself(t *testing.T) {
 	}()
 	testutil.Eventually(t, 10*time.Second, func() bool { return fs.asked.Load() > 0 }, "the open to hang")
 	r.commit("t", 1, "d")
-	if ds, err := r.b.Consume(context.Background(), ConsumeRequest{Topic: "t", Partition: 1, Max: 2}); err != nil || len(ds) != 2 {
+	if ds, err := r.b.Consume(context.Background(), model.ConsumeRequest{Topic: "t", Partition: 1, Max: 2}); err != nil || len(ds) != 2 {
 		t.Errorf("%d messages, %v", len(ds), err)
 	}
 	close(fs.hang)

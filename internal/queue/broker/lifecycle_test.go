@@ -48,7 +48,7 @@ func TestRecreateWhileConsumersAreParked(t *testing.T) {
 	r.create(view("orders", 1))
 	r.commit("orders", 0, "old")
 	r.ack(r.one("orders"))
-	ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
+	ch := r.poll(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
 	r.awaitParked("orders", 1)
 	r.create(view("orders", 1)) // the replica applied delete and create before it told us
 	testutil.Eventually(t, 10*time.Second, func() bool {
@@ -97,7 +97,7 @@ func TestF47_DeleteAndRecreateUnderLoad(t *testing.T) { // INV-11, O2
 		wg.Go(func() {
 			for ctx.Err() == nil {
 				before, _ := r.topic.Topic("orders")
-				ds, err := r.b.Consume(ctx, ConsumeRequest{Topic: "orders", Partition: -1, Max: 10, Wait: time.Hour})
+				ds, err := r.b.Consume(ctx, model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 10, Wait: time.Hour})
 				if err != nil && !expectedInRecreate(err) {
 					t.Errorf("consume: %v", err)
 				}
@@ -285,7 +285,7 @@ func TestOwnershipLostAndGained(t *testing.T) {
 	wantErr(t, err, model.ErrNotOwner)
 	wantErr(t, r.settle(d, model.Ack), model.ErrNotOwner)
 	r.none("orders")
-	ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
+	ch := r.poll(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
 	r.awaitParked("orders", 1)
 	back := *v
 	r.create(&back)
@@ -335,7 +335,7 @@ func TestFILE5_ABadMarkerLocksNothingOut(t *testing.T) {
 				t.Fatal(err)
 			}
 			r.open()
-			if ds, err := r.b.Consume(context.Background(), ConsumeRequest{Topic: "t", Partition: 0, Max: 1}); err != nil || len(ds) != 1 {
+			if ds, err := r.b.Consume(context.Background(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 1}); err != nil || len(ds) != 1 {
 				t.Errorf("consume: %d messages, %v", len(ds), err)
 			}
 			r.commit("t", 1, "c")

@@ -220,7 +220,7 @@ func TestExpirerSleepsWithoutLeases(t *testing.T) {
 	testutil.Eventually(t, 10*time.Second, func() bool { return r.clk.Timers() == 2 }, "the expirer to arm for the lease")
 	r.ack(d)
 	r.advance(time.Second, func() bool { return r.b.expirer.next() == math.MaxInt64 }, "the expirer to find nothing")
-	if d, err := r.b.Consume(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1}); d != nil || err != nil {
+	if d, err := r.b.Consume(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1}); d != nil || err != nil {
 		t.Fatal(d, err)
 	}
 }
@@ -237,7 +237,7 @@ func TestINV7_ExpiredLeasesOfManyPartitionsComeBack(t *testing.T) {
 		}
 		chs := make([]<-chan polled, topics)
 		for i := range topics {
-			chs[i] = r.poll(context.Background(), ConsumeRequest{Topic: fmt.Sprintf("t%d", i), Partition: -1, Max: 1, Wait: time.Hour})
+			chs[i] = r.poll(context.Background(), model.ConsumeRequest{Topic: fmt.Sprintf("t%d", i), Partition: -1, Max: 1, Wait: time.Hour})
 			r.awaitParked(fmt.Sprintf("t%d", i), 1)
 		}
 		for i := range topics {
@@ -259,7 +259,7 @@ func TestINV7_EveryLeaseOfAPartitionExpires(t *testing.T) {
 			r.clk.Advance(10 * time.Second)
 		}
 		for i, at := range []time.Duration{30 * time.Second, 40 * time.Second} {
-			ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
+			ch := r.poll(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
 			r.awaitParked("orders", 1)
 			p := advanceUntil(r, ch, 500*time.Millisecond, 200)
 			if len(p.ds) != 1 || p.ds[0].Offset != int64(i) || p.ds[0].Count != 2 {

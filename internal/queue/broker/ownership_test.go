@@ -27,7 +27,7 @@ func TestNothingIsOwnedBeforeTheFirstCatchUp(t *testing.T) {
 			return err
 		},
 		"consume": func() error {
-			_, err := r.b.Consume(ctx, ConsumeRequest{Topic: "orders", Partition: 0, Max: 1})
+			_, err := r.b.Consume(ctx, model.ConsumeRequest{Topic: "orders", Partition: 0, Max: 1})
 			return err
 		},
 		"read": func() error {

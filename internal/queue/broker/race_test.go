@@ -22,7 +22,7 @@ func TestINV13_NoWakeIsLostBetweenScanAndPark(t *testing.T) {
 	r := newRig(t)
 	r.create(view("orders", 1))
 	for i := range 3000 {
-		ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1 + i%2, Max: 1, Wait: time.Hour})
+		ch := r.poll(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: -1 + i%2, Max: 1, Wait: time.Hour})
 		r.commit("orders", 0, fmt.Sprint(i))
 		p := receive(t, ch)
 		if len(p.ds) != 1 {
@@ -44,7 +44,7 @@ func TestINV2_INV5_O4_ConcurrentConsumersShareWithoutOverlap(t *testing.T) {
 	for c := range consumers {
 		wg.Go(func() {
 			for {
-				ds, err := r.b.Consume(ctx, ConsumeRequest{Topic: "orders", Partition: -1, Max: 1 + c*3, Wait: time.Hour})
+				ds, err := r.b.Consume(ctx, model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1 + c*3, Wait: time.Hour})
 				if err != nil {
 					if !errors.Is(err, context.Canceled) {
 						t.Errorf("consume: %v", err)
@@ -100,7 +100,7 @@ func TestUnopenablePartitionHidesNothing(t *testing.T) {
 		t.Fatalf("delivered %v", payloads(got))
 	}
 	r.ack(got[0])
-	_, err := r.b.Consume(context.Background(), ConsumeRequest{Topic: "orders", Partition: 1, Max: 10})
+	_, err := r.b.Consume(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: 1, Max: 10})
 	wantErr(t, err, eio) // who asks for it is told
 	r.sim.ClearRules()
 	r.clk.Advance(avoidFor)
@@ -131,7 +131,7 @@ func TestF12_F14_F15_FailEveryCall(t *testing.T) {
 func TestPartitionsCanGrow(t *testing.T) {
 	r := newRig(t)
 	v := r.create(view("orders", 1))
-	ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
+	ch := r.poll(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
 	r.awaitParked("orders", 1)
 	grown := *v
 	grown.Partitions, grown.Owners = 3, []string{node, node, node}

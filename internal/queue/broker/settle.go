@@ -26,23 +26,18 @@ func (b *Broker) CountRejected(reason string) { b.metrics.rejected.WithLabelValu
 // handle, including a handle for a partition that the topic does not have, and
 // ErrNotOwner if the partition has moved. If ctx has already ended, nothing is
 // applied.
-func (b *Broker) Settle(ctx context.Context, name string, h model.Handle, op model.SettleOp) error {
+func (b *Broker) Settle(ctx context.Context, name string, s model.Settlement) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	err := b.settle(ctx, name, h, op)
+	pt, err := b.partitionOfHandle(name, s.Handle)
+	if err == nil {
+		err = pt.Settle(ctx, s)
+	}
 	if errors.Is(err, model.ErrNoLease) {
 		b.metrics.noLease.Inc()
 	}
 	return err
-}
-
-func (b *Broker) settle(ctx context.Context, name string, h model.Handle, op model.SettleOp) error {
-	pt, err := b.partitionOfHandle(name, h)
-	if err != nil {
-		return err
-	}
-	return pt.Settle(ctx, h, op)
 }
 
 // partitionOfHandle returns the partition that a handle names, or ErrNoLease if

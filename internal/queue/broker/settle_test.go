@@ -46,13 +46,13 @@ func TestA_2_DeadHandles(t *testing.T) {
 	lacks := d.Handle
 	lacks.Partition = 7
 	for name, h := range map[string]model.Handle{"wrong nonce": bad, "partition the topic lacks": lacks, "other topic's": x.Handle} {
-		if err := r.b.Settle(ctx, "orders", h, model.Ack); err == nil {
+		if err := r.b.Settle(ctx, "orders", model.Settlement{Handle: h, Op: model.Ack}); err == nil {
 			t.Errorf("%s: settled", name)
 		} else {
 			wantErr(t, err, model.ErrNoLease)
 		}
 	}
-	wantErr(t, r.b.Settle(ctx, "nope", d.Handle, model.Ack), model.ErrTopicNotFound)
+	wantErr(t, r.b.Settle(ctx, "nope", model.Settlement{Handle: d.Handle, Op: model.Ack}), model.ErrTopicNotFound)
 	if got := testutil.ToFloat64(r.b.metrics.rejected.WithLabelValues(RejectNoLease)); got != 3 {
 		t.Errorf("rejected %v, want 3", got)
 	}
@@ -66,7 +66,7 @@ func TestSettleAfterTheCallerLeftAppliesNothing(t *testing.T) {
 	d := r.one("orders")
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	wantErr(t, r.b.Settle(ctx, "orders", d.Handle, model.Ack), context.Canceled)
+	wantErr(t, r.b.Settle(ctx, "orders", model.Settlement{Handle: d.Handle, Op: model.Ack}), context.Canceled)
 	r.ack(d)
 }
 

@@ -149,7 +149,7 @@ func TestTokensShareTheQueueWithConsumers(t *testing.T) {
 	r, n := newTokenRig(t)
 	r.create(view("orders", 1))
 	ctx := context.Background()
-	wait := ConsumeRequest{Topic: "orders", Partition: -1, Max: 10, Wait: time.Hour}
+	wait := model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 10, Wait: time.Hour}
 	first := r.poll(ctx, wait)
 	r.awaitParked("orders", 1)
 	r.token("a", "orders", time.Minute)
@@ -224,7 +224,7 @@ func TestTokensHoldsEnd(t *testing.T) {
 			}
 			r.create(view("orders", 1))
 			r.token("a", "orders", time.Minute)
-			ch := r.poll(context.Background(), ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
+			ch := r.poll(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
 			r.awaitParked("orders", 2)
 			r.commit("orders", 0, "m0")
 			tc.end(r, n)
@@ -355,7 +355,7 @@ func TestANodeThatHangsDelaysNoOther(t *testing.T) {
 // parked is a consumer in the queue of orders.
 func (r *rig) parked(limit int) *Consumer {
 	r.t.Helper()
-	c := r.b.Consumer(ConsumeRequest{Topic: "orders", Partition: -1, Max: limit, Wait: time.Hour})
+	c := r.b.Consumer(model.ConsumeRequest{Topic: "orders", Partition: -1, Max: limit, Wait: time.Hour})
 	if ds, err := c.Take(context.Background()); err != nil || len(ds) > 0 {
 		r.t.Fatalf("%v %v, want nothing", payloads(ds), err)
 	}
@@ -449,7 +449,7 @@ func TestNoConsumerMissesALogThatCloses(t *testing.T) {
 			r.ack(r.one("orders"))
 			r.settleDown()
 			e := r.b.entry("orders")
-			c := r.b.Consumer(ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
+			c := r.b.Consumer(model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1, Wait: time.Hour})
 			if _, err := c.Take(t.Context()); err != nil {
 				t.Fatal(err)
 			}

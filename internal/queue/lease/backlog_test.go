@@ -56,7 +56,7 @@ func TestQ30BacklogAgainstAStatePerOffset(t *testing.T) {
 				}
 			case len(leased) > 0:
 				l, op := out[leased[r.IntN(len(leased))]], []model.SettleOp{model.Ack, model.Nack}[n%2]
-				table.Settle(now, op, l.Offset, l.Nonce)
+				table.Settle(now, settlement(op, l.Offset, l.Nonce))
 				delete(out, l.Offset)
 				settled[l.Offset] = op == model.Ack
 			}

@@ -323,7 +323,7 @@ func (p *pair) settle(t *rapid.T, op model.SettleOp) {
 	p.touch()
 	l := p.handle(t)
 	live := p.lives(l)
-	ev, ok := p.real.Settle(p.now, op, l.Offset, l.Nonce)
+	ev, ok := p.real.Settle(p.now, settlement(op, l.Offset, l.Nonce))
 	if ok != live {
 		t.Fatalf("INV-3: %v of %+v answered %v, live %v", op, l, ok, live)
 	}

@@ -100,7 +100,7 @@ func (s *script) do(f []string) string {
 		return s.reserve(int(max(n, 1)))
 	case "ack", "extend", "nack":
 		op := map[string]model.SettleOp{"ack": model.Ack, "extend": model.Extend, "nack": model.Nack}[f[0]]
-		return outcome(s.t.Settle(s.now, op, offsetOf(arg), s.nonces[arg]))
+		return outcome(s.t.Settle(s.now, settlement(op, offsetOf(arg), s.nonces[arg])))
 	case "release":
 		return "ok" + event(Event{Wake: s.t.Release(s.lease(arg)) > 0})
 	case "corrupt":

@@ -12,19 +12,20 @@ import (
 // has no leases.
 const keptEntries = 64
 
-// Settle applies op to the lease identified by offset and nonce. It returns false,
+// Settle applies s to the lease that its handle names. It returns false,
 // and settles nothing, if no live lease matches. Due leases are expired first, so a
 // lease that is due at now can no longer be settled. The event is valid in both
 // cases, because a consumer may be waiting for a record whose lease just expired
 // (LSE-5).
-func (t *Table) Settle(now int64, op model.SettleOp, offset, nonce int64) (Event, bool) {
+func (t *Table) Settle(now int64, s model.Settlement) (Event, bool) {
+	offset := s.Handle.Offset
 	was := t.blocked()
 	expired := t.expire(now)
-	l, ok := t.find(offset, nonce)
+	l, ok := t.find(offset, s.Handle.Nonce)
 	if !ok {
 		return Event{Wake: expired}, false
 	}
-	switch op {
+	switch s.Op {
 	case model.Ack:
 		t.drop(offset)
 		t.resolve(&t.ahead, offset)

@@ -17,7 +17,7 @@ func TestResumedTableGoesOn(t *testing.T) {
 	from := New(caps, model.NoPosition(), nonces)
 	out := from.Reserve(nil, 0, hwm, 6)
 	settle := func(t2 *Table, l Lease, op model.SettleOp, now int64) bool {
-		_, ok := t2.Settle(now, op, l.Offset, l.Nonce)
+		_, ok := t2.Settle(now, settlement(op, l.Offset, l.Nonce))
 		return ok
 	}
 	if !settle(from, out[0], model.Ack, 0) || !settle(from, out[3], model.Ack, 0) || !settle(from, out[1], model.Nack, 0) {

@@ -44,7 +44,7 @@ func one(table *Table, now, hwm int64) (Lease, bool) {
 
 func mustSettle(t testing.TB, table *Table, op model.SettleOp, l Lease) Event {
 	t.Helper()
-	ev, ok := table.Settle(0, op, l.Offset, l.Nonce)
+	ev, ok := table.Settle(0, settlement(op, l.Offset, l.Nonce))
 	if !ok {
 		t.Fatalf("%v of offset %d: no lease", op, l.Offset)
 	}
@@ -207,11 +207,11 @@ func TestINV14HandleOfAnotherTableSettlesNothing(t *testing.T) {
 		t.Fatalf("offsets %d and %d", la.Offset, lb.Offset)
 	}
 	for _, op := range []model.SettleOp{model.Ack, model.Extend, model.Nack, 77} {
-		if _, ok := b.Settle(0, op, la.Offset, la.Nonce); ok {
+		if _, ok := b.Settle(0, settlement(op, la.Offset, la.Nonce)); ok {
 			t.Errorf("%v with a handle of another topic was taken", op)
 		}
 	}
-	if _, ok := a.Settle(0, 77, la.Offset, la.Nonce); ok || a.InFlight() != 1 {
+	if _, ok := a.Settle(0, settlement(77, la.Offset, la.Nonce)); ok || a.InFlight() != 1 {
 		t.Error("an unknown operation settled a lease")
 	}
 }
@@ -226,7 +226,7 @@ func TestDeliveryCountSurvives(t *testing.T) {
 			t.Fatalf("delivery %d: %+v %v", want, l, ok)
 		}
 		if want%2 == 0 {
-			table.Settle(now, model.Nack, l.Offset, l.Nonce)
+			table.Settle(now, settlement(model.Nack, l.Offset, l.Nonce))
 		} else {
 			now = l.Expires
 			table.Expire(now)
@@ -291,7 +291,7 @@ func TestStaleDeadlinesAreBounded(t *testing.T) {
 	leases := mustReserve(t, table, 0, forever, 10)
 	for step := int64(0); step < 10_000; step++ {
 		for _, l := range leases {
-			if _, ok := table.Settle(step/3, model.Extend, l.Offset, l.Nonce); !ok {
+			if _, ok := table.Settle(step/3, settlement(model.Extend, l.Offset, l.Nonce)); !ok {
 				t.Fatal("extend refused")
 			}
 		}
@@ -382,4 +382,8 @@ func BenchmarkScatteredAck(b *testing.B) {
 		mustSettle(b, table, model.Ack, leases[0])
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/1024, "ns/message")
+}
+
+func settlement(op model.SettleOp, offset, nonce int64) model.Settlement {
+	return model.Settlement{Handle: model.Handle{Offset: offset, Nonce: nonce}, Op: op}
 }

@@ -26,7 +26,7 @@ func TestAckAtTheEndOfTheQueueIsKept(t *testing.T) {
 		}
 		var acked error
 		var both sync.WaitGroup
-		both.Go(func() { acked = r.Settle(t.Context(), d[0].Handle, model.Ack) })
+		both.Go(func() { acked = r.Settle(t.Context(), model.Settlement{Handle: d[0].Handle, Op: model.Ack}) })
 		both.Go(func() {
 			if i%2 == 0 {
 				runtime.Gosched()
@@ -70,7 +70,7 @@ func TestClosingHandsOutNothing(t *testing.T) {
 		t.Errorf("something is handed out, or would be: %d", n)
 	}
 	for _, d := range ds {
-		if err := r.Settle(t.Context(), d.Handle, model.Ack); err != nil {
+		if err := r.Settle(t.Context(), model.Settlement{Handle: d.Handle, Op: model.Ack}); err != nil {
 			t.Error(err)
 		}
 	}

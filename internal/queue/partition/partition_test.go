@@ -378,7 +378,7 @@ func TestC_24_CorruptRecordIsSkippedCountedAndLogged(t *testing.T) { // INV-8
 		t.Errorf("%d log lines, want 1: %s", n, r.log)
 	}
 	for _, d := range ds {
-		if err := r.Settle(t.Context(), d.Handle, model.Ack); err != nil {
+		if err := r.Settle(t.Context(), model.Settlement{Handle: d.Handle, Op: model.Ack}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -441,7 +441,7 @@ func TestC_26_RetentionGapIsJumpedInOneStep(t *testing.T) { // INV-8
 	if n := strings.Count(r.log.String(), "consumer frontier fell behind retention; skipped to oldest retained offset"); n != 1 {
 		t.Errorf("%d log lines, want 1", n)
 	}
-	wantErr(t, r.Settle(t.Context(), held[0].Handle, model.Ack), model.ErrNoLease)
+	wantErr(t, r.Settle(t.Context(), model.Settlement{Handle: held[0].Handle, Op: model.Ack}), model.ErrNoLease)
 	_, _, err := r.Read(0)
 	wantErr(t, err, model.ErrOffsetGone)
 }
@@ -522,7 +522,7 @@ func TestC_16_OneBadSectorHoldsUpNobody(t *testing.T) {
 		t.Fatalf("%d delivered, want all but those of one sector", n)
 	}
 	for _, d := range ds {
-		if err := r.Settle(t.Context(), d.Handle, model.Ack); err != nil {
+		if err := r.Settle(t.Context(), model.Settlement{Handle: d.Handle, Op: model.Ack}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -630,7 +630,7 @@ func TestRestingNeedsLeasesBackAndAcksOnDisk(t *testing.T) {
 	if r.Idle() {
 		t.Fatal("resting with a lease out")
 	}
-	if err := r.Settle(t.Context(), d.Handle, model.Ack); err != nil {
+	if err := r.Settle(t.Context(), model.Settlement{Handle: d.Handle, Op: model.Ack}); err != nil {
 		t.Fatal(err)
 	}
 	if r.Idle() {
@@ -648,7 +648,7 @@ func TestINV14_HandleOfAnotherLeaseSettlesNothing(t *testing.T) {
 	ds := r.take(2)
 	h := ds[0].Handle
 	h.Nonce = ds[1].Handle.Nonce
-	wantErr(t, r.Settle(t.Context(), h, model.Ack), model.ErrNoLease)
+	wantErr(t, r.Settle(t.Context(), model.Settlement{Handle: h, Op: model.Ack}), model.ErrNoLease)
 	if r.Gauges().InFlight != 2 {
 		t.Fatal("a forged handle ended a lease")
 	}

@@ -11,7 +11,7 @@ import (
 // Settle applies an ack, extend or nack to the lease that the handle names. It
 // returns ErrNoLease if no live lease matches the handle, whatever the reason
 //
-func (p *Partition) Settle(ctx context.Context, h model.Handle, op model.SettleOp) error {
+func (p *Partition) Settle(ctx context.Context, req model.Settlement) error {
 	s := p.queue.Load()
 	if s == nil {
 		return model.ErrNoLease // no lease was ever taken here
@@ -26,11 +26,11 @@ func (p *Partition) Settle(ctx context.Context, h model.Handle, op model.SettleO
 	)
 	if !s.gone {
 		s.table.Grow(p.log.HighWatermark())
-		ev, ok = s.table.Settle(p.opts.Now(), op, h.Offset, h.Nonce)
+		ev, ok = s.table.Settle(p.opts.Now(), req)
 		if ev.Dirty {
 			s.tracked.Dirty() // must precede the return of EndQueue, after which the committer accepts no changes
 		}
-		if op == model.Extend {
+		if req.Op == model.Extend {
 			at = s.nextExpire() // the lease may end earlier than before: visibility can be shortened
 		}
 	}
@@ -40,7 +40,7 @@ func (p *Partition) Settle(ctx context.Context, h model.Handle, op model.SettleO
 	if !ok {
 		return model.ErrNoLease
 	}
-	switch op {
+	switch req.Op {
 	case model.Extend:
 		p.counters.Extended.Inc()
 	case model.Nack:

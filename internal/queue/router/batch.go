@@ -50,7 +50,7 @@ func (r *Router) join(ctx context.Context, topic string, got, more []model.Deliv
 
 // fillLocally adds this node's messages to a batch from other leaders. A local error leaves the batch
 // unchanged.
-func (r *Router) fillLocally(ctx context.Context, req broker.ConsumeRequest, got []model.Delivery) []model.Delivery {
+func (r *Router) fillLocally(ctx context.Context, req model.ConsumeRequest, got []model.Delivery) []model.Delivery {
 	if req.Max, req.Wait = room(got, req.Max), 0; req.Max == 0 {
 		return got
 	}

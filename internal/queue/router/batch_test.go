@@ -8,11 +8,10 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/queue/broker"
 )
 
-func batchOf(most int) broker.ConsumeRequest {
-	return broker.ConsumeRequest{Topic: "t", Partition: -1, Max: most}
+func batchOf(most int) model.ConsumeRequest {
+	return model.ConsumeRequest{Topic: "t", Partition: -1, Max: most}
 }
 
 func TestCB6_BatchWithRoomAsksTheOtherOwners(t *testing.T) {

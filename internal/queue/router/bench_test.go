@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/queue/broker"
 )
 
 // benchCluster is n nodes on simulated volumes in real time, with a topic of as many
@@ -46,11 +45,11 @@ func BenchmarkConsumeHere(b *testing.B) {
 					left = len(rs)
 					b.StartTimer()
 				}
-				ds, err := r.Consume(ctx, broker.ConsumeRequest{Topic: "t", Partition: -1, Max: 1, Wait: time.Second})
+				ds, err := r.Consume(ctx, model.ConsumeRequest{Topic: "t", Partition: -1, Max: 1, Wait: time.Second})
 				if err != nil || len(ds) != 1 {
 					b.Fatal(ds, err)
 				}
-				if err := r.Settle(ctx, "t", ds[0].Handle, model.Ack); err != nil {
+				if err := r.Settle(ctx, "t", model.Settlement{Handle: ds[0].Handle, Op: model.Ack}); err != nil {
 					b.Fatal(err)
 				}
 				left--
@@ -71,7 +70,7 @@ func BenchmarkHandOver(b *testing.B) {
 			go func() {
 				defer close(done)
 				for {
-					ds, err := r.Consume(ctx, broker.ConsumeRequest{Topic: "t", Partition: -1, Max: 1, Wait: time.Minute})
+					ds, err := r.Consume(ctx, model.ConsumeRequest{Topic: "t", Partition: -1, Max: 1, Wait: time.Minute})
 					if err != nil || len(ds) == 0 {
 						return
 					}
@@ -85,7 +84,7 @@ func BenchmarkHandOver(b *testing.B) {
 					b.Fatal(err)
 				}
 				d := <-got
-				if err := r.Settle(ctx, "t", d.Handle, model.Ack); err != nil {
+				if err := r.Settle(ctx, "t", model.Settlement{Handle: d.Handle, Op: model.Ack}); err != nil {
 					b.Fatal(err)
 				}
 			}

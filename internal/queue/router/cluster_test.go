@@ -283,7 +283,7 @@ func (a answer) String() string {
 	return fmt.Sprintf("[%s] err %v after %s", strings.Join(s, " "), a.err, a.took)
 }
 
-func (c *cluster) consume(ctx context.Context, node int, req broker.ConsumeRequest) answer {
+func (c *cluster) consume(ctx context.Context, node int, req model.ConsumeRequest) answer {
 	if req.Max == 0 {
 		req.Max = 1
 	}
@@ -294,18 +294,18 @@ func (c *cluster) consume(ctx context.Context, node int, req broker.ConsumeReque
 
 // any asks for one record of any partition of t.
 func (c *cluster) any(node int, wait time.Duration) answer {
-	return c.consume(c.t.Context(), node, broker.ConsumeRequest{Topic: "t", Partition: -1, Wait: wait})
+	return c.consume(c.t.Context(), node, model.ConsumeRequest{Topic: "t", Partition: -1, Wait: wait})
 }
 
 // poll is consume in the background.
-func (c *cluster) poll(ctx context.Context, node int, req broker.ConsumeRequest) <-chan answer {
+func (c *cluster) poll(ctx context.Context, node int, req model.ConsumeRequest) <-chan answer {
 	out := make(chan answer, 1)
 	go func() { out <- c.consume(ctx, node, req) }()
 	return out
 }
 
 func (c *cluster) pollAny(node int, wait time.Duration) <-chan answer {
-	return c.poll(c.t.Context(), node, broker.ConsumeRequest{Topic: "t", Partition: -1, Wait: wait})
+	return c.poll(c.t.Context(), node, model.ConsumeRequest{Topic: "t", Partition: -1, Wait: wait})
 }
 
 func pause(d time.Duration) { <-time.After(d) }

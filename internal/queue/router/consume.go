@@ -21,7 +21,7 @@ const (
 // leader, Consume holds the request for its wait instead of returning at once, so that a poll loop does
 // not spin (C-19). A pinned consume at another node may fail with ErrOwnerDown, ErrOwnerUnreachable or the
 // leader's own error.
-func (r *Router) Consume(ctx context.Context, req broker.ConsumeRequest) ([]model.Delivery, error) {
+func (r *Router) Consume(ctx context.Context, req model.ConsumeRequest) ([]model.Delivery, error) {
 	began := r.Clock.Now()
 	got, owned, err := r.consume(ctx, req)
 	if !owned && err == nil && req.Wait > 0 {
@@ -32,7 +32,7 @@ func (r *Router) Consume(ctx context.Context, req broker.ConsumeRequest) ([]mode
 }
 
 // consume serves req. owned is false if none of the requested partitions has a live leader.
-func (r *Router) consume(ctx context.Context, req broker.ConsumeRequest) (got []model.Delivery, owned bool, err error) {
+func (r *Router) consume(ctx context.Context, req model.ConsumeRequest) (got []model.Delivery, owned bool, err error) {
 	view, err := r.Table.topic(req.Topic)
 	if err != nil {
 		return nil, true, err
@@ -53,7 +53,7 @@ func (r *Router) consume(ctx context.Context, req broker.ConsumeRequest) (got []
 
 // consumeAny takes the messages that the topic's leaders have now. If there are none, it waits for the
 // first leader that gets some.
-func (r *Router) consumeAny(ctx context.Context, to *route, req broker.ConsumeRequest) ([]model.Delivery, error) {
+func (r *Router) consumeAny(ctx context.Context, to *route, req model.ConsumeRequest) ([]model.Delivery, error) {
 	c := r.Local.Consumer(req)
 	waiting := false
 	defer func() {
@@ -101,13 +101,13 @@ func (r *Router) consumeAny(ctx context.Context, to *route, req broker.ConsumeRe
 
 // followReferral asks the leader that announced a record, or all other leaders if owner is "". If that
 // yields messages there may be more, so other parked consumers get their turn at once.
-func (r *Router) followReferral(ctx context.Context, req broker.ConsumeRequest, owner string) (got []model.Delivery) {
+func (r *Router) followReferral(ctx context.Context, req model.ConsumeRequest, owner string) (got []model.Delivery) {
 	if owner == "" {
 		if got = r.askOthers(ctx, req); len(got) > 0 {
 			r.Local.Refer(req.Topic, "")
 		}
 	} else if o := r.Table.member(owner); o.Addr != "" {
-		if got, _, _ = r.ask(ctx, o, peer.ConsumeRequest{Topic: req.Topic, Partition: -1, Max: req.Max, Claim: true}); len(got) > 0 {
+		if got, _, _ = r.ask(ctx, o, peer.ConsumeRequest{ConsumeRequest: req, Claim: true}); len(got) > 0 {
 			r.tokens.renew(req.Topic)
 		}
 	}
@@ -115,7 +115,7 @@ func (r *Router) followReferral(ctx context.Context, req broker.ConsumeRequest, 
 }
 
 // askOthers is gather without this node.
-func (r *Router) askOthers(ctx context.Context, req broker.ConsumeRequest) []model.Delivery {
+func (r *Router) askOthers(ctx context.Context, req model.ConsumeRequest) []model.Delivery {
 	view, err := r.Table.topic(req.Topic)
 	if err != nil {
 		return nil
@@ -131,7 +131,7 @@ func (r *Router) askOthers(ctx context.Context, req broker.ConsumeRequest) []mod
 // gather asks a topic's leaders in rotation order, each at most once, until the batch is full (RT-2,
 // CB-6). local takes messages from this node; nil leaves this node out. After an empty result local has
 // been tried, so it may park. If the client leaves meanwhile, all messages are released.
-func (r *Router) gather(ctx context.Context, to *route, req broker.ConsumeRequest, local *broker.Consumer) (got []model.Delivery, err error) {
+func (r *Router) gather(ctx context.Context, to *route, req model.ConsumeRequest, local *broker.Consumer) (got []model.Delivery, err error) {
 	if err := req.Check(); err != nil {
 		return nil, err
 	}
@@ -159,7 +159,7 @@ func (r *Router) gather(ctx context.Context, to *route, req broker.ConsumeReques
 		skip[i] = true
 		switch {
 		case i != self:
-			got = r.join(ctx, req.Topic, got, r.askInTurn(ctx, to, i, want))
+			got = r.join(ctx, req.Topic, got, r.askInTurn(ctx, to, i, req, want))
 			continue
 		case len(got) > 0:
 			got = r.fillLocally(ctx, req, got)
@@ -178,8 +178,9 @@ func (r *Router) gather(ctx context.Context, to *route, req broker.ConsumeReques
 }
 
 // askInTurn asks the leader with index i in the topic's rotation, and records the outcome there.
-func (r *Router) askInTurn(ctx context.Context, to *route, i, want int) []model.Delivery {
-	got, backlogged, failed := r.ask(ctx, to.others[i-1], peer.ConsumeRequest{Topic: to.view.Name, Partition: -1, Max: want})
+func (r *Router) askInTurn(ctx context.Context, to *route, i int, req model.ConsumeRequest, want int) []model.Delivery {
+	req.Max = want
+	got, backlogged, failed := r.ask(ctx, to.others[i-1], peer.ConsumeRequest{ConsumeRequest: req})
 	if len(got) > 0 {
 		to.turns.served(i, backlogged)
 	} else if ctx.Err() == nil {
@@ -192,6 +193,7 @@ func (r *Router) askInTurn(ctx context.Context, to *route, i, want int) []model.
 // respond counts as failed and is skipped for a while. If the client left meanwhile, the records are
 // released.
 func (r *Router) ask(ctx context.Context, o Target, q peer.ConsumeRequest) (got []model.Delivery, backlogged int, failed bool) {
+	q.Wait = 0
 	got, backlogged, err := r.Peers.Take(ctx, o.Addr, q)
 	if ctx.Err() != nil {
 		r.Release(ctx, q.Topic, got)

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/queue/broker"
 )
 
 // worker consumes from the topics of a workload in turn, and acks what it gets.
@@ -86,7 +85,7 @@ func (w *workload) run(t *testing.T, c *cluster) map[string][]int {
 			for i := range requestsPerPartition * len(w.backlogged()) / len(w.workers) {
 				node, size := k.nodes[i%len(k.nodes)], k.sizes[i%len(k.sizes)]
 				for _, topic := range topics {
-					a := c.consume(t.Context(), node, broker.ConsumeRequest{Topic: topic, Partition: -1, Max: size})
+					a := c.consume(t.Context(), node, model.ConsumeRequest{Topic: topic, Partition: -1, Max: size})
 					if a.err != nil || len(a.got) == 0 {
 						t.Errorf("request %d for %s: %v", i, topic, a)
 						return
@@ -96,7 +95,7 @@ func (w *workload) run(t *testing.T, c *cluster) map[string][]int {
 						mu.Lock()
 						delivered[topic][d.Partition]++
 						mu.Unlock()
-						if err := c.nodes[w.leaders[d.Partition]].router.Settle(t.Context(), topic, d.Handle, model.Ack); err != nil {
+						if err := c.nodes[w.leaders[d.Partition]].router.Settle(t.Context(), topic, model.Settlement{Handle: d.Handle, Op: model.Ack}); err != nil {
 							t.Error(err)
 						}
 					}

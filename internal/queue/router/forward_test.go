@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/queue/broker"
 )
 
 // settleMost is how long an owner that does not answer may hold up a settlement, or a
@@ -22,7 +21,7 @@ func (c *cluster) take(node, n int) []model.Delivery {
 	c.t.Helper()
 	var out []model.Delivery
 	for len(out) < n {
-		a := c.consume(c.t.Context(), node, broker.ConsumeRequest{Topic: "t", Partition: -1, Max: n - len(out)})
+		a := c.consume(c.t.Context(), node, model.ConsumeRequest{Topic: "t", Partition: -1, Max: n - len(out)})
 		if a.err != nil || len(a.got) == 0 {
 			c.t.Fatalf("%d of %d records: %v", len(out), n, a)
 		}
@@ -45,7 +44,7 @@ func TestA7_A8_A9_A10_Settle(t *testing.T) {
 		settle := func(i int, op model.SettleOp, want error, took time.Duration) {
 			t.Helper()
 			began := time.Now()
-			if err := r.Settle(t.Context(), "t", ds[i].Handle, op); !errors.Is(err, want) || time.Since(began) != took {
+			if err := r.Settle(t.Context(), "t", model.Settlement{Handle: ds[i].Handle, Op: op}); !errors.Is(err, want) || time.Since(began) != took {
 				t.Fatalf("%s of %d: %v after %s, want %v after %s", op, i, err, time.Since(began), want, took)
 			}
 		}
@@ -74,7 +73,7 @@ func TestA7_A8_A9_A10_Settle(t *testing.T) {
 		c.nodes[1].replica.behind.Store(true)
 		ctx, leave := context.WithTimeout(t.Context(), trip/2)
 		defer leave()
-		if err := r.Settle(ctx, "t", ds[3].Handle, model.Ack); !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, model.ErrAckUnanswered) {
+		if err := r.Settle(ctx, "t", model.Settlement{Handle: ds[3].Handle, Op: model.Ack}); !errors.Is(err, context.DeadlineExceeded) || errors.Is(err, model.ErrAckUnanswered) {
 			t.Fatalf("A-15: the client left: %v", err)
 		}
 	})
@@ -100,10 +99,10 @@ func TestA10_MovedMeanwhile(t *testing.T) {
 		o.Table = NewTable(m.id, moved{m.replica, &stale})
 		r := New(o)
 		defer r.Close()
-		if err := r.Settle(t.Context(), "t", model.Handle{Nonce: 1}, model.Ack); !errors.Is(err, model.ErrNotOwner) {
+		if err := r.Settle(t.Context(), "t", model.Settlement{Handle: model.Handle{Nonce: 1}, Op: model.Ack}); !errors.Is(err, model.ErrNotOwner) {
 			t.Fatalf("A-10: %v", err)
 		}
-		if _, err := r.Consume(t.Context(), broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1, Wait: time.Second}); !errors.Is(err, model.ErrNotOwner) {
+		if _, err := r.Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 1, Wait: time.Second}); !errors.Is(err, model.ErrNotOwner) {
 			t.Fatalf("C-15: %v", err)
 		}
 		if _, _, err := r.Read(t.Context(), "t", 0, 0); !errors.Is(err, model.ErrNotOwner) {
@@ -135,7 +134,7 @@ func TestAB8_Batch(t *testing.T) {
 		}
 		c.reset()
 		began := time.Now()
-		errs, err := c.nodes[0].router.SettleMany(t.Context(), "t", hs, model.Ack)
+		errs, err := c.nodes[0].router.SettleMany(t.Context(), "t", model.Settlements(model.Ack, hs))
 		if err != nil || len(errs) != len(want) || time.Since(began) != settleMost {
 			t.Fatalf("%v, %v after %s", errs, err, time.Since(began))
 		}
@@ -148,7 +147,7 @@ func TestAB8_Batch(t *testing.T) {
 			t.Errorf("%d requests to n1, %d to the dead n4", c.calls("batch n1"), c.calls("batch n4"))
 		}
 		c.reset()
-		if errs, _ := c.nodes[1].router.SettleMany(t.Context(), "t", []model.Handle{ds[6].Handle}, model.Ack); errs[0] != nil || c.calls("ack n3") != 1 {
+		if errs, _ := c.nodes[1].router.SettleMany(t.Context(), "t", model.Settlements(model.Ack, []model.Handle{ds[6].Handle})); errs[0] != nil || c.calls("ack n3") != 1 {
 			t.Errorf("a group of one: %v, %d acks", errs[0], c.calls("ack n3"))
 		}
 	})
@@ -164,7 +163,7 @@ func TestReleaseIsTheSameThroughAnotherNode(t *testing.T) {
 			c.commit(1, "t", 0, "a", "b", "c", "d")
 			r := c.nodes[at].router
 			r.Release(t.Context(), "t", c.take(at, 3))
-			got := c.consume(t.Context(), at, broker.ConsumeRequest{Topic: "t", Partition: -1, Max: 4}).got
+			got := c.consume(t.Context(), at, model.ConsumeRequest{Topic: "t", Partition: -1, Max: 4}).got
 			for i, want := range []string{"a", "b", "c", "d"} {
 				if len(got) != 4 || string(got[i].Payload) != want || got[i].Count != 1 {
 					t.Fatalf("at n%d, message %d: %+v", at, i, got)
@@ -258,7 +257,7 @@ func TestC21_LeavesAsTheAnswerComes(t *testing.T) {
 		c.commit(1, "t", 0, "a")
 		ctx, leave := context.WithCancel(t.Context())
 		c.nodes[0].arrived = leave
-		if a := c.consume(ctx, 0, broker.ConsumeRequest{Topic: "t", Partition: -1, Wait: time.Minute}); !errors.Is(a.err, context.Canceled) || a.got != nil {
+		if a := c.consume(ctx, 0, model.ConsumeRequest{Topic: "t", Partition: -1, Wait: time.Minute}); !errors.Is(a.err, context.Canceled) || a.got != nil {
 			t.Fatal(a)
 		}
 		one(t, c.any(1, 0), "a", 0)
@@ -287,7 +286,7 @@ func TestNoLeaseComesWithAnError(t *testing.T) {
 			c.create("t", "n1")
 			c.commit(1, "t", 0, "a")
 			ctx := &leaving{Context: t.Context(), at: at}
-			a := c.consume(ctx, 0, broker.ConsumeRequest{Topic: "t", Partition: -1})
+			a := c.consume(ctx, 0, model.ConsumeRequest{Topic: "t", Partition: -1})
 			if a.err == nil {
 				return
 			}

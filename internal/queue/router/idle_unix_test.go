@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/queue/broker"
+	"github.com/narad-mq/narad/internal/base/model"
 )
 
 // BenchmarkParked is what 600 consumers parked on four nodes cost: processor time of the
@@ -18,7 +18,7 @@ func BenchmarkParked(b *testing.B) {
 	done := make(chan answer, 600)
 	for i := range 600 {
 		go func() {
-			done <- c.consume(b.Context(), i%4, broker.ConsumeRequest{Topic: "t", Partition: -1, Wait: time.Hour})
+			done <- c.consume(b.Context(), i%4, model.ConsumeRequest{Topic: "t", Partition: -1, Wait: time.Hour})
 		}()
 	}
 	pause(2 * time.Second)

@@ -5,7 +5,6 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/peer"
-	"github.com/narad-mq/narad/internal/queue/broker"
 )
 
 // Inbound handles requests from other nodes. It serves the partitions that this node leads, registers
@@ -24,7 +23,8 @@ func (in Inbound) Consume(ctx context.Context, q peer.ConsumeRequest) ([]model.D
 	if q.Claim {
 		defer in.r.Local.EndClaim(q.Topic, q.Claimer)
 	}
-	req := broker.ConsumeRequest{Topic: q.Topic, Partition: q.Partition, Max: q.Max, Wait: min(q.Wait, in.r.MaxWait)}
+	req := q.ConsumeRequest
+	req.Wait = min(req.Wait, in.r.MaxWait)
 	view, known := in.r.Table.replica.Topic(q.Topic)
 	if !known || q.Wait <= 0 {
 		return in.r.Local.Consume(ctx, req)
@@ -45,8 +45,8 @@ func (in Inbound) Read(ctx context.Context, topic string, partition int, offset 
 }
 
 // Settle acks, nacks or extends a delivery from a partition that this node leads.
-func (in Inbound) Settle(ctx context.Context, topic string, handle model.Handle, op model.SettleOp) error {
-	return in.r.Local.Settle(ctx, topic, handle, op)
+func (in Inbound) Settle(ctx context.Context, topic string, s model.Settlement) error {
+	return in.r.Local.Settle(ctx, topic, s)
 }
 
 // Release makes records available again that were leased here but reached no consumer.

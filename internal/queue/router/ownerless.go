@@ -8,7 +8,6 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
-	"github.com/narad-mq/narad/internal/queue/broker"
 )
 
 // placementPoll is how often the placement is checked while a consume waits for a leader (C-19).
@@ -33,7 +32,7 @@ func newOwnerless(r *Router) *ownerless {
 
 // awaitOwner waits until a requested partition has a live leader, then serves the request with the rest of
 // its wait.
-func (r *Router) awaitOwner(ctx context.Context, req broker.ConsumeRequest, until time.Time) ([]model.Delivery, error) {
+func (r *Router) awaitOwner(ctx context.Context, req model.ConsumeRequest, until time.Time) ([]model.Delivery, error) {
 	r.ownerless.join()
 	defer r.ownerless.leave()
 	timer := clock.TimerAt(r.Clock, until)

@@ -9,7 +9,6 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/peer"
-	"github.com/narad-mq/narad/internal/queue/broker"
 )
 
 // movedGrace is how long a forwarded long poll stays at a node that no longer leads its partition. A live
@@ -23,7 +22,7 @@ var errNoOwner = errors.New("the partition has no owner")
 // consumePinned serves a consume of one partition at its leader. If the leader changes meanwhile, the new
 // leader gets the rest of the wait. While a failover is possible, a failure is returned only at the end of
 // the wait (C-28).
-func (r *Router) consumePinned(ctx context.Context, req broker.ConsumeRequest) (got []model.Delivery, owned bool, err error) {
+func (r *Router) consumePinned(ctx context.Context, req model.ConsumeRequest) (got []model.Delivery, owned bool, err error) {
 	until := r.Clock.Now().Add(req.Wait)
 	err = r.atOwner(ctx, req.Topic, req.Partition, leaderWait{followMax, until}, func(view *model.TopicView) (err error) {
 		req.Wait = max(until.Sub(r.Clock.Now()), 0)
@@ -33,7 +32,7 @@ func (r *Router) consumePinned(ctx context.Context, req broker.ConsumeRequest) (
 		case r.Table.node:
 			got, err = r.whileOwner(ctx, view, req, 0, r.Local.Consume)
 		default:
-			got, err = r.whileOwner(ctx, view, req, movedGrace, func(ctx context.Context, req broker.ConsumeRequest) ([]model.Delivery, error) {
+			got, err = r.whileOwner(ctx, view, req, movedGrace, func(ctx context.Context, req model.ConsumeRequest) ([]model.Delivery, error) {
 				return r.forward(ctx, view, req)
 			})
 		}
@@ -47,8 +46,8 @@ func (r *Router) consumePinned(ctx context.Context, req broker.ConsumeRequest) (
 
 // whileOwner calls consume with req. If the partition's leader changes from the one in view, it cancels
 // the call after grace and returns ErrNotOwner.
-func (r *Router) whileOwner(ctx context.Context, view *model.TopicView, req broker.ConsumeRequest, grace time.Duration,
-	consume func(context.Context, broker.ConsumeRequest) ([]model.Delivery, error)) ([]model.Delivery, error) {
+func (r *Router) whileOwner(ctx context.Context, view *model.TopicView, req model.ConsumeRequest, grace time.Duration,
+	consume func(context.Context, model.ConsumeRequest) ([]model.Delivery, error)) ([]model.Delivery, error) {
 	if req.Wait <= 0 {
 		return consume(ctx, req)
 	}
@@ -68,7 +67,7 @@ func (r *Router) whileOwner(ctx context.Context, view *model.TopicView, req brok
 }
 
 // forward sends a pinned consume, with its whole wait, to the remote leader.
-func (r *Router) forward(ctx context.Context, view *model.TopicView, req broker.ConsumeRequest) ([]model.Delivery, error) {
+func (r *Router) forward(ctx context.Context, view *model.TopicView, req model.ConsumeRequest) ([]model.Delivery, error) {
 	owner, err := r.remoteOwner(view, req.Partition)
 	if err != nil {
 		return nil, err
@@ -76,7 +75,7 @@ func (r *Router) forward(ctx context.Context, view *model.TopicView, req broker.
 	limit, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(r.stopping, cancel)()
-	got, err := r.Peers.Consume(limit, owner.Addr, peer.ConsumeRequest{Topic: req.Topic, Partition: req.Partition, Max: req.Max, Wait: req.Wait})
+	got, err := r.Peers.Consume(limit, owner.Addr, peer.ConsumeRequest{ConsumeRequest: req})
 	switch {
 	case err == nil:
 		return got, nil

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/queue/broker"
 )
 
 // The first owner is the asked node itself; or says nothing more, as one that was killed; or lives.
@@ -14,7 +13,7 @@ func TestC28PinnedPollGoesOnAtTheNextOwner(t *testing.T) {
 	for first, late := range map[string]time.Duration{"n0": 0, "n1": movedGrace, "n3": time.Millisecond} {
 		inCluster(t, 4, func(t *testing.T, c *cluster) {
 			c.fault("n0>n1", swallows)
-			pinned := broker.ConsumeRequest{Topic: "t", Partition: 0, Wait: 20 * time.Second}
+			pinned := model.ConsumeRequest{Topic: "t", Partition: 0, Wait: 20 * time.Second}
 			across := func() <-chan answer {
 				c.create("t", first)
 				ch := c.poll(t.Context(), 0, pinned)
@@ -40,7 +39,7 @@ func TestC28AnAnswerThatIsOvertakenByAHandOverIsDelivered(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		c.wire.took = func() time.Duration { return movedGrace / 2 }
 		c.create("t", "n1")
-		ch := c.poll(t.Context(), 0, broker.ConsumeRequest{Topic: "t", Partition: 0, Wait: 20 * time.Second})
+		ch := c.poll(t.Context(), 0, model.ConsumeRequest{Topic: "t", Partition: 0, Wait: 20 * time.Second})
 		pause(time.Second)
 		c.commit(1, "t", 0, "a")
 		pause(time.Millisecond)
@@ -71,7 +70,7 @@ func TestC28PinnedConsumeWaitsToHearOfTheNextOwner(t *testing.T) {
 			} else {
 				c.fault("n0>n1", refuses)
 			}
-			pinned := broker.ConsumeRequest{Topic: "t", Partition: 0, Wait: tc.wait}
+			pinned := model.ConsumeRequest{Topic: "t", Partition: 0, Wait: tc.wait}
 			if a := c.consume(t.Context(), 0, pinned); !errors.Is(a.err, tc.err) || a.took.Round(time.Second) != tc.most {
 				t.Fatalf("%+v, it stays: %v", tc, a)
 			}

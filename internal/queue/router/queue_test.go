@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/queue/broker"
 )
 
 // probeMost is how long an owner that does not answer may hold up a consume that asks it.
@@ -116,7 +115,7 @@ func TestC19_HeldWithoutAnOwner(t *testing.T) {
 		c.commit(0, "t", 0, "here")
 		one(t, <-ch, "here", time.Second+2*placementPoll)
 		c.create("u", "")
-		ch = c.poll(t.Context(), 0, broker.ConsumeRequest{Topic: "u", Partition: -1, Wait: time.Minute})
+		ch = c.poll(t.Context(), 0, model.ConsumeRequest{Topic: "u", Partition: -1, Wait: time.Minute})
 		pause(time.Second)
 		c.nodes[0].router.ReleaseWaiters()
 		if a := <-ch; a.err != nil || a.got != nil || a.took != time.Second {
@@ -129,7 +128,7 @@ func TestC19_HeldWithoutAnOwner(t *testing.T) {
 func TestC13_C14_C15_C25_Pinned(t *testing.T) {
 	inCluster(t, 2, func(t *testing.T, c *cluster) {
 		c.create("t", "n1", "n0")
-		pinned := broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 10, Wait: 5 * time.Second}
+		pinned := model.ConsumeRequest{Topic: "t", Partition: 0, Max: 10, Wait: 5 * time.Second}
 		ch := c.poll(t.Context(), 0, pinned)
 		pause(time.Second)
 		c.commit(1, "t", 0, "a")
@@ -168,7 +167,7 @@ func TestC13_C14_C15_C25_Pinned(t *testing.T) {
 func TestPinnedMovesAndEnds(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		c.create("t", "n1")
-		pinned := broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1, Wait: 5 * time.Second}
+		pinned := model.ConsumeRequest{Topic: "t", Partition: 0, Max: 1, Wait: 5 * time.Second}
 		ctx, leave := context.WithCancel(t.Context())
 		ch := c.poll(ctx, 0, pinned)
 		pause(time.Second)
@@ -199,7 +198,7 @@ func TestPinnedMovesAndEnds(t *testing.T) {
 func TestC13_OwnerThatStopsEndsLongPolls(t *testing.T) {
 	inCluster(t, 2, func(t *testing.T, c *cluster) {
 		c.create("t", "n1")
-		pinned := broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1, Wait: 5 * time.Second}
+		pinned := model.ConsumeRequest{Topic: "t", Partition: 0, Max: 1, Wait: 5 * time.Second}
 		parked := c.poll(t.Context(), 0, pinned)
 		pause(time.Second)
 		c.nodes[1].router.ReleaseWaiters()

@@ -14,7 +14,6 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/queue/broker"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
@@ -57,7 +56,7 @@ func TestConsumeRouting(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			r, _ := newRouter(t, tc.owners...)
-			got, err := r.Consume(t.Context(), broker.ConsumeRequest{Topic: tc.topic, Partition: tc.part, Max: 1})
+			got, err := r.Consume(t.Context(), model.ConsumeRequest{Topic: tc.topic, Partition: tc.part, Max: 1})
 			if !errors.Is(err, tc.want) || (len(got) == 1) != tc.local {
 				t.Fatalf("%v, %v", got, err)
 			}
@@ -90,7 +89,7 @@ func TestC19_Hold(t *testing.T) {
 				c.create("t", "", "")
 				ctx, leave := context.WithCancel(t.Context())
 				defer leave()
-				ch := c.poll(ctx, 0, broker.ConsumeRequest{Topic: "t", Partition: tc.part, Wait: wait})
+				ch := c.poll(ctx, 0, model.ConsumeRequest{Topic: "t", Partition: tc.part, Wait: wait})
 				pause(10 * time.Millisecond)
 				if tc.then != nil {
 					tc.then(c, leave)
@@ -154,19 +153,19 @@ func TestSettle(t *testing.T) {
 	ds := c.take(0, 2)
 	h := func(p int) model.Handle { return model.Handle{Partition: p, Offset: 1, Nonce: 1} }
 	for p, want := range map[int]error{0: model.ErrNoLease, 1: model.ErrOwnerDown, 2: model.ErrNotOwner, 3: model.ErrNoLease} {
-		if err := r.Settle(t.Context(), "t", h(p), model.Ack); !errors.Is(err, want) {
+		if err := r.Settle(t.Context(), "t", model.Settlement{Handle: h(p), Op: model.Ack}); !errors.Is(err, want) {
 			t.Errorf("partition %d: %v, want %v", p, err, want)
 		}
 	}
-	if err := r.Settle(t.Context(), "t", ds[0].Handle, model.Ack); err != nil {
+	if err := r.Settle(t.Context(), "t", model.Settlement{Handle: ds[0].Handle, Op: model.Ack}); err != nil {
 		t.Error(err)
 	}
 	gone, leave := context.WithCancel(t.Context())
 	leave()
-	if errs, err := r.SettleMany(gone, "t", []model.Handle{ds[1].Handle}, model.Ack); err != nil || !errors.Is(errs[0], context.Canceled) {
+	if errs, err := r.SettleMany(gone, "t", model.Settlements(model.Ack, []model.Handle{ds[1].Handle})); err != nil || !errors.Is(errs[0], context.Canceled) {
 		t.Errorf("client gone: %v %v", errs, err)
 	}
-	errs, err := r.SettleMany(t.Context(), "t", []model.Handle{h(1), ds[1].Handle, ds[1].Handle, h(7)}, model.Ack)
+	errs, err := r.SettleMany(t.Context(), "t", model.Settlements(model.Ack, []model.Handle{h(1), ds[1].Handle, ds[1].Handle, h(7)}))
 	if err != nil || len(errs) != 4 {
 		t.Fatalf("%v %v", errs, err)
 	}
@@ -175,7 +174,7 @@ func TestSettle(t *testing.T) {
 			t.Errorf("handle %d: %v, want %v", i, errs[i], want)
 		}
 	}
-	if _, err := r.SettleMany(t.Context(), "u", nil, model.Ack); !errors.Is(err, model.ErrTopicNotFound) {
+	if _, err := r.SettleMany(t.Context(), "u", model.Settlements(model.Ack, nil)); !errors.Is(err, model.ErrTopicNotFound) {
 		t.Errorf("unknown topic: %v", err)
 	}
 }

@@ -14,36 +14,37 @@ import (
 // topic does not have has no live lease; the broker reports and counts that. For a remote partition,
 // ErrOwnerDown and ErrAckNotDelivered mean that nothing was applied, and ErrAckUnanswered that the outcome
 // is unknown. The leader's own errors are passed on.
-func (r *Router) Settle(ctx context.Context, topic string, h model.Handle, op model.SettleOp) error {
+func (r *Router) Settle(ctx context.Context, topic string, s model.Settlement) error {
+	h := s.Handle
 	return r.atOwner(ctx, topic, h.Partition, leaderWait{transfer: followMax}, func(view *model.TopicView) error {
 		if r.isLocal(view, h) {
-			return r.Local.Settle(ctx, view.Name, h, op)
+			return r.Local.Settle(ctx, view.Name, s)
 		}
 		owner, err := r.remoteOwner(view, h.Partition)
 		if err == nil {
-			err = r.settleError(ctx, view, h, owner, r.Peers.Settle(ctx, owner.Addr, topic, h, op))
+			err = r.settleError(ctx, view, h, owner, r.Peers.Settle(ctx, owner.Addr, topic, s))
 		}
 		r.countRefusal(err)
 		return err
 	})
 }
 
-// SettleMany settles several handles; errs[i] is what Settle would have returned for handles[i]. The
+// SettleMany applies a batch; errs[i] is what Settle would have returned for list[i]. The
 // handles of one leader are settled in order, so a handle listed twice is acked or nacked once and then
 // has no lease. Different leaders are called concurrently. err is set only if the topic cannot be
 // resolved.
-func (r *Router) SettleMany(ctx context.Context, topic string, handles []model.Handle, op model.SettleOp) (errs []error, err error) {
+func (r *Router) SettleMany(ctx context.Context, topic string, list []model.Settlement) (errs []error, err error) {
 	view, err := r.Table.topic(topic)
 	if err != nil {
 		return nil, err
 	}
-	errs = make([]error, len(handles))
+	errs = make([]error, len(list))
 	var groups map[string]*group // by owner
-	for i, h := range handles {
-		if r.isLocal(view, h) {
+	for i, s := range list {
+		if r.isLocal(view, s.Handle) {
 			continue
 		}
-		owner, err := r.remoteOwner(view, h.Partition)
+		owner, err := r.remoteOwner(view, s.Handle.Partition)
 		if err != nil {
 			errs[i] = err
 			r.countRefusal(err)
@@ -57,24 +58,21 @@ func (r *Router) SettleMany(ctx context.Context, topic string, handles []model.H
 			g = &group{owner: owner}
 			groups[owner.ID] = g
 		}
-		g.handles, g.indexes = append(g.handles, h), append(g.indexes, i)
+		g.list, g.indexes = append(g.list, s), append(g.indexes, i)
 	}
 	var wg sync.WaitGroup
 	for _, g := range groups {
-		wg.Go(func() { r.settleGroup(ctx, view, g, op, errs) })
+		wg.Go(func() { r.settleGroup(ctx, view, g, errs) })
 	}
-	for i, h := range handles {
-		if !r.isLocal(view, h) {
-			continue
-		}
-		if errs[i] = ctx.Err(); errs[i] == nil {
-			errs[i] = r.Local.Settle(ctx, view.Name, h, op)
+	for i, s := range list {
+		if r.isLocal(view, s.Handle) {
+			errs[i] = r.Local.Settle(ctx, view.Name, s)
 		}
 	}
 	wg.Wait()
-	for i, h := range handles {
-		if errors.Is(errs[i], model.ErrNotOwner) && view.SetOf(h.Partition) != nil {
-			errs[i] = r.Settle(ctx, topic, h, op) // the partition's leader changed meanwhile
+	for i, s := range list {
+		if errors.Is(errs[i], model.ErrNotOwner) && view.SetOf(s.Handle.Partition) != nil {
+			errs[i] = r.Settle(ctx, topic, s) // the partition's leader changed meanwhile
 		}
 	}
 	return errs, nil
@@ -83,19 +81,19 @@ func (r *Router) SettleMany(ctx context.Context, topic string, handles []model.H
 // group is the part of a batch that goes to one leader.
 type group struct {
 	owner   Target
-	handles []model.Handle
-	indexes []int // indexes of handles in the batch
+	list    []model.Settlement
+	indexes []int // indexes of list in the batch
 }
 
 // settleGroup settles one group. It writes only that group's elements of errs.
-func (r *Router) settleGroup(ctx context.Context, view *model.TopicView, g *group, op model.SettleOp, errs []error) {
-	got, failed := r.Peers.SettleMany(ctx, g.owner.Addr, view.Name, g.handles, op)
+func (r *Router) settleGroup(ctx context.Context, view *model.TopicView, g *group, errs []error) {
+	got, failed := r.Peers.SettleMany(ctx, g.owner.Addr, view.Name, g.list)
 	for j, i := range g.indexes {
 		err := failed
 		if err == nil {
 			err = got[j]
 		}
-		errs[i] = r.settleError(ctx, view, g.handles[j], g.owner, err)
+		errs[i] = r.settleError(ctx, view, g.list[j].Handle, g.owner, err)
 		r.countRefusal(errs[i])
 	}
 }

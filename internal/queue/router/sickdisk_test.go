@@ -92,7 +92,7 @@ func TestSlowReadsHoldUpNoAcks(t *testing.T) {
 	all.version[catalog.DomainMembers].Add(1)
 	t.Cleanup(func() { b.ReleaseWaiters(); server.Close(); r.Close(); b.Close(); main.Close() })
 
-	got, err := n0.router.Consume(t.Context(), broker.ConsumeRequest{Topic: "good", Partition: -1, Max: 1, Wait: 5 * time.Second})
+	got, err := n0.router.Consume(t.Context(), model.ConsumeRequest{Topic: "good", Partition: -1, Max: 1, Wait: 5 * time.Second})
 	if err != nil || len(got) != 1 {
 		t.Fatal(got, err)
 	}
@@ -100,11 +100,11 @@ func TestSlowReadsHoldUpNoAcks(t *testing.T) {
 	var polls sync.WaitGroup
 	for range 100 {
 		polls.Go(func() {
-			_, _ = n0.router.Consume(context.Background(), broker.ConsumeRequest{Topic: "bad", Partition: -1, Max: 1})
+			_, _ = n0.router.Consume(context.Background(), model.ConsumeRequest{Topic: "bad", Partition: -1, Max: 1})
 		})
 	}
 	polls.Wait() // all of them gave up, after half a second
-	if err = n0.router.Settle(t.Context(), "good", got[0].Handle, model.Ack); err != nil {
+	if err = n0.router.Settle(t.Context(), "good", model.Settlement{Handle: got[0].Handle, Op: model.Ack}); err != nil {
 		t.Errorf("an ack of another topic, while %d reads hang: %v", fs.stuck.Load(), err)
 	}
 	close(fs.free)

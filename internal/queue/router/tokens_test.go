@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/queue/broker"
 )
 
 // trips is what word of a record and its claim take on the wire of a test.
@@ -29,7 +28,7 @@ func TestWaitingCostsNothing(t *testing.T) {
 			var wg sync.WaitGroup
 			for i := range 600 {
 				wg.Go(func() {
-					c.consume(ctx, i%4, broker.ConsumeRequest{Topic: "t", Partition: -1, Wait: time.Hour})
+					c.consume(ctx, i%4, model.ConsumeRequest{Topic: "t", Partition: -1, Wait: time.Hour})
 				})
 			}
 			pause(time.Second)
@@ -221,7 +220,7 @@ func TestRegistrationFrames(t *testing.T) {
 		}
 		for i := range topics {
 			go func() {
-				if a := c.consume(t.Context(), 0, broker.ConsumeRequest{Topic: fmt.Sprint("t", i), Partition: -1, Wait: 9 * time.Second}); len(a.got) > 0 {
+				if a := c.consume(t.Context(), 0, model.ConsumeRequest{Topic: fmt.Sprint("t", i), Partition: -1, Wait: 9 * time.Second}); len(a.got) > 0 {
 					served.Add(1)
 				}
 			}()
@@ -257,7 +256,7 @@ func TestFallbackPolling(t *testing.T) {
 			t.Helper()
 			a := <-ch
 			one(t, a, payload, most+trips)
-			if err := c.nodes[0].router.Settle(t.Context(), "t", a.got[0].Handle, model.Ack); err != nil {
+			if err := c.nodes[0].router.Settle(t.Context(), "t", model.Settlement{Handle: a.got[0].Handle, Op: model.Ack}); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -343,7 +342,7 @@ func TestClaimsThatFail(t *testing.T) {
 	inCluster(t, 3, func(t *testing.T, c *cluster) {
 		c.create("t", "n2")
 		ctx, leave := context.WithCancel(t.Context())
-		gone := c.poll(ctx, 0, broker.ConsumeRequest{Topic: "t", Partition: -1, Wait: time.Minute})
+		gone := c.poll(ctx, 0, model.ConsumeRequest{Topic: "t", Partition: -1, Wait: time.Minute})
 		pause(100 * time.Millisecond)
 		leave()
 		<-gone
@@ -379,7 +378,7 @@ func TestClaimsThatFail(t *testing.T) {
 		c.jitter(1, 50*time.Millisecond)
 		for i := range 20 {
 			ctx, leave := context.WithCancel(t.Context())
-			ch := c.poll(ctx, 0, broker.ConsumeRequest{Topic: "t", Partition: -1, Wait: time.Minute})
+			ch := c.poll(ctx, 0, model.ConsumeRequest{Topic: "t", Partition: -1, Wait: time.Minute})
 			pause(time.Second)
 			c.commit(2, "t", 0, fmt.Sprint(i))
 			pause(time.Duration(i) * 5 * time.Millisecond)
@@ -413,14 +412,14 @@ func storm(t *testing.T, seed uint64, faults bool, most time.Duration) {
 			limit, wait := 1+int(seed+uint64(i))%3*4, time.Duration(1+rng.IntN(20))*time.Second
 			wg.Go(func() {
 				for ctx.Err() == nil {
-					a := c.consume(ctx, i%4, broker.ConsumeRequest{Topic: "t", Partition: -1, Max: limit, Wait: wait})
+					a := c.consume(ctx, i%4, model.ConsumeRequest{Topic: "t", Partition: -1, Max: limit, Wait: wait})
 					for _, d := range a.got {
 						if at, ok := born.LoadAndDelete(string(d.Payload)); !ok {
 							t.Errorf("seed %d: %q came twice", seed, d.Payload)
 						} else if took := time.Since(at.(time.Time)); took > most {
 							worst.Store(string(d.Payload), took)
 						}
-						for c.nodes[i%4].router.Settle(context.Background(), "t", d.Handle, model.Ack) != nil {
+						for c.nodes[i%4].router.Settle(context.Background(), "t", model.Settlement{Handle: d.Handle, Op: model.Ack}) != nil {
 							if !faults {
 								t.Errorf("seed %d: %q could not be acked", seed, d.Payload)
 								break
@@ -491,12 +490,12 @@ func TestStormInRealTime(t *testing.T) {
 	for i := range 9 {
 		wg.Go(func() {
 			for ctx.Err() == nil {
-				a := c.consume(ctx, i%3, broker.ConsumeRequest{Topic: "t", Partition: -1, Max: 1 + i%2*4, Wait: 5 * time.Second})
+				a := c.consume(ctx, i%3, model.ConsumeRequest{Topic: "t", Partition: -1, Max: 1 + i%2*4, Wait: 5 * time.Second})
 				for _, d := range a.got {
 					if _, first := born.LoadAndDelete(string(d.Payload)); !first {
 						t.Errorf("%q came twice", d.Payload)
 					}
-					if err := c.nodes[i%3].router.Settle(context.Background(), "t", d.Handle, model.Ack); err != nil {
+					if err := c.nodes[i%3].router.Settle(context.Background(), "t", model.Settlement{Handle: d.Handle, Op: model.Ack}); err != nil {
 						t.Errorf("%q could not be acked: %v", d.Payload, err)
 					}
 					if seen.Add(1) == records {
@@ -527,7 +526,7 @@ func TestTokenIsOfOneLife(t *testing.T) {
 	inCluster(t, 2, func(t *testing.T, c *cluster) {
 		c.create("t", "n1")
 		ctx, leave := context.WithCancel(t.Context())
-		first := c.poll(ctx, 0, broker.ConsumeRequest{Topic: "t", Partition: -1, Wait: time.Minute})
+		first := c.poll(ctx, 0, model.ConsumeRequest{Topic: "t", Partition: -1, Wait: time.Minute})
 		pause(shareWindow / 10)
 		leave() // its token stays there
 		<-first

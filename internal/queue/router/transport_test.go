@@ -76,10 +76,10 @@ func TestOverTheRealTransport(t *testing.T) {
 			ctx := t.Context()
 			ack := func(a answer) {
 				t.Helper()
-				if err := n0.router.Settle(ctx, "t", a.got[0].Handle, model.Ack); err != nil {
+				if err := n0.router.Settle(ctx, "t", model.Settlement{Handle: a.got[0].Handle, Op: model.Ack}); err != nil {
 					t.Fatalf("ack: %v", err)
 				}
-				if err := n0.router.Settle(ctx, "t", a.got[0].Handle, model.Ack); !errors.Is(err, model.ErrNoLease) {
+				if err := n0.router.Settle(ctx, "t", model.Settlement{Handle: a.got[0].Handle, Op: model.Ack}); !errors.Is(err, model.ErrNoLease) {
 					t.Fatalf("second ack: %v", err)
 				}
 			}
@@ -99,7 +99,7 @@ func TestOverTheRealTransport(t *testing.T) {
 				one(t, a, fmt.Sprint(i), 8*time.Second)
 				ack(a)
 			}
-			pinned := c.poll(ctx, 0, broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1, Wait: 10 * time.Second})
+			pinned := c.poll(ctx, 0, model.ConsumeRequest{Topic: "t", Partition: 0, Max: 1, Wait: 10 * time.Second})
 			c.commit(1, "t", 0, "pinned")
 			a = <-pinned
 			one(t, a, "pinned", most)
@@ -109,7 +109,7 @@ func TestOverTheRealTransport(t *testing.T) {
 			}
 			c.commit(1, "t", 0, "x", "y")
 			hs := []model.Handle{c.any(0, 0).got[0].Handle, c.any(0, 0).got[0].Handle}
-			errs, err := n0.router.SettleMany(ctx, "t", append(hs, hs[0]), model.Ack)
+			errs, err := n0.router.SettleMany(ctx, "t", model.Settlements(model.Ack, append(hs, hs[0])))
 			if err != nil || errs[0] != nil || errs[1] != nil || !errors.Is(errs[2], model.ErrNoLease) {
 				t.Fatalf("batch: %v %v", errs, err)
 			}
@@ -117,12 +117,12 @@ func TestOverTheRealTransport(t *testing.T) {
 			if err != nil || d.Partial || d.Stats[0].HighWatermark != int64(words+4) {
 				t.Fatalf("describe: %+v %v", d, err)
 			}
-			_, err = n0.router.Consume(ctx, broker.ConsumeRequest{Topic: "t", Partition: 7, Max: 1})
+			_, err = n0.router.Consume(ctx, model.ConsumeRequest{Topic: "t", Partition: 7, Max: 1})
 			if !errors.Is(err, model.ErrInvalid) {
 				t.Fatalf("out of range: %v", err)
 			}
 			n1.server.Close()
-			if err := n0.router.Settle(ctx, "t", hs[0], model.Ack); !errors.Is(err, model.ErrAckNotDelivered) && !errors.Is(err, model.ErrAckUnanswered) {
+			if err := n0.router.Settle(ctx, "t", model.Settlement{Handle: hs[0], Op: model.Ack}); !errors.Is(err, model.ErrAckNotDelivered) && !errors.Is(err, model.ErrAckUnanswered) {
 				t.Fatalf("a node that is gone: %v", err)
 			}
 			if a := c.any(0, 100*time.Millisecond); a.err != nil || a.got != nil {
@@ -142,7 +142,7 @@ func TestDisconnectsOverTheRealTransport(t *testing.T) {
 	c.create("t", "n1")
 	for i := range 60 {
 		ctx, leave := context.WithCancel(t.Context())
-		ch := c.poll(ctx, 0, broker.ConsumeRequest{Topic: "t", Partition: -(i % 2), Max: 1, Wait: 10 * time.Second})
+		ch := c.poll(ctx, 0, model.ConsumeRequest{Topic: "t", Partition: -(i % 2), Max: 1, Wait: 10 * time.Second})
 		var wg sync.WaitGroup
 		wg.Go(func() {
 			pause(time.Duration(i) * 50 * time.Microsecond)
@@ -155,7 +155,7 @@ func TestDisconnectsOverTheRealTransport(t *testing.T) {
 			a = c.any(1, 5*time.Second)
 		}
 		one(t, a, fmt.Sprint(i), 5*time.Second)
-		if err := n1.router.Settle(t.Context(), "t", a.got[0].Handle, model.Ack); err != nil {
+		if err := n1.router.Settle(t.Context(), "t", model.Settlement{Handle: a.got[0].Handle, Op: model.Ack}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -173,13 +173,13 @@ func TestOwnerThatStops(t *testing.T) {
 	c.commit(1, "t", 0, "a")
 	got := c.any(0, 0).got
 	n1.server.Drain()
-	if a := c.consume(t.Context(), 0, broker.ConsumeRequest{Topic: "t", Partition: 0, Max: 1}); !errors.Is(a.err, model.ErrOwnerDown) {
+	if a := c.consume(t.Context(), 0, model.ConsumeRequest{Topic: "t", Partition: 0, Max: 1}); !errors.Is(a.err, model.ErrOwnerDown) {
 		t.Errorf("a pinned consume: %v", a.err)
 	}
 	if _, _, err := n0.router.Read(t.Context(), "t", 0, 0); !errors.Is(err, model.ErrOwnerDown) {
 		t.Errorf("a replay: %v", err)
 	}
-	if err := n0.router.Settle(t.Context(), "t", got[0].Handle, model.Ack); !errors.Is(err, model.ErrAckNotDelivered) {
+	if err := n0.router.Settle(t.Context(), "t", model.Settlement{Handle: got[0].Handle, Op: model.Ack}); !errors.Is(err, model.ErrAckNotDelivered) {
 		t.Errorf("an ack: %v", err)
 	}
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/base/workers"
+	"github.com/narad-mq/narad/internal/queue/dedup"
 	"github.com/narad-mq/narad/internal/queue/partition"
 	"github.com/narad-mq/narad/internal/queue/replica"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
@@ -84,7 +85,7 @@ type Broker struct {
 	metrics   *metrics
 
 	buffers *partition.Buffers
-	dedup   *partition.Dedup
+	dedup   *dedup.Budget
 	waiters *sync.Pool // of *waiter
 
 	names    sync.Map     // topic name -> *topic
@@ -121,7 +122,7 @@ func Open(o Options) (*Broker, error) {
 		epoch:   o.Clock.Now(),
 		cache:   commitlog.NewPooledCache(o.Memory.Cache, o.OpenFiles),
 		buffers: partition.NewBuffers(),
-		dedup:   partition.NewDedup(o.Memory.Dedup),
+		dedup:   dedup.NewBudget(o.Memory.Dedup),
 		waiters: &sync.Pool{New: func() any { return &waiter{wake: make(chan struct{}, 1)} }},
 	}
 	b.metrics = newMetrics(b)

@@ -26,7 +26,6 @@ type batch struct {
 	bytes int    // keys and payloads of recs
 	first int64
 	err   error
-	keyed bool // accepted into the cycle, and has records with idempotency keys
 
 	taken bool          // a cycle has taken it, so it cannot be cancelled; guarded by combiner.mu
 	done  bool          // set by the combiner's leader before it sends on wake
@@ -36,7 +35,7 @@ type batch struct {
 // set resets b to carry recs.
 func (b *batch) set(ctx context.Context, recs []model.Record) *batch {
 	b.ctx, b.recs, b.bytes, b.first, b.err = ctx, recs, 0, 0, nil
-	b.taken, b.done, b.keyed = false, false, false
+	b.taken, b.done = false, false
 	for i := range recs {
 		b.bytes += recs[i].Size()
 	}

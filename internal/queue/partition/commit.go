@@ -4,16 +4,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/queue/dedup"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
-
-// clockSkewMax is the assumed maximum clock difference between two nodes when one
-// tells the other from what time on to search for a record. With a larger skew, a
-// record may be stored twice.
-const clockSkewMax = 2 * time.Second
 
 // Commit appends recs to the log at consecutive offsets and returns the first
 // offset. The records are durable and visible when it returns. Concurrent callers
@@ -22,9 +17,7 @@ const clockSkewMax = 2 * time.Second
 //   - ErrInvalid for an empty batch;
 //   - ErrIncarnation for records accepted for another incarnation of the topic;
 //   - the context's error if ctx ended before a cycle took the records;
-//   - ErrRepeated if a record has a known idempotency key, or has been stored since
-//     it was looked up (see Find);
-//   - ErrKeyBusy if there is no room for more idempotency keys.
+//   - ErrRepeated or ErrKeyBusy; see dedup.Cycle.Admit.
 //
 // A batch of records from a stream must contain no other records. Those that are
 // already stored are skipped, and the returned offset is then meaningless.
@@ -36,13 +29,8 @@ func (p *Partition) Commit(ctx context.Context, recs []model.Record) (first int6
 		return 0, err
 	}
 	first, err = p.combiner.do(ctx, recs)
-	for errors.Is(err, errKeysUnread) {
-		if err = p.readKeys(ctx); err == nil {
-			first, err = p.combiner.do(ctx, recs)
-		}
-	}
-	for errors.Is(err, errStreamUnread) {
-		if err = p.readStream(ctx, recs[0].Source.Origin); err == nil {
+	for errors.Is(err, dedup.ErrNotLoaded) {
+		if err = p.dedup.Load(ctx, recs); err == nil {
 			first, err = p.combiner.do(ctx, recs)
 		}
 	}
@@ -66,9 +54,7 @@ func (p *Partition) cycle(run []*batch) {
 	recs := *buffer
 	began := p.clk.Now()
 	now := began.UnixMilli()
-	var withKey map[model.Source]bool // the idempotency keys that this run commits; nil = none
-	streams, recentLookups := p.streams.unlessExpired(began), p.recentLookups.unlessExpired(began)
-	p.streams, p.recentLookups = nil, nil // restored once the run is stored; after a failure the log must be read again
+	duplicates := p.dedup.Begin(began)
 	for _, b := range run {
 		b.err = err
 		if b.err == nil {
@@ -77,21 +63,15 @@ func (p *Partition) cycle(run []*batch) {
 		if b.err == nil {
 			b.err = p.checkIncarnation(b.recs, live)
 		}
+		sent := len(b.recs)
 		if b.err == nil {
-			b.keyed, b.err = p.checkNewKeys(b.recs, withKey, now)
-		}
-		if sent := len(b.recs); b.err == nil && b.recs[0].Source.InStream() {
-			b.recs, b.err = streams.admit(b.recs)
-			p.counters.Repeats.Add(float64(sent - len(b.recs)))
-		}
-		if b.err == nil && recentLookups != nil {
-			b.err = recentLookups.admit(b)
+			b.recs, b.err = duplicates.Admit(b.recs)
 		}
 		if b.err != nil {
 			continue
 		}
-		if b.keyed {
-			withKey = addNames(withKey, b.recs)
+		if len(b.recs) < sent {
+			p.counters.Repeats.Add(float64(sent - len(b.recs)))
 		}
 		b.first = int64(len(recs))
 		for i := range b.recs {
@@ -99,24 +79,17 @@ func (p *Partition) cycle(run []*batch) {
 			recs = append(recs, commitlog.Record{Content: r.Content, CommittedAt: now, Source: r.Source})
 		}
 	}
-	stored := len(recs) == 0 || p.commit(run, recs)
-	if stored && streams != nil && len(streams.last) <= streamsMax {
-		p.streams = streams
-	}
-	if recentLookups != nil {
-		recentLookups.note(run, stored)
-		p.recentLookups = recentLookups
-	}
-	if withKey != nil {
-		p.noteKeys(run, now)
-	}
+	duplicates.End(p.commit(run, recs))
 	*buffer = recs
 	p.opts.Buffers.putRecords(buffer)
 }
 
 // commit writes the accepted records together and sets each batch's first offset or
 // error.
-func (p *Partition) commit(run []*batch, recs []commitlog.Record) (stored bool) {
+func (p *Partition) commit(run []*batch, recs []commitlog.Record) (first int64, committed bool) {
+	if len(recs) == 0 {
+		return 0, true
+	}
 	first, err := p.store(recs)
 	bytes := 0
 	for _, b := range run {
@@ -135,7 +108,7 @@ func (p *Partition) commit(run []*batch, recs []commitlog.Record) (stored bool) 
 		p.counters.MessagesProduced.Add(float64(len(recs)))
 		p.counters.BytesProduced.Add(float64(bytes))
 	}
-	return err == nil
+	return first, err == nil
 }
 
 // store commits records to the local log and, if the partition is replicated, waits
@@ -160,20 +133,9 @@ func (p *Partition) store(recs []commitlog.Record) (first int64, err error) {
 	return first, err
 }
 
-// Find returns the offset of the record with each given source (dedup id), or -1 if
-// it is not stored. It searches the records committed since the given time (Unix
-// ms); see commitlog.Log.Find. A caller that does not know the outcome of a commit
-// calls Find before retrying.
-//
-// Sources that represent idempotency keys must not be mixed with others in one
-// call. Keys are remembered for keyWindow. The result is model.OtherStored if the
-// key was used for a different message.
-func (p *Partition) Find(ctx context.Context, sources []model.Source, since int64) (offsets []int64, err error) {
-	if len(sources) > 0 && sources[0].HasKey() {
-		offsets, err = p.findKeys(ctx, sources)
-	} else {
-		offsets, err = p.findSources(ctx, sources, since)
-	}
+// Find returns the result of dedup.Index.Find, and counts the duplicates.
+func (p *Partition) Find(ctx context.Context, sources []model.Source, since int64) ([]int64, error) {
+	offsets, err := p.dedup.Find(ctx, sources, since)
 	for _, o := range offsets {
 		if o >= 0 {
 			p.counters.Repeats.Inc()
@@ -185,9 +147,9 @@ func (p *Partition) Find(ctx context.Context, sources []model.Source, since int6
 	return offsets, err
 }
 
-// afterQueuedCommits calls f under the produce lock, once all earlier commits are
+// AfterCommits calls f under the produce lock, once all earlier commits are
 // decided.
-func (p *Partition) afterQueuedCommits(ctx context.Context, f func() error) error {
+func (p *Partition) AfterCommits(ctx context.Context, f func() error) error {
 	if err := p.checkEnoughReplicas(); err != nil {
 		return err
 	}
@@ -208,6 +170,20 @@ func (p *Partition) afterQueuedCommits(ctx context.Context, f func() error) erro
 	}
 	return f()
 }
+
+// BetweenCommits calls f under the produce lock if the lock is free, and reports
+// whether it did.
+func (p *Partition) BetweenCommits(f func()) bool {
+	if !p.produce.TryLock() {
+		return false
+	}
+	defer p.produce.Unlock()
+	f()
+	return true
+}
+
+// FreeExpired frees the dedup state that has expired. It does not block.
+func (p *Partition) FreeExpired() { p.dedup.FreeExpired() }
 
 // checkIncarnation rejects records that were accepted for an incarnation other than
 // the live one or the log's.

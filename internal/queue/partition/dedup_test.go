@@ -2,18 +2,26 @@ package partition
 
 import (
 	"errors"
-	"math"
 	"strconv"
 	"testing"
 	"time"
 
-	"pgregory.net/rapid"
-
 	"github.com/narad-mq/narad/internal/base/memory"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/queue/dedup"
 )
 
-func within(d *Dedup) func(*Options) { return func(o *Options) { o.Dedup = d } }
+// Bounds of package dedup, as the spec states them (P-26, DSP-9).
+const (
+	keyWindow        = 10 * time.Minute
+	keysMax          = 1 << 19
+	keysLoadFactor   = 2
+	lookupsKeep      = time.Minute
+	clockSkewMax     = 2 * time.Second
+	streamSearchStep = 1024
+)
+
+func within(d *dedup.Budget) func(*Options) { return func(o *Options) { o.Dedup = d } }
 
 // fillKeys commits keys from "0" on until one is rejected, and returns how many were stored.
 func (r *rig) fillKeys() (n int) {
@@ -43,7 +51,7 @@ func (r *rig) knowsKeys(n int) {
 
 func TestP26KeysOfAllPartitionsShareThePool(t *testing.T) {
 	pool := memory.NewPool("dedup", 64<<10)
-	d := NewDedup(pool)
+	d := dedup.NewBudget(pool)
 	a, b := newRig(t, within(d)), newRig(t, within(d))
 	n := a.fillKeys()
 	if used := pool.Used(); used > pool.Size() || used > int64(n)*34 || used < pool.Size()/2 {
@@ -73,7 +81,7 @@ func TestP26KeysOfAllPartitionsShareThePool(t *testing.T) {
 // A partition that is opened, as after a failover, loads its keys although other partitions fill the pool.
 func TestP26KeysAreLoadedIntoAFullPool(t *testing.T) {
 	pool := memory.NewPool("dedup", 64<<10)
-	d := NewDedup(pool)
+	d := dedup.NewBudget(pool)
 	var rigs []*rig
 	var n int
 	for range 3 {
@@ -99,76 +107,4 @@ func TestP26KeysAreLoadedIntoAFullPool(t *testing.T) {
 	}
 	wantErr(t, rigs[0].Partition.Close(), nil)
 	last.knowsKeys(n)
-}
-
-func TestDSP9SearchesOfAllPartitionsShareThePool(t *testing.T) {
-	const each = 100
-	pool := memory.NewPool("dedup", 16/lookupsShare*(3*each*lookupRecordBytes))
-	d := NewDedup(pool)
-	var rigs []*rig
-	for range 10 {
-		r := newRig(t, within(d))
-		r.search(1, 1+each)
-		rigs = append(rigs, r)
-	}
-	for i, r := range rigs {
-		if kept := r.recentLookups != nil; kept != (i >= 7) {
-			t.Errorf("partition %d remembers its search: %v", i, kept)
-		}
-		r.clk.Advance(lookupsKeep + 1)
-		r.FreeExpired()
-	}
-	if used := pool.Used(); used != 0 {
-		t.Errorf("%d bytes are in use after the searches expired", used)
-	}
-}
-
-func TestORG4EvictedStreamsAreReadAgain(t *testing.T) {
-	d := NewDedup(memory.NewPool("dedup", 16*streamBytes))
-	a, b := newRig(t, within(d)), newRig(t, within(d))
-	for _, r := range []*rig{a, b} {
-		wantErr(t, r.send(1, 0, 10), nil)
-		r.FreeExpired()
-	}
-	if a.streams != nil {
-		t.Fatal("the older partition's streams were not evicted")
-	}
-	wantErr(t, a.send(1, 5, 20), nil)
-	a.hasStream(1, 0, 20)
-}
-
-// The table agrees with a map, also where entry numbers, offsets and times pass 32 bits.
-func TestKeyTableAgainstAMap(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) {
-		type stored struct{ offset, at int64 }
-		pool := memory.NewPool("dedup", math.MaxInt64)
-		table, want := newKeys(NewDedup(pool)), map[int]stored{}
-		table.first = rapid.SampledFrom([]uint32{0, 1<<31 - keyChunkEntries, 1<<32 - keyChunkEntries}).Draw(t, "first")
-		source := func(key int) model.Source { return model.KeySource(strconv.Itoa(key), nil, nil) }
-		const keys = 600
-		now := stored{1<<32 - 300, 1<<40 - 300}
-		for range rapid.IntRange(1, 12).Draw(t, "rounds") {
-			from := rapid.IntRange(0, keys).Draw(t, "from")
-			for i := range rapid.IntRange(1, keys).Draw(t, "count") {
-				now = stored{now.offset + 3, now.at + 1}
-				table.add(source((from+i)%keys), now.offset, now.at)
-				want[(from+i)%keys] = now
-			}
-			before := now.at - rapid.Int64Range(-1, keys).Draw(t, "window")
-			table.expire(before)
-			for key := range keys {
-				w, ok := want[key]
-				if !ok || w.at < before {
-					w.offset = model.NotStored
-					delete(want, key)
-				}
-				if got := table.find(source(key)); got != w.offset {
-					t.Fatalf("key %d is at %d, want %d", key, got, w.offset)
-				}
-			}
-		}
-		if table.expire(now.at + 1); pool.Used() != 0 {
-			t.Fatalf("an empty table takes %d bytes", pool.Used())
-		}
-	})
 }

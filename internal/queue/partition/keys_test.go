@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -57,26 +56,6 @@ func TestP26KeysAreKnownForTenMinutes(t *testing.T) {
 	stores(true)
 }
 
-// P-26 at its bound: a partition that remembers as many keys as it may refuses more, and takes others.
-func TestP26KeysAreBounded(t *testing.T) {
-	r := newRig(t)
-	if _, err := r.Commit(context.Background(), keyed("first", "m")); err != nil {
-		t.Fatal(err)
-	}
-	now := r.clk.Now().UnixMilli()
-	for i := range keysMax - 1 {
-		r.keys.add(model.KeySource(strconv.Itoa(i), nil, nil), int64(i), now)
-	}
-	if _, err := r.Commit(context.Background(), keyed("last", "m")); !errors.Is(err, model.ErrKeyBusy) {
-		t.Errorf("one more: %v", err)
-	}
-	r.commit("without a key")
-	r.clk.Advance(keyWindow + time.Millisecond)
-	if _, err := r.Commit(context.Background(), keyed("last", "m")); err != nil {
-		t.Errorf("after ten minutes: %v", err)
-	}
-}
-
 // patience ends after some looks at it.
 type patience struct {
 	context.Context
@@ -115,8 +94,10 @@ func TestP26ReadingKeysGetsOn(t *testing.T) {
 	leave()
 	r.produce.Unlock()
 	both.Wait()
-	if r.produce.Lock(); !r.keys.complete {
-		t.Error("the keys have to be read again")
+	r.produce.Lock()
+	cycle := r.dedup.Begin(r.clk.Now())
+	if _, err := cycle.Admit(keyed("a third one", "m")); err != nil {
+		t.Error(err)
 	}
 	r.produce.Unlock()
 }

@@ -68,24 +68,3 @@ func TestDSP9SoughtRecordWhoseCommitFailedIsTakenAgain(t *testing.T) {
 	_, err := r.Commit(t.Context(), numbered(1))
 	wantErr(t, err, nil)
 }
-
-func TestDSP9SearchesAreRememberedWithinBounds(t *testing.T) {
-	for _, tc := range []struct {
-		later int // records that are searched for after it
-		after time.Duration
-		want  error
-	}{{lookupsMax - 1, lookupsKeep, model.ErrRepeated}, {2 * lookupsMax, 0, nil}, {0, lookupsKeep + 1, nil}} {
-		r := newRig(t)
-		r.search(-2*lookupsMax, -lookupsMax)
-		r.search(-lookupsMax, -lookupsMax/2)
-		r.search(1, 2)
-		_, err := r.Commit(t.Context(), numbered(1))
-		wantErr(t, err, nil)
-		for first := 2; first < 2+tc.later; first += lookupsMax {
-			r.search(first, min(first+lookupsMax, 2+tc.later))
-		}
-		r.clk.Advance(tc.after)
-		_, err = r.Commit(t.Context(), numbered(1))
-		wantErr(t, err, tc.want)
-	}
-}

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/clock"
-	"github.com/narad-mq/narad/internal/base/memory"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
+	"github.com/narad-mq/narad/internal/queue/dedup"
 	"github.com/narad-mq/narad/internal/queue/lease"
 	"github.com/narad-mq/narad/internal/queue/replica"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
@@ -26,7 +26,7 @@ type Options struct {
 	Committer *position.Committer
 	Counters  *Counters
 	Buffers   *Buffers           // shared by all partitions of the process
-	Dedup     *Dedup             // shared by all partitions; nil = unlimited
+	Dedup     *dedup.Budget      // shared by all partitions; nil = unlimited
 	Limiter   *telemetry.Limiter // rate-limits log lines; shared by all partitions
 
 	// Cursors returns the furthest offset that the fan-out cursors in dir have
@@ -64,14 +64,9 @@ type Partition struct {
 	log      *commitlog.Log
 	leader   atomic.Pointer[replica.Leader] // nil = never replicated; set under produce
 
-	produce       produceLock // see the package comment
-	combiner      combiner
-	keys          *keys
-	streams       *streams       // guarded by produce; nil = no stream is known
-	recentLookups *recentLookups // guarded by produce
-	reading       produceLock    // held while keys or streams are read from the log; taken before produce
-
-	lookupsMemory, streamsMemory *memory.Entry // their sizes in Options.Dedup
+	produce  produceLock // see the package comment
+	combiner combiner
+	dedup    *dedup.Index
 
 	purging produceLock // serialises purges and seeks, so a purge cannot delete what a seek made ready
 	loading sync.Mutex  // held while reading the position that Open could not read
@@ -109,12 +104,8 @@ func Open(o Options) (*Partition, error) {
 		log:      log,
 		produce:  newProduceLock(),
 		purging:  newProduceLock(),
-		reading:  newProduceLock(),
 	}
-	if o.Dedup == nil {
-		o.Dedup = NewDedup(nil)
-	}
-	p.joinDedup(o.Dedup)
+	p.dedup = dedup.New(p, p.clk, o.Dedup)
 	p.combiner = combiner{produce: p.produce, buffers: o.Buffers, cycle: p.cycle}
 	if unread == nil || o.Resume != nil {
 		_ = p.initQueue(pos, o.Resume) // fails only for a closed partition
@@ -230,7 +221,7 @@ func (p *Partition) CloseNow() error {
 	p.shut = true
 	s := p.queue.Load()
 	p.state.Unlock()
-	p.leaveDedup()
+	p.dedup.Close()
 	if s != nil {
 		s.drop()
 	}

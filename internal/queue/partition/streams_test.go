@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -84,55 +83,6 @@ func TestORG4StreamsAreKnownFromTheLog(t *testing.T) {
 	r.hasStream(2, 0, 3*streamSearchStep+1)
 }
 
-func TestORG4StreamsAreBounded(t *testing.T) {
-	r := newRig(t)
-	wantErr(t, r.send(1, 0, 1), nil)
-	r.commit(slices.Repeat([]string{"of no stream"}, 3*streamSearchStep)...)
-	for origin := range uint64(streamsMax) {
-		r.streams.last[origin+3] = model.Source{}
-	}
-	wantErr(t, r.send(2, 0, 1), nil)
-	wantErr(t, r.send(2, 0, 2), nil)
-	r.hasStream(2, 0, 2)
-	if s := r.streams; len(s.last) != 1 || s.knows(1) {
-		t.Fatalf("%d streams are known, from offset %d on: want only the one asked for", len(s.last), s.from)
-	}
-	if r.streams.prepend(&streams{searched: streamSearchMax}); !r.streams.knows(1) {
-		t.Error("the search goes on past its bound")
-	}
-}
-
-// impatient is a context whose time is over when it has been asked so often.
-type impatient struct {
-	context.Context
-	left int
-}
-
-func (c *impatient) Err() error {
-	if c.left--; c.left < 0 {
-		return context.DeadlineExceeded
-	}
-	return nil
-}
-
-// Large messages on a slow disk: no request lasts for one step of the search.
-func TestORG4SearchGoesOnWhereTimeRanOut(t *testing.T) {
-	r := newRig(t)
-	wantErr(t, r.send(1, 0, 10), nil)
-	for range 16 {
-		r.commit(strings.Repeat("x", 200<<10))
-	}
-	wantErr(t, r.Partition.Close(), nil)
-	r.open()
-	for try := 0; r.readStream(&impatient{t.Context(), 4}, 1) != nil; try++ {
-		if try == 20 {
-			t.Fatal("the search begins anew with every request")
-		}
-	}
-	wantErr(t, r.send(1, 5, 20), nil)
-	r.hasStream(1, 0, 20)
-}
-
 func TestORG4ReadThatFailsForNowHidesNoStream(t *testing.T) {
 	r := newRig(t)
 	wantErr(t, r.send(1, 0, 10), nil)
@@ -143,47 +93,4 @@ func TestORG4ReadThatFailsForNowHidesNoStream(t *testing.T) {
 	r.sim.ClearRules()
 	wantErr(t, r.send(1, 5, 20), nil)
 	r.hasStream(1, 0, 20)
-}
-
-func TestORG4SearchThatPassedOverSomethingIsNotKept(t *testing.T) {
-	r := newRig(t)
-	wantErr(t, r.send(1, 0, 10), nil)
-	wantErr(t, r.Partition.Close(), nil)
-	r.open()
-	r.sim.Fail(disktest.Rule{Op: disktest.OpRead, Path: "*.log"})
-	wantErr(t, r.send(2, 0, 1), nil)
-	reads := r.sim.Fired()
-	wantErr(t, r.send(3, 0, 1), nil)
-	if n := r.sim.Fired(); reads == 0 || n != reads {
-		t.Errorf("%d reads failed for the first commit and %d for the next, want some and none", reads, n-reads)
-	}
-	r.sim.ClearRules()
-	r.clk.Advance(streamGapKeep)
-	wantErr(t, r.send(1, 5, 20), nil)
-	r.hasStream(1, 0, 20)
-	whole := r.streams
-	r.clk.Advance(time.Hour)
-	wantErr(t, r.send(1, 5, 20), nil)
-	if r.streams != whole {
-		t.Error("a search that read everything was made again")
-	}
-}
-
-// The request whose search meets the failing read runs out of time.
-func TestORG4InterruptedSearchThatPassedOverSomethingIsNotKept(t *testing.T) {
-	for left := range 6 {
-		r := newRig(t)
-		wantErr(t, r.send(2, 0, 100), nil)
-		wantErr(t, r.send(1, 0, 10), nil)
-		wantErr(t, r.Partition.Close(), nil)
-		r.open()
-		r.sim.Fail(disktest.Rule{Op: disktest.OpRead, Path: "*.log"})
-		_ = r.readStream(&impatient{t.Context(), left}, 1)
-		r.sim.ClearRules()
-		r.clk.Advance(time.Hour)
-		wantErr(t, r.send(1, 0, 10), nil)
-		if n := r.Log().HighWatermark(); n != 110 {
-			t.Errorf("with %d looks at the time: %d repeats are stored", left, n-110)
-		}
-	}
 }

@@ -43,7 +43,8 @@ var floors = map[string]floor{
 	"internal/queue/ingress": {level: 4},
 	"internal/remote/remote": {level: 4},
 
-	"internal/queue/partition":   {level: 3, also: []string{"internal/queue/replica"}},
+	"internal/queue/partition":   {level: 3, also: []string{"internal/queue/replica", "internal/queue/dedup"}},
+	"internal/queue/dedup":       {level: 3},
 	"internal/queue/replica":     {level: 3, also: []string{"internal/cluster/peer"}},
 	"internal/cluster/metastore": {level: 3},
 	"internal/cluster/peer":      {level: 3},

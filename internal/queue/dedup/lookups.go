@@ -1,4 +1,4 @@
-package partition
+package dedup
 
 import (
 	"context"
@@ -9,19 +9,24 @@ import (
 )
 
 // Limits on the lookups that a partition remembers. Beyond them, or beyond the
-// node's share for all partitions (Dedup), a delayed commit is stored as a
+// node's share for all partitions (Budget), a delayed commit is stored as a
 // duplicate.
 const (
 	lookupsMax  = 1 << 13     // at least this many records are remembered, and at most twice as many
 	lookupsKeep = time.Minute // counted from the last lookup; longer than a connection can delay a request
 )
 
+// clockSkewMax is the assumed maximum clock difference between two nodes when one
+// tells the other from what time on to search for a record. With a larger skew, a
+// record may be stored twice.
+const clockSkewMax = 2 * time.Second
+
 // lookupRecordBytes is the memory of one map entry, including the map's spare
 // capacity.
 const lookupRecordBytes = 80
 
-// inRun is the placeholder offset of a record that the running cycle is committing.
-const inRun = model.NotStored - 1
+// inCycle is the placeholder offset of a record that the running cycle is committing.
+const inCycle = model.NotStored - 1
 
 // recentLookups holds the records that were recently looked up with Find. A commit
 // that its sender gave up on may still be in flight and arrive after the lookup. So
@@ -40,24 +45,24 @@ type lookupRecord struct {
 }
 
 // findSources implements Find for sources that are not idempotency keys.
-func (p *Partition) findSources(ctx context.Context, sources []model.Source, since int64) ([]int64, error) {
-	known := map[int]int64{}                        // offsets by index in sources
-	err := p.afterQueuedCommits(ctx, func() error { // before the log is read, so that no commit is missed
-		now := p.clk.Now()
-		p.recentLookups = p.recentLookups.unlessExpired(now)
+func (x *Index) findSources(ctx context.Context, sources []model.Source, since int64) ([]int64, error) {
+	known := map[int]int64{}                    // offsets by index in sources
+	err := x.p.AfterCommits(ctx, func() error { // before the log is read, so that no commit is missed
+		now := x.clk.Now()
+		x.recentLookups = x.recentLookups.unlessExpired(now)
 		for i, s := range sources {
-			if at := p.recentLookups.offset(s); at >= 0 {
+			if at := x.recentLookups.offset(s); at >= 0 {
 				known[i] = at
 			}
 		}
-		p.recentLookups = p.recentLookups.with(sources, now)
-		p.lookupsMemory.Set(int64(p.recentLookups.peak) * lookupRecordBytes)
+		x.recentLookups = x.recentLookups.with(sources, now)
+		x.lookupsMemory.Set(int64(x.recentLookups.peak) * lookupRecordBytes)
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	offsets, err := p.log.Find(ctx, sources, since, clockSkewMax)
+	offsets, err := x.log.Find(ctx, sources, since, clockSkewMax)
 	if err != nil {
 		return nil, err
 	}
@@ -111,34 +116,26 @@ func (s *recentLookups) with(sources []model.Source, now time.Time) *recentLooku
 
 // admit accepts a batch into the running cycle, unless one of its records is
 // already stored or already in the cycle.
-func (s *recentLookups) admit(b *batch) error {
-	for i := range b.recs {
-		if s.offset(b.recs[i].Source) != model.NotStored {
+func (s *recentLookups) admit(recs []model.Record) error {
+	for i := range recs {
+		if s.offset(recs[i].Source) != model.NotStored {
 			return model.ErrRepeated
 		}
 	}
-	for i := range b.recs {
-		s.move(b.recs[i].Source, inRun)
+	for i := range recs {
+		s.move(recs[i].Source, inCycle)
 	}
 	return nil
 }
 
-// note records the outcome of a cycle. After a failure the records count as not
-// stored. That is safe: if the failed cycle may have stored something, the log
-// accepts no commit until the outcome is known or the log is reopened.
-func (s *recentLookups) note(run []*batch, stored bool) {
-	for _, b := range run {
-		if stored && b.err != nil {
-			continue
-		}
-		for i := range b.recs {
-			switch source := b.recs[i].Source; {
-			case s.offset(source) != inRun:
-			case stored:
-				s.move(source, b.first+int64(i))
-			default:
-				s.move(source, model.NotStored)
-			}
-		}
+// resolve records the outcome of a record that admit accepted. After a failure it counts as not stored. That
+// is safe: if the failed cycle may have stored something, the log accepts no commit until the outcome is known
+// or the log is reopened.
+func (s *recentLookups) resolve(source model.Source, offset int64, committed bool) {
+	if !committed {
+		offset = model.NotStored
+	}
+	if s.offset(source) == inCycle {
+		s.move(source, offset)
 	}
 }

@@ -1,4 +1,4 @@
-package partition
+package dedup
 
 import (
 	"hash/maphash"
@@ -28,7 +28,7 @@ type keyChunk [keyChunkEntries]keyEntry
 // keyTable holds the idempotency keys of one partition: a queue of entries in commit order, and a hash index
 // into it with linear probing. It takes 30 to 33 bytes a key, and is safe for concurrent use.
 type keyTable struct {
-	budget *Dedup
+	budget *Budget
 	seed   maphash.Seed
 
 	mu      sync.Mutex // guards the rest

@@ -1,8 +1,7 @@
-package partition
+package dedup
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -26,11 +25,9 @@ const (
 // If they never do, commits wait for at most one search per interval.
 const streamGapKeep = time.Minute
 
-var errStreamUnread = errors.New("the last record of a stream has to be read from the log")
-
 // streams holds the last record of each stream (model.StreamSource) that has a
 // record at or after the offset from. The log is the source of truth: after the
-// partition is opened, a commit fails or Dedup evicts this state, the log is read
+// partition is opened, a commit fails or Budget evicts this state, the log is read
 // backwards as far as an incoming stream requires. Failover and restarts therefore
 // need nothing but the log. It is guarded by the produce lock.
 type streams struct {
@@ -42,7 +39,7 @@ type streams struct {
 	gap     bool      // the search skipped records, which may be the last of their streams
 	expires time.Time // applies only if gap is set
 
-	search *streamSearch // guarded by Partition.reading; nil = no search in progress
+	search *streamSearch // guarded by Index.reading; nil = no search in progress
 }
 
 func streamsFrom(offset int64) *streams {
@@ -95,7 +92,7 @@ func (s *streams) unlessExpired(now time.Time) *streams {
 func (s *streams) admit(recs []model.Record) ([]model.Record, error) {
 	origin := recs[0].Source.Origin
 	if !s.knows(origin) {
-		return recs, errStreamUnread
+		return recs, ErrNotLoaded
 	}
 	last, known := s.last[origin]
 	for known && len(recs) > 0 && !recs[0].Source.Follows(last) {
@@ -107,50 +104,60 @@ func (s *streams) admit(recs []model.Record) ([]model.Record, error) {
 	return recs, nil
 }
 
+// evictStreams drops the stream state, unless a commit or a search of the log is in
+// progress.
+func (x *Index) evictStreams() bool {
+	if !x.reading.TryAcquire(1) {
+		return false
+	}
+	defer x.reading.Release(1)
+	return x.p.BetweenCommits(func() { x.streams = nil })
+}
+
 // readStream reads the log backwards until the stream is known, while commits
 // continue. If a caller times out, the next caller continues where it stopped.
-func (p *Partition) readStream(ctx context.Context, origin uint64) error {
-	if err := p.reading.LockWithin(ctx); err != nil {
+func (x *Index) readStream(ctx context.Context, origin uint64) error {
+	if err := x.reading.Acquire(ctx, 1); err != nil {
 		return err
 	}
-	defer p.reading.Unlock()
+	defer x.reading.Release(1)
 	var s *streams
 	for {
 		known := false
-		err := p.afterQueuedCommits(ctx, func() error {
-			if p.streams == nil {
-				p.streams = streamsFrom(p.log.HighWatermark())
-			} else if p.streams == s {
+		err := x.p.AfterCommits(ctx, func() error {
+			if x.streams == nil {
+				x.streams = streamsFrom(x.log.HighWatermark())
+			} else if x.streams == s {
 				s.prepend(s.search.read)
 				s.search = nil
-			} else if h := p.streams.search; h != nil && (h.read.gap || h.step.gap) && !p.clk.Now().Before(p.streams.expires) {
-				p.streams.search = nil // abandoned long ago, and it has a gap
+			} else if h := x.streams.search; h != nil && (h.read.gap || h.step.gap) && !x.clk.Now().Before(x.streams.expires) {
+				x.streams.search = nil // abandoned long ago, and it has a gap
 			}
-			s, known = p.streams, p.streams.knows(origin)
-			s.expires = p.clk.Now().Add(streamGapKeep) // must not expire during a search
-			p.streamsMemory.Set(s.bytes())
+			s, known = x.streams, x.streams.knows(origin)
+			s.expires = x.clk.Now().Add(streamGapKeep) // must not expire during a search
+			x.streamsMemory.Set(s.bytes())
 			return nil
 		})
 		if err != nil || known {
 			return err
 		}
-		if err := p.searchBefore(ctx, s, origin); err != nil {
-			return fmt.Errorf("read the origins of %s: %w", p.key, err)
+		if err := x.searchBefore(ctx, s, origin); err != nil {
+			return fmt.Errorf("read the origins of %s: %w", x.p.Key(), err)
 		}
 	}
 }
 
 // searchBefore reads the log before s.from into s.search, until it finds the stream
-// or has read a fixed share of streamSearchMax. Only the holder of p.reading
+// or has read a fixed share of streamSearchMax. Only the holder of x.reading
 // changes s.from.
-func (p *Partition) searchBefore(ctx context.Context, s *streams, origin uint64) error {
+func (x *Index) searchBefore(ctx context.Context, s *streams, origin uint64) error {
 	if s.search == nil {
 		s.search = &streamSearch{read: streamsFrom(s.from)}
 		s.search.stepBack()
 	}
 	for h := s.search; !h.read.knows(origin) && h.read.searched < streamSearchMax/32; h.stepBack() {
-		err := p.log.Walk(ctx, h.next, h.read.from, func(r *commitlog.Stored) bool {
-			p.noteGap(h, r.Offset)
+		err := x.log.Walk(ctx, h.next, h.read.from, func(r *commitlog.Stored) bool {
+			x.noteGap(h, r.Offset)
 			if r.Source.InStream() {
 				h.step.last[r.Source.Origin] = r.Source
 			}
@@ -161,8 +168,8 @@ func (p *Partition) searchBefore(ctx context.Context, s *streams, origin uint64)
 		if err != nil {
 			return err
 		}
-		p.noteGap(h, h.read.from)
-		h.step.complete = h.step.from <= p.log.OldestOffset()
+		x.noteGap(h, h.read.from)
+		h.step.complete = h.step.from <= x.log.OldestOffset()
 		h.read.prepend(h.step)
 	}
 	return nil
@@ -170,8 +177,8 @@ func (p *Partition) searchBefore(ctx context.Context, s *streams, origin uint64)
 
 // noteGap records a gap if the search skipped records before offset. Records that
 // retention deleted are not a gap.
-func (p *Partition) noteGap(h *streamSearch, offset int64) {
-	if offset > h.next && offset > p.log.OldestOffset() {
+func (x *Index) noteGap(h *streamSearch, offset int64) {
+	if offset > h.next && offset > x.log.OldestOffset() {
 		h.step.gap = true
 	}
 }

@@ -68,7 +68,7 @@ func (a *API) attachChild(c *call, be *Backends) error {
 	if err := a.audited(c, "topic.attach", c.topic, 200, err, extra); err != nil {
 		return err
 	}
-	return a.sendJSON(c, 200, shown(view))
+	return a.sendJSON(c, 200, view.Shown())
 }
 
 // mayLink checks the caller against this node's replica. What it lacks is the leader's to

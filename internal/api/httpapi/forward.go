@@ -77,7 +77,7 @@ func (a *API) forward(c *call, be *Backends, f forwarded) error {
 // forwardAlter has the leader apply all groups. When it refuses, this node does not know
 // how far it got: the last group is not applied, and of the ones before nobody here can
 // tell (AUD-3).
-func (a *API) forwardAlter(c *call, be *Backends, groups []alterGroup) error {
+func (a *API) forwardAlter(c *call, be *Backends, groups []string) error {
 	answer, err := a.askLeader(c, be, peer.Change{Topic: c.topic, Caller: c.caller.Identity(), JSON: c.body})
 	if err == nil {
 		a.auditGroups(c, groups, answer.status, nil)

@@ -37,17 +37,3 @@ func (a *API) getSchema(c *call, be *Backends) error {
 	}
 	return a.sendJSON(c, 200, answer)
 }
-
-// checkSchemaFields applies the rules of a schema change that need no schema to be
-// read (TA-5 to TA-7): a base version goes with a document, or with null.
-func (b *alterBody) checkSchemaFields() error {
-	switch {
-	case b.SchemaBase == nil:
-		return nil
-	case b.Schema == nil:
-		return invalid("schema_base_version goes with schema")
-	case *b.SchemaBase < 0:
-		return invalid("schema_base_version must be an integer of at least 0")
-	}
-	return nil
-}

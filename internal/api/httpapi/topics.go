@@ -45,18 +45,8 @@ const (
 )
 
 type createBody struct {
-	Name                string          `json:"name"`
-	Partitions          int             `json:"partitions"`
-	RetentionMS         *int64          `json:"retention_ms"`
-	VisibilityTimeoutMS int64           `json:"visibility_timeout_ms"`
-	MaxInFlight         int             `json:"max_in_flight_per_partition"`
-	MaxAckedAhead       int             `json:"max_acked_ahead_per_partition"`
-	Replicas            int             `json:"replicas"`
-	MinInSync           int             `json:"min_in_sync"`
-	Schema              json.RawMessage `json:"schema"`
-	Parent              string          `json:"parent"`
-	FanoutDelayMS       int64           `json:"fanout_delay_ms"`
-	Owner               json.RawMessage `json:"owner"` // accepted and ignored
+	topics.CreateRequest
+	Owner json.RawMessage `json:"owner"` // accepted and ignored
 }
 
 // createTopic serves POST /v1/topics (TC-1 to TC-21).
@@ -68,12 +58,8 @@ func (a *API) createTopic(c *call, be *Backends) error {
 	if string(b.Schema) == "null" {
 		return errSchemaNull
 	}
-	req := topics.CreateRequest{
-		Name: b.Name, Partitions: b.Partitions, RetentionMS: b.RetentionMS,
-		VisibilityTimeoutMS: b.VisibilityTimeoutMS, MaxInFlight: b.MaxInFlight, MaxAckedAhead: b.MaxAckedAhead,
-		Replicas: b.Replicas, MinInSync: b.MinInSync,
-		Schema: b.Schema, Parent: b.Parent, DelayMS: b.FanoutDelayMS, Caller: c.caller.Identity(),
-	}
+	req := b.CreateRequest
+	req.Caller = c.caller.Identity()
 	if err := be.Topics.CheckCreate(req); err != nil {
 		return err
 	}
@@ -89,7 +75,7 @@ func (a *API) createTopic(c *call, be *Backends) error {
 	if err := a.audited(c, "topic.create", b.Name, 201, err); err != nil {
 		return err
 	}
-	topic := shown(view)
+	topic := view.Shown()
 	if topic.Parent == "" {
 		topic.Role = "" // absent in this one answer
 	}
@@ -161,7 +147,7 @@ func (a *API) listTopics(c *call, be *Backends) error {
 	var views []*model.TopicView
 	for _, view := range page {
 		if c.caller.CanRead(&view.Topic) {
-			views, answer.Topics = append(views, view), append(answer.Topics, listed{Topic: shown(view)})
+			views, answer.Topics = append(views, view), append(answer.Topics, listed{Topic: view.Shown()})
 		}
 	}
 	if depths {
@@ -191,17 +177,6 @@ func pageLimit(p param) (int, error) {
 		return 0, invalid("limit must be an integer of at least 1")
 	}
 	return min(n, pageMax), nil
-}
-
-// shown is a topic's record as answers have it: with its role and, where its partitions have
-// several copies, how many of them have to be in sync.
-func shown(view *model.TopicView) model.Topic {
-	topic := view.Topic
-	topic.Role, topic.Remote = topic.LinkRole(), topic.Remote.Anonymous()
-	if topic.Copies() > 1 {
-		topic.MinInSync = topic.MinCopies()
-	}
-	return topic
 }
 
 // getTopic serves GET /v1/topics/{topic} (TG-1 to TG-8).
@@ -237,7 +212,7 @@ func (a *API) getTopic(c *call, be *Backends) error {
 		Messages       model.Depth            `json:"messages"`
 		PartitionStats []model.PartitionStats `json:"partition_stats"`
 		Partial        bool                   `json:"partial,omitempty"`
-	}{Topic: shown(d.View), SchemaVersion: version, Schema: doc, Messages: d.Messages, PartitionStats: d.Stats, Partial: d.Partial})
+	}{Topic: d.View.Shown(), SchemaVersion: version, Schema: doc, Messages: d.Messages, PartitionStats: d.Stats, Partial: d.Partial})
 }
 
 // deleteTopic serves DELETE /v1/topics/{topic}.

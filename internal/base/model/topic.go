@@ -1,10 +1,9 @@
 package model
 
 import (
-	"crypto/rand"
-	"encoding/hex"
 	"errors"
 	"fmt"
+	"math"
 	"strings"
 )
 
@@ -21,58 +20,8 @@ const (
 	BatchMessagesMax         = 1000              // messages of one batch produce
 )
 
-// Incarnation is one life of a topic name: 16 lowercase hex characters made by
-// the proposer at create and kept by every update. The zero value "" means
-// "unknown" and never equals a known one for the purpose of refusing data (TV-2).
-type Incarnation string
-
-// NewIncarnation draws a fresh incarnation id from the system's CSPRNG.
-func NewIncarnation() Incarnation {
-	var b [8]byte
-	rand.Read(b[:]) // never fails since Go 1.24: it crashes the program instead
-	return Incarnation(hex.EncodeToString(b[:]))
-}
-
-// ParseIncarnation accepts exactly 16 lowercase hex characters.
-func ParseIncarnation(s string) (Incarnation, error) {
-	if len(s) != 16 {
-		return "", fmt.Errorf("incarnation %q: %d characters, want 16", s, len(s))
-	}
-	for i := range len(s) {
-		c := s[i]
-		if (c < '0' || c > '9') && (c < 'a' || c > 'f') {
-			return "", fmt.Errorf("incarnation %q: character %d is not lowercase hex", s, i)
-		}
-	}
-	return Incarnation(s), nil
-}
-
-// Bytes returns the id as the 8 bytes that binary formats carry; unknown is all
-// zero. An id that does not parse reads as unknown.
-func (i Incarnation) Bytes() (b [8]byte) {
-	if len(i) == 16 {
-		if raw, err := hex.DecodeString(string(i)); err == nil {
-			copy(b[:], raw)
-		}
-	}
-	return b
-}
-
-// IncarnationFromBytes is the inverse of Bytes.
-func IncarnationFromBytes(b [8]byte) Incarnation {
-	if b == ([8]byte{}) {
-		return ""
-	}
-	return Incarnation(hex.EncodeToString(b[:]))
-}
-
-// Differs reports whether both sides are known and not the same: the only case
-// in which data is refused or set aside for belonging to another life.
-func (i Incarnation) Differs(j Incarnation) bool { return i != "" && j != "" && i != j }
-
-// Topic is the replicated record of a topic. Field order is the order of
-// emission in JSON. Values are immutable once they come from a metastore view: copy
-// before changing.
+// Topic is the replicated record of a topic. Its JSON has the fields in this order. A value from a
+// metastore view is shared, so copy it before changing it.
 type Topic struct {
 	Name                string      `json:"name"`
 	ID                  Incarnation `json:"id"`
@@ -83,8 +32,8 @@ type Topic struct {
 	MaxInFlight         int         `json:"max_in_flight_per_partition"`
 	MaxAckedAhead       int         `json:"max_acked_ahead_per_partition"`
 	CreatedAt           int64       `json:"created_at"`            // Unix seconds
-	Replicas            int         `json:"replicas,omitempty"`    // copies of each partition; 0 reads as 1
-	MinInSync           int         `json:"min_in_sync,omitempty"` // copies that a commit needs; 0 = most of Replicas
+	Replicas            int         `json:"replicas,omitempty"`    // of each partition; 0 means 1
+	MinInSync           int         `json:"min_in_sync,omitempty"` // replicas that a commit needs; 0 = a majority
 	Owner               string      `json:"owner,omitempty"`
 	Role                Role        `json:"role,omitempty"`
 	Children            []string    `json:"children,omitempty"`
@@ -96,10 +45,81 @@ type Topic struct {
 	Remote *RemoteChild `json:"remote,omitempty"`
 }
 
-// Copies is how many copies each partition is meant to have.
+// TopicSettings is a subset of a topic's settings, in a create or alter request or in a Raft entry.
+// Each field points to a value for the Topic field of the same name; nil means not given.
+type TopicSettings struct {
+	RetentionMS         *int64 `json:"retention_ms,omitempty"`
+	VisibilityTimeoutMS *int64 `json:"visibility_timeout_ms,omitempty"`
+	MaxInFlight         *int   `json:"max_in_flight_per_partition,omitempty"`
+	MaxAckedAhead       *int   `json:"max_acked_ahead_per_partition,omitempty"`
+	Replicas            *int   `json:"replicas,omitempty"`
+	MinInSync           *int   `json:"min_in_sync,omitempty"`
+}
+
+// topicSettings has the rules of each setting, in the order in which they are checked (TV-4 to TV-9).
+// A new setting is a row here and a field in each of the two structs above; see CONTRIBUTING.md.
+var topicSettings = []topicSetting{
+	{field: "RetentionMS", group: "retention", min: RetentionMSMin, max: RetentionMSMax, zero: "forever", related: checkChildren},
+	{field: "VisibilityTimeoutMS", group: "visibility", min: 1, max: VisibilityMSMax},
+	{field: "MaxInFlight", group: "caps", min: 1, max: math.MaxInt32},
+	{field: "MaxAckedAhead", group: "caps", min: 1, max: math.MaxInt32},
+	{field: "Replicas", group: "replicas", min: 1, max: ReplicasMax, check: checkMinInSync},
+	{field: "MinInSync", group: "replicas", check: checkMinInSync, show: showMinInSync},
+}
+
+func checkMinInSync(t *Topic) error {
+	if t.MinInSync < 0 || t.MinInSync > t.Copies() {
+		return fmt.Errorf("min_in_sync %d, want 1 to replicas (%d), or 0 for most of them", t.MinInSync, t.Copies())
+	}
+	return nil
+}
+
+func showMinInSync(t *Topic) {
+	if t.Copies() > 1 {
+		t.MinInSync = t.MinCopies()
+	}
+}
+
+// checkChildren rejects a retention that is too short for the topic's children (TA-9).
+func checkChildren(before, t *Topic, topics TopicLookup) error {
+	for _, name := range t.Children {
+		if child := topics(name); child != nil && child.Parent == t.Name {
+			if err := t.CheckChildDelay(child.FanoutDelayMS); err != nil {
+				return err
+			}
+		}
+	}
+	return before.CheckRemoteRetention(t.RetentionMS, topics)
+}
+
+// delayHeadroomMS is how much longer than a child's delay its parent must keep messages.
+const delayHeadroomMS = 3_600_000
+
+// CheckChildDelay rejects a child's delay that is too long for this topic's retention (AC-7, TC-10).
+func (t *Topic) CheckChildDelay(delayMS int64) error {
+	if delayMS == 0 || t.RetentionMS == 0 || t.RetentionMS >= delayMS+delayHeadroomMS {
+		return nil
+	}
+	return fmt.Errorf("%w: parent retention_ms %d, must be 0 or at least the child's delay %d + %d", ErrConflict, t.RetentionMS, delayMS, delayHeadroomMS)
+}
+
+// CheckRemoteRetention rejects lowering the retention of a parent of remote children below their minimum.
+func (t *Topic) CheckRemoteRetention(ms int64, topics TopicLookup) error {
+	if ms == 0 || ms >= RemoteRetentionMin || t.RetentionMS != 0 && ms >= t.RetentionMS {
+		return nil
+	}
+	for _, name := range t.Children {
+		if child := topics(name); child != nil && child.Remote != nil {
+			return fmt.Errorf("%w: retention_ms %d of %q, a parent of remote children needs %d or 0", ErrConflict, ms, t.Name, RemoteRetentionMin)
+		}
+	}
+	return nil
+}
+
+// Copies returns the replication factor.
 func (t *Topic) Copies() int { return max(t.Replicas, 1) }
 
-// MinCopies is how many copies have to be in sync for anything to be committed (RS-6).
+// MinCopies returns how many replicas must be in sync for a commit (RS-6).
 func (t *Topic) MinCopies() int {
 	if t.MinInSync > 0 {
 		return min(t.MinInSync, t.Copies())
@@ -107,8 +127,8 @@ func (t *Topic) MinCopies() int {
 	return t.Copies()/2 + 1
 }
 
-// MinCopiesOf is MinCopies of a partition, which may have been given fewer copies so far; s is nil
-// where it never had any but its owner's.
+// MinCopiesOf is MinCopies for one partition, which may not have all its replicas yet. s is nil if
+// the partition never had a replica besides its leader.
 func (t *Topic) MinCopiesOf(s *ReplicaSet) int {
 	switch {
 	case s == nil:
@@ -121,7 +141,7 @@ func (t *Topic) MinCopiesOf(s *ReplicaSet) int {
 	return min(len(s.Replicas), t.MinCopies())
 }
 
-// Role is a topic's place in a fan-out link.
+// Role is a topic's role in a fan-out link.
 type Role string
 
 // The roles (TV-7).
@@ -165,8 +185,8 @@ func nameByte(c byte) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '.' || c == '_' || c == '-'
 }
 
-// PathElement refuses a name that is not exactly one path element, whatever was
-// checked above; every function that turns a topic name into a path calls it (FILE-1).
+// PathElement rejects a name that is not exactly one path element, whatever was
+// checked before. Every function that turns a topic name into a path calls it (FILE-1).
 func PathElement(name string) error {
 	if name == "" || name == "." || name == ".." || len(name) > TopicNameStoredMax ||
 		strings.ContainsAny(name, "/\\\x00") {
@@ -174,60 +194,3 @@ func PathElement(name string) error {
 	}
 	return nil
 }
-
-// Assignment is the replicated placement of one partition.
-type Assignment struct {
-	Topic     string `json:"topic"`
-	Partition int    `json:"partition"`
-	Owner     string `json:"owner"`            // member id; "" = unassigned
-	Target    string `json:"target,omitempty"` // member id a move is taking it to
-
-	Set *ReplicaSet `json:"set,omitempty"` // its copies; nil = the owner's is the only one there ever was
-}
-
-// TopicView is one topic with its placement as the local replica knows it: an
-// immutable value, shared between all readers, replaced as a whole when the topic
-// or its placement changes. Hot paths hold and compare pointers.
-type TopicView struct {
-	Topic
-	Owners        []string      // member id per partition, the leader of its copies; "" = unassigned
-	Targets       []string      // member id a move takes the partition to; nil when none moves
-	Sets          []*ReplicaSet // copies per partition, see SetOf; nil when no partition ever had another one
-	SchemaVersion int           // newest schema version, 0 = no schema
-	Versions      ViewVersions  // of this node only
-}
-
-// ViewVersions are the counters of one name in the local replica: each moves with
-// every change of its part, and a name that is deleted and created again never
-// repeats one. They say nothing on another node, or after a restart.
-type ViewVersions struct {
-	Topic      uint64 // the record: settings, owner, links
-	Assignment uint64 // owners and move targets
-	Schema     uint64 // the schema history: the key of a loaded schema
-}
-
-// OwnerOf returns the member that owns partition p, "" when p is out of range or
-// unassigned.
-func (v *TopicView) OwnerOf(p int) string {
-	if p < 0 || p >= len(v.Owners) {
-		return ""
-	}
-	return v.Owners[p]
-}
-
-// SetOf returns the replica set of partition p; nil where the only copy is the owner's and
-// always was.
-func (v *TopicView) SetOf(p int) *ReplicaSet {
-	if p < 0 || p >= len(v.Sets) {
-		return nil
-	}
-	return v.Sets[p]
-}
-
-// PartitionKey names one partition of a topic by name.
-type PartitionKey struct {
-	Topic     string
-	Partition int
-}
-
-func (k PartitionKey) String() string { return fmt.Sprintf("%s/%d", k.Topic, k.Partition) }

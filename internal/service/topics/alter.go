@@ -2,6 +2,8 @@ package topics
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 
 	"github.com/narad-mq/narad/internal/base/access"
@@ -10,148 +12,131 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 )
 
-// AlterRequest changes a topic (TA-1 to TA-18); nil fields stay. A timeout, a cap or replicas of 0 set the
-// server's default, MinInSync of 0 most of the replicas, and partitions of 0 count as absent.
+// AlterRequest changes a topic (TA-1 to TA-18). Its JSON is the body of the API request, which is also
+// what a node forwards to the Raft leader.
 type AlterRequest struct {
-	RetentionMS   *int64
-	VisibilityMS  *int64
-	MaxInFlight   *int
-	MaxAckedAhead *int
-	Replicas      *int
-	MinInSync     *int
-	Partitions    *int
-	Schema        []byte // the next version of its JSON Schema; nil = none, JSON null removes it
-	SchemaBase    *int   // the version Schema was made from; 0 = there is none
-	Caller        access.Identity
+	model.TopicSettings
+	Partitions int             `json:"partitions,omitempty"`          // 0 = unchanged
+	Schema     json.RawMessage `json:"schema,omitempty"`              // the next version; JSON null removes the schema
+	SchemaBase *int            `json:"schema_base_version,omitempty"` // the version that must be current; 0 = none
+	Caller     access.Identity `json:"-"`
 }
 
-// group is one step of an alter: it commits on its own.
-type group func(ctx context.Context, v *model.TopicView, r AlterRequest) error
+// SchemaGroup is the name that Groups has for a change of the schema.
+const SchemaGroup = "schema"
 
-// Alter applies retention, visibility, caps, replicas, partitions and schema, in this order, each its own
-// commit: the first failure answers and the earlier groups stay (TA-15). It returns
-// the topic after the change.
+// Check rejects a request that is invalid for any topic and any caller.
+func (r AlterRequest) Check() error {
+	switch {
+	case r.SchemaBase != nil && r.Schema == nil:
+		return invalid("schema_base_version goes with schema")
+	case r.SchemaBase != nil && *r.SchemaBase < 0:
+		return invalid("schema_base_version must be an integer of at least 0")
+	case len(r.Steps()) == 0:
+		return invalid("no field to change")
+	}
+	return nil
+}
+
+// Steps splits the request into the parts that commit one after the other: the settings, the
+// partitions and the schema (TA-15).
+func (r AlterRequest) Steps() (steps []AlterRequest) {
+	if r.TopicSettings != (model.TopicSettings{}) {
+		steps = append(steps, AlterRequest{TopicSettings: r.TopicSettings, Caller: r.Caller})
+	}
+	if r.Partitions != 0 {
+		steps = append(steps, AlterRequest{Partitions: r.Partitions, Caller: r.Caller})
+	}
+	if r.Schema != nil {
+		steps = append(steps, AlterRequest{Schema: r.Schema, SchemaBase: r.SchemaBase, Caller: r.Caller})
+	}
+	return steps
+}
+
+// Groups names what the request changes, for audit lines, in the order of its steps.
+func (r AlterRequest) Groups() []string {
+	names := r.TopicSettings.Groups()
+	if r.Partitions != 0 {
+		names = append(names, "partitions")
+	}
+	if r.Schema != nil {
+		names = append(names, SchemaGroup)
+	}
+	return names
+}
+
+// Alter commits the request's steps and returns the changed topic. If a step fails, the earlier ones
+// stay applied (TA-15).
 func (m *Manager) Alter(ctx context.Context, name string, r AlterRequest) (*model.TopicView, error) {
 	unlock, err := m.locks.lock(ctx, foldName(name))
 	if err != nil {
 		return nil, err
 	}
 	defer unlock()
-	groups := m.groups(r)
-	if len(groups) == 0 {
-		if _, ok := m.Store.Topic(name); !ok {
-			return nil, model.ErrTopicNotFound
-		}
-		return nil, invalid("no field to change")
-	}
-	for _, apply := range groups {
+	for _, step := range r.Steps() {
 		err := m.compareAndSet(name, r.Caller, func(v *model.TopicView) error {
-			if err := v.CheckLocal(); err != nil {
+			switch err := v.CheckLocal(); {
+			case err != nil:
 				return err
+			case step.Partitions != 0:
+				return m.alterPartitions(ctx, v, step.Partitions)
+			case step.Schema != nil:
+				return m.alterSchema(ctx, v, step)
 			}
-			return apply(ctx, v, r)
+			return m.alterSettings(ctx, v, step.WithDefaults(m.defaults()))
 		})
 		if err != nil {
 			return nil, err
 		}
 	}
-	v, ok := m.Store.Topic(name)
-	if !ok {
-		return nil, model.ErrTopicNotFound
+	v, err := m.current(name)
+	if err == nil && len(r.Steps()) == 0 {
+		return nil, r.Check()
 	}
-	return v, nil
+	return v, err
 }
 
-func (m *Manager) groups(r AlterRequest) (groups []group) {
-	if r.RetentionMS != nil {
-		groups = append(groups, m.alterRetention)
-	}
-	if r.VisibilityMS != nil {
-		groups = append(groups, m.alterVisibility)
-	}
-	if r.MaxInFlight != nil || r.MaxAckedAhead != nil {
-		groups = append(groups, m.alterCaps)
-	}
-	if r.Replicas != nil || r.MinInSync != nil {
-		groups = append(groups, m.alterReplicas)
-	}
-	if r.Partitions != nil && *r.Partitions != 0 {
-		groups = append(groups, m.alterPartitions)
-	}
-	if r.Schema != nil {
-		groups = append(groups, m.alterSchema)
-	}
-	return groups
-}
-
-func (m *Manager) alterRetention(ctx context.Context, v *model.TopicView, r AlterRequest) error {
-	if err := checkRetention(*r.RetentionMS); err != nil {
+// alterSettings checks all the settings before it changes any.
+func (m *Manager) alterSettings(ctx context.Context, v *model.TopicView, s model.TopicSettings) error {
+	after, err := v.Altered(s, m.lookup)
+	if err != nil {
 		return err
 	}
-	if err := m.checkChildren(v, *r.RetentionMS); err != nil {
-		return err
-	}
-	return m.Store.Propose(ctx, catalog.AlterTopic{Name: v.Name, ID: v.ID, RetentionMS: r.RetentionMS})
-}
-
-func (m *Manager) alterVisibility(ctx context.Context, v *model.TopicView, r AlterRequest) error {
-	ms := orDefault(*r.VisibilityMS, m.Defaults.DefaultVisibilityMS)
-	if err := checkRange("visibility_timeout_ms", ms, 1, model.VisibilityMSMax); err != nil {
-		return err
-	}
-	return m.propose(ctx, catalog.AlterVisibility{Name: v.Name, ID: v.ID, TimeoutMS: ms})
-}
-
-func (m *Manager) alterCaps(ctx context.Context, v *model.TopicView, r AlterRequest) error {
-	update := catalog.AlterTopic{Name: v.Name, ID: v.ID}
-	if r.MaxInFlight != nil {
-		n := orDefault(*r.MaxInFlight, m.Defaults.DefaultMaxInFlight)
-		if err := checkCap("max_in_flight_per_partition", n); err != nil {
-			return err
-		}
-		update.MaxInFlight = &n
-	}
-	if r.MaxAckedAhead != nil {
-		n := orDefault(*r.MaxAckedAhead, m.Defaults.DefaultMaxAckedAhead)
-		if err := checkCap("max_acked_ahead_per_partition", n); err != nil {
-			return err
-		}
-		update.MaxAckedAhead = &n
-	}
-	return m.Store.Propose(ctx, update)
-}
-
-// alterReplicas changes the topic's record alone; its partitions follow (RS-13). More copies
-// need members to hold them now (TA-18), fewer or as many as before do not.
-func (m *Manager) alterReplicas(ctx context.Context, v *model.TopicView, r AlterRequest) error {
-	replicas, minInSync := v.Copies(), v.MinInSync
-	if r.Replicas != nil {
-		replicas = orDefault(*r.Replicas, m.Defaults.DefaultReplicas)
-	}
-	if r.MinInSync != nil {
-		minInSync = *r.MinInSync
-	}
-	if err := checkReplicas(replicas, minInSync); err != nil {
-		return err
-	}
-	if replicas == 1 {
-		minInSync = 0
-	}
-	if replicas == v.Copies() && minInSync == v.MinInSync {
-		return nil
-	}
-	if replicas > v.Copies() {
-		_, done, err := m.Placer.Place(ctx, 0, replicas, nil)
+	if after.Copies() > v.Copies() {
+		// More replicas need enough members now (TA-18). The partitions get them later (RS-13).
+		_, done, err := m.Placer.Place(ctx, 0, after.Copies(), nil)
 		if err != nil {
 			return err
 		}
 		defer done()
 	}
-	return m.propose(ctx, catalog.AlterReplicas{Name: v.Name, ID: v.ID, Replicas: replicas, MinInSync: minInSync})
+	for i, entry := range format2Entries(&v.Topic, &after, s) {
+		if err := m.propose(ctx, entry); err != nil {
+			if i > 0 && errors.Is(err, model.ErrUnavailable) {
+				return fmt.Errorf("%w: some of the settings may have changed: %w", model.ErrOutcomeUnknown, err)
+			}
+			return err
+		}
+	}
+	return nil
 }
 
-func (m *Manager) alterPartitions(ctx context.Context, v *model.TopicView, r AlterRequest) error {
-	n := *r.Partitions
+// format2Entries returns the entries that change settings in data format 2. The newest entry type
+// comes first, so that a member of an older release holds back all of them or none.
+func format2Entries(before, after *model.Topic, s model.TopicSettings) (entries []catalog.Command) {
+	if s.VisibilityTimeoutMS != nil {
+		entries = append(entries, catalog.AlterVisibility{Name: after.Name, ID: after.ID, TimeoutMS: after.VisibilityTimeoutMS})
+	}
+	if after.Replicas != before.Replicas || after.MinInSync != before.MinInSync {
+		entries = append(entries, catalog.AlterReplicas{Name: after.Name, ID: after.ID, Replicas: after.Copies(), MinInSync: after.MinInSync})
+	}
+	if s.RetentionMS != nil || s.MaxInFlight != nil || s.MaxAckedAhead != nil {
+		entries = append(entries, catalog.AlterTopic{Name: after.Name, ID: after.ID, RetentionMS: s.RetentionMS, MaxInFlight: s.MaxInFlight, MaxAckedAhead: s.MaxAckedAhead})
+	}
+	return entries
+}
+
+func (m *Manager) alterPartitions(ctx context.Context, v *model.TopicView, n int) error {
 	if n <= v.Partitions {
 		return invalid("partitions %d, must be greater than the current %d", n, v.Partitions)
 	}

@@ -1,6 +1,7 @@
 package topics
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -23,9 +24,8 @@ type Tails interface {
 
 // Bounds of a link (AC-7, LIM-13). Milliseconds.
 const (
-	delayMSMax      int64 = 31_536_000_000 // one year
-	delayHeadroomMS int64 = 3_600_000      // a delay child's parent keeps records this much longer than the delay
-	tailsInFlight         = 16             // owners asked at once
+	delayMSMax    int64 = 31_536_000_000 // one year
+	tailsInFlight       = 16             // owners asked at once
 )
 
 // AttachRequest links an existing child under an existing parent (AC-1 to AC-12).
@@ -69,7 +69,7 @@ func (m *Manager) Attach(ctx context.Context, r AttachRequest) (*model.TopicView
 		if err := mayLink(by.MayAttach(&parent.Topic, &child.Topic), parent, child); err != nil {
 			return err
 		}
-		if err := checkHeadroom(parent.RetentionMS, r.DelayMS); err != nil {
+		if err := parent.CheckChildDelay(r.DelayMS); err != nil {
 			return err
 		}
 		offsets, err := m.attachPoint(ctx, parent)
@@ -84,11 +84,7 @@ func (m *Manager) Attach(ctx context.Context, r AttachRequest) (*model.TopicView
 	if err != nil {
 		return nil, err
 	}
-	v, ok := m.Store.Topic(r.Parent)
-	if !ok {
-		return nil, model.ErrTopicNotFound
-	}
-	return v, nil
+	return m.current(r.Parent)
 }
 
 // Detach unlinks a child, which keeps its messages, schemas and consumers (DC-1). A remote one is
@@ -166,29 +162,6 @@ func newEpoch() string {
 	return hex.EncodeToString(b[:])
 }
 
-// checkHeadroom: a parent keeps its records at least an hour longer than a child delays
-// them (AC-7, TC-10, TA-9).
-func checkHeadroom(retentionMS, delayMS int64) error {
-	if delayMS == 0 || retentionMS == 0 || retentionMS >= delayMS+delayHeadroomMS {
-		return nil
-	}
-	return fmt.Errorf("%w: parent retention_ms %d, must be 0 or at least the child's delay %d + %d", model.ErrConflict, retentionMS, delayMS, delayHeadroomMS)
-}
-
-// checkChildren holds a parent's new retention against its children's delays (TA-9).
-func (m *Manager) checkChildren(parent *model.TopicView, retentionMS int64) error {
-	for _, name := range parent.Children {
-		child, ok := m.Store.Topic(name)
-		if !ok || child.Parent != parent.Name {
-			continue
-		}
-		if err := checkHeadroom(retentionMS, child.FanoutDelayMS); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // createUnder is Create with a parent: topic, schema history and link in one entry
 // (TC-2, TC-21).
 func (m *Manager) createUnder(ctx context.Context, by *access.Caller, r CreateRequest, rec model.Topic) (*model.TopicView, error) {
@@ -199,7 +172,7 @@ func (m *Manager) createUnder(ctx context.Context, by *access.Caller, r CreateRe
 	if err := by.MayManageStill(&parent.Topic); err != nil {
 		return nil, err
 	}
-	if err := firstError(parent.CheckLocal(), checkHeadroom(parent.RetentionMS, r.DelayMS)); err != nil {
+	if err := cmp.Or(parent.CheckLocal(), parent.CheckChildDelay(r.DelayMS)); err != nil {
 		return nil, err
 	}
 	if r.Partitions == 0 {
@@ -221,9 +194,5 @@ func (m *Manager) createUnder(ctx context.Context, by *access.Caller, r CreateRe
 	if err != nil {
 		return nil, err
 	}
-	v, ok := m.Store.Topic(rec.Name)
-	if !ok {
-		return nil, model.ErrTopicNotFound
-	}
-	return v, nil
+	return m.current(rec.Name)
 }

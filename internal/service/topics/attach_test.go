@@ -148,7 +148,7 @@ func TestChildrenArePlacedOffTheirParent(t *testing.T) {
 	small, err := g.Create(ctx, CreateRequest{Name: "small", Parent: "parent", Partitions: 3})
 	must(t, err)
 	apart(small)
-	small, err = g.Alter(ctx, "small", AlterRequest{Partitions: ptr(5)})
+	small, err = g.Alter(ctx, "small", AlterRequest{Partitions: 5})
 	must(t, err)
 	apart(small)
 }

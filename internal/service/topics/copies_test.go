@@ -40,17 +40,17 @@ func TestTC23CopiesArePlacedByTheCreate(t *testing.T) {
 	g := newRig(t)
 	ctx := context.Background()
 	g.beat(t, "narad-1", "narad-2")
-	v, err := g.Create(ctx, CreateRequest{Name: "t", Replicas: 3, MinInSync: 1})
+	v, err := g.Create(ctx, CreateRequest{Name: "t", TopicSettings: settings{Replicas: ptr(3), MinInSync: ptr(1)}})
 	must(t, err)
 	if v.Replicas != 3 || v.MinInSync != 1 || len(v.Owners) != 3 || v.Owners[0] == "" {
 		t.Errorf("%+v", v)
 	}
 	g.copiesOf(t, "t", 3, 3)
 	g.Tails = ends{at: []int64{0, 0, 0}}
-	_, err = g.Create(ctx, CreateRequest{Name: "c", Parent: "t", Replicas: 2})
+	_, err = g.Create(ctx, CreateRequest{Name: "c", Parent: "t", TopicSettings: settings{Replicas: ptr(2)}})
 	must(t, err)
 	g.copiesOf(t, "c", 3, 2)
-	_, err = g.Alter(ctx, "t", AlterRequest{Partitions: ptr(5)})
+	_, err = g.Alter(ctx, "t", AlterRequest{Partitions: 5})
 	must(t, err)
 	g.copiesOf(t, "t", 5, 3)
 }
@@ -62,7 +62,7 @@ func TestTC22TooFewMembersForTheCopies(t *testing.T) {
 	ctx := context.Background()
 	g.beat(t, "narad-1")
 	g.Defaults.DefaultReplicas = 3
-	for _, r := range []CreateRequest{{Name: "t"}, {Name: "t", Replicas: 3}} {
+	for _, r := range []CreateRequest{{Name: "t"}, {Name: "t", TopicSettings: settings{Replicas: ptr(3)}}} {
 		if _, err := g.Create(ctx, r); !errors.Is(err, model.ErrConflict) {
 			t.Errorf("%+v: %v", r, err)
 		}
@@ -74,13 +74,13 @@ func TestTC22TooFewMembersForTheCopies(t *testing.T) {
 	_, err := g.Create(ctx, CreateRequest{Name: "t"})
 	must(t, err)
 	g.copiesOf(t, "t", 3, 3)
-	_, err = g.Create(ctx, CreateRequest{Name: "one", Replicas: 1, MinInSync: 1})
+	_, err = g.Create(ctx, CreateRequest{Name: "one", TopicSettings: settings{Replicas: ptr(1), MinInSync: ptr(1)}})
 	must(t, err)
 	if v, _ := g.store.Topic("one"); v.Sets != nil || v.Replicas != 0 || v.MinInSync != 0 {
 		t.Errorf("one copy left a trace: %+v", v)
 	}
 	g.propose(t, catalog.MarkDead{ID: "narad-2"})
-	if _, err := g.Alter(ctx, "t", AlterRequest{Partitions: ptr(5)}); !errors.Is(err, model.ErrConflict) {
+	if _, err := g.Alter(ctx, "t", AlterRequest{Partitions: 5}); !errors.Is(err, model.ErrConflict) {
 		t.Errorf("partitions of 3 copies over 2 members: %v", err)
 	}
 }
@@ -99,17 +99,17 @@ func TestAlterReplicas(t *testing.T) {
 		want           error
 		replicas, sync int // on record afterwards
 	}{
-		{"the same", AlterRequest{Replicas: ptr(1), MinInSync: ptr(1)}, nil, 0, 0},
-		{"more in sync than copies", AlterRequest{MinInSync: ptr(2)}, model.ErrInvalid, 0, 0},
-		{"more than members", AlterRequest{Replicas: ptr(4)}, model.ErrConflict, 0, 0},
-		{"more than there may be", AlterRequest{Replicas: ptr(6)}, model.ErrInvalid, 0, 0},
-		{"less than one", AlterRequest{Replicas: ptr(-1)}, model.ErrInvalid, 0, 0},
-		{"up", AlterRequest{Replicas: ptr(3)}, nil, 3, 0},
-		{"in sync alone", AlterRequest{MinInSync: ptr(3)}, nil, 3, 3},
-		{"fewer copies than have to be in sync", AlterRequest{Replicas: ptr(2)}, model.ErrInvalid, 3, 3},
-		{"most of them again", AlterRequest{MinInSync: ptr(0)}, nil, 3, 0},
-		{"down", AlterRequest{Replicas: ptr(2), MinInSync: ptr(1)}, nil, 2, 1},
-		{"the default", AlterRequest{Replicas: ptr(0)}, nil, 0, 0},
+		{"the same", AlterRequest{TopicSettings: settings{Replicas: ptr(1), MinInSync: ptr(1)}}, nil, 0, 0},
+		{"more in sync than copies", AlterRequest{TopicSettings: settings{MinInSync: ptr(2)}}, model.ErrInvalid, 0, 0},
+		{"more than members", AlterRequest{TopicSettings: settings{Replicas: ptr(4)}}, model.ErrConflict, 0, 0},
+		{"more than there may be", AlterRequest{TopicSettings: settings{Replicas: ptr(6)}}, model.ErrInvalid, 0, 0},
+		{"less than one", AlterRequest{TopicSettings: settings{Replicas: ptr(-1)}}, model.ErrInvalid, 0, 0},
+		{"up", AlterRequest{TopicSettings: settings{Replicas: ptr(3)}}, nil, 3, 0},
+		{"in sync alone", AlterRequest{TopicSettings: settings{MinInSync: ptr(3)}}, nil, 3, 3},
+		{"fewer copies than have to be in sync", AlterRequest{TopicSettings: settings{Replicas: ptr(2)}}, model.ErrInvalid, 3, 3},
+		{"most of them again", AlterRequest{TopicSettings: settings{MinInSync: ptr(0)}}, nil, 3, 0},
+		{"down", AlterRequest{TopicSettings: settings{Replicas: ptr(2), MinInSync: ptr(1)}}, nil, 2, 1},
+		{"the default", AlterRequest{TopicSettings: settings{Replicas: ptr(0)}}, nil, 0, 0},
 	} {
 		_, err := g.Alter(ctx, "t", c.do)
 		if !errors.Is(err, c.want) {
@@ -123,12 +123,12 @@ func TestAlterReplicas(t *testing.T) {
 			t.Errorf("%s changed the placement: %+v, %v", c.name, v.Sets, v.Owners)
 		}
 	}
-	_, err = g.Alter(ctx, "t", AlterRequest{Replicas: ptr(3)})
+	_, err = g.Alter(ctx, "t", AlterRequest{TopicSettings: settings{Replicas: ptr(3)}})
 	must(t, err)
 	g.propose(t, catalog.MarkDead{ID: "narad-1"})
 	g.propose(t, catalog.MarkDead{ID: "narad-2"})
 	for _, n := range []int{3, 2} { // said again, and fewer
-		if _, err := g.Alter(ctx, "t", AlterRequest{Replicas: &n}); err != nil {
+		if _, err := g.Alter(ctx, "t", AlterRequest{TopicSettings: settings{Replicas: &n}}); err != nil {
 			t.Errorf("replicas %d while one member is alive: %v", n, err)
 		}
 	}
@@ -141,8 +141,8 @@ func TestCopiesWaitForAnUpgrade(t *testing.T) {
 	_, err := g.Create(ctx, CreateRequest{Name: "t"})
 	must(t, err)
 	g.propose(t, catalog.RegisterMember{ID: "old", Addr: "old:7942", At: 1, EntryTypes: 37})
-	_, created := g.Create(ctx, CreateRequest{Name: "u", Replicas: 2})
-	_, altered := g.Alter(ctx, "t", AlterRequest{Replicas: ptr(2)})
+	_, created := g.Create(ctx, CreateRequest{Name: "u", TopicSettings: settings{Replicas: ptr(2)}})
+	_, altered := g.Alter(ctx, "t", AlterRequest{TopicSettings: settings{Replicas: ptr(2)}})
 	for _, err := range []error{created, altered} {
 		if r, ok := model.RefuseClient(err); !ok || r.Status != 409 || !strings.Contains(r.Text, `member "old"`) {
 			t.Errorf("%v: a client is answered %+v", err, r)

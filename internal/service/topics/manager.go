@@ -5,7 +5,9 @@
 package topics
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -69,21 +71,16 @@ type Manager struct {
 // New returns a manager over the store.
 func New(o Options) *Manager { return &Manager{Options: o, locks: newNameLocks()} }
 
-// CreateRequest asks for a topic (TC-1 to TC-21). Zero fields take the server's
-// defaults; so does a nil RetentionMS, while 0 keeps forever.
+// CreateRequest asks for a topic (TC-1 to TC-21). What it leaves out takes the server's default. Its
+// JSON is the body of the API request, which is also what a node forwards to the Raft leader.
 type CreateRequest struct {
-	Name                string
-	Partitions          int
-	RetentionMS         *int64
-	VisibilityTimeoutMS int64
-	MaxInFlight         int
-	MaxAckedAhead       int
-	Replicas            int             // copies of each partition
-	MinInSync           int             // copies that a commit needs; 0 = most of Replicas
-	Schema              []byte          // a JSON Schema, its version 1; nil = none
-	Caller              access.Identity // the owner from then on
-	Parent              string          // the topic it becomes a child of; "" = none
-	DelayMS             int64           // of a child
+	Name       string `json:"name"`
+	Partitions int    `json:"partitions,omitempty"`
+	model.TopicSettings
+	Schema  json.RawMessage `json:"schema,omitempty"`          // a JSON Schema, which becomes version 1
+	Parent  string          `json:"parent,omitempty"`          // the topic it becomes a child of
+	DelayMS int64           `json:"fanout_delay_ms,omitempty"` // of a child
+	Caller  access.Identity `json:"-"`                         // becomes the owner
 }
 
 // Create makes a topic, places its partitions and registers its schema in one entry;
@@ -147,37 +144,46 @@ func (m *Manager) tryCreate(ctx context.Context, r CreateRequest, rec model.Topi
 	return view, nil
 }
 
+// defaults returns a topic with the server's default settings.
+func (m *Manager) defaults() model.Topic {
+	d := m.Defaults
+	return model.Topic{
+		RetentionMS: d.DefaultRetentionMS, VisibilityTimeoutMS: d.DefaultVisibilityMS,
+		MaxInFlight: d.DefaultMaxInFlight, MaxAckedAhead: d.DefaultMaxAckedAhead, Replicas: d.DefaultReplicas,
+	}
+}
+
 // newTopic checks a request and fills in the defaults (TC-3).
 func (m *Manager) newTopic(r CreateRequest) (model.Topic, error) {
-	rec := model.Topic{
-		Name: r.Name, ID: model.NewIncarnation(), Owner: r.Caller.Username, CreatedAt: m.Clock.Now().Unix(),
-		Partitions:          orDefault(r.Partitions, m.Defaults.DefaultPartitions),
-		RetentionMS:         m.Defaults.DefaultRetentionMS,
-		VisibilityTimeoutMS: orDefault(r.VisibilityTimeoutMS, m.Defaults.DefaultVisibilityMS),
-		MaxInFlight:         orDefault(r.MaxInFlight, m.Defaults.DefaultMaxInFlight),
-		MaxAckedAhead:       orDefault(r.MaxAckedAhead, m.Defaults.DefaultMaxAckedAhead),
-		Replicas:            orDefault(r.Replicas, m.Defaults.DefaultReplicas),
-		MinInSync:           r.MinInSync,
-	}
-	if r.RetentionMS != nil {
-		rec.RetentionMS = *r.RetentionMS
-	}
+	rec := m.defaults()
+	rec.Name, rec.ID, rec.Owner, rec.CreatedAt = r.Name, model.NewIncarnation(), r.Caller.Username, m.Clock.Now().Unix()
+	rec.Partitions = cmp.Or(r.Partitions, m.Defaults.DefaultPartitions)
 	if err := model.ValidateTopicName(r.Name); err != nil {
-		return rec, fmt.Errorf("%w: %w", model.ErrInvalid, err)
+		return rec, invalid("%w", err)
 	}
-	err := firstError(
+	err := cmp.Or(
 		checkRange("partitions", rec.Partitions, model.PartitionsMin, m.Defaults.MaxPartitions),
-		checkRetention(rec.RetentionMS),
-		checkRange("visibility_timeout_ms", rec.VisibilityTimeoutMS, 1, model.VisibilityMSMax),
-		checkCap("max_in_flight_per_partition", rec.MaxInFlight),
-		checkCap("max_acked_ahead_per_partition", rec.MaxAckedAhead),
-		checkReplicas(rec.Replicas, rec.MinInSync),
+		rec.Set(r.WithDefaults(m.defaults())),
 		checkParent(r),
 	)
-	if rec.Replicas == 1 {
-		rec.Replicas, rec.MinInSync = 0, 0 // one copy leaves no trace in a record
-	}
 	return rec, err
+}
+
+// current returns a topic as it is now.
+func (m *Manager) current(name string) (*model.TopicView, error) {
+	v, ok := m.Store.Topic(name)
+	if !ok {
+		return nil, model.ErrTopicNotFound
+	}
+	return v, nil
+}
+
+// lookup is a model.TopicLookup.
+func (m *Manager) lookup(name string) *model.Topic {
+	if v, ok := m.Store.Topic(name); ok {
+		return &v.Topic
+	}
+	return nil
 }
 
 // checkNameFree refuses a name that a topic has, in whatever letter case.
@@ -266,3 +272,15 @@ func changedUnder(err error) bool {
 
 // foldName is the key of a name's lock: names are unique ignoring letter case.
 func foldName(name string) string { return strings.ToLower(name) }
+
+// invalid returns the error for a request with a bad value (400).
+func invalid(format string, args ...any) error {
+	return fmt.Errorf("%w: %w", model.ErrInvalid, fmt.Errorf(format, args...))
+}
+
+func checkRange[T int | int64](field string, v, low, high T) error {
+	if v < low || v > high {
+		return invalid("%s %d, want %d to %d", field, v, low, high)
+	}
+	return nil
+}

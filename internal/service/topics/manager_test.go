@@ -107,6 +107,8 @@ func must(t testing.TB, err error) {
 	}
 }
 
+type settings = model.TopicSettings
+
 func ptr[T any](v T) *T { return &v }
 
 func (g *rig) propose(t testing.TB, c catalog.Command) {
@@ -133,7 +135,7 @@ func TestCreateTC1(t *testing.T) {
 	if !ok || kept.ID != v.ID || !reflect.DeepEqual(kept.Owners, []string{node, node, node}) {
 		t.Fatalf("not consumable at once: %+v", kept)
 	}
-	if _, err := g.Create(context.Background(), CreateRequest{Name: "keep", RetentionMS: ptr(int64(0)), Partitions: 7}); err != nil {
+	if _, err := g.Create(context.Background(), CreateRequest{Name: "keep", Partitions: 7, TopicSettings: settings{RetentionMS: ptr(int64(0))}}); err != nil {
 		t.Fatal(err)
 	}
 	if v, _ := g.store.Topic("keep"); v.RetentionMS != 0 || v.Partitions != 7 {
@@ -170,14 +172,14 @@ func TestCreateTC3(t *testing.T) {
 		{CreateRequest{Name: "t", Partitions: 2}, "partitions 2, want 3 to 108"},
 		{CreateRequest{Name: "t", Partitions: 109}, "partitions 109, want 3 to 108"},
 		{CreateRequest{Name: "t", Partitions: -1}, "partitions -1, want 3 to 108"},
-		{CreateRequest{Name: "t", RetentionMS: ptr(int64(1))}, "retention_ms 1, want 0 (forever) or 3600000 to 9223372036854"},
-		{CreateRequest{Name: "t", RetentionMS: ptr(int64(3_599_999))}, "retention_ms 3599999, want"},
-		{CreateRequest{Name: "t", RetentionMS: ptr(int64(-1))}, "retention_ms -1, want"},
-		{CreateRequest{Name: "t", RetentionMS: ptr(int64(9_223_372_036_855))}, "retention_ms 9223372036855, want"},
-		{CreateRequest{Name: "t", VisibilityTimeoutMS: -1}, "visibility_timeout_ms -1, want 1 to 31536000000"},
-		{CreateRequest{Name: "t", VisibilityTimeoutMS: 31_536_000_001}, "visibility_timeout_ms 31536000001, want"},
-		{CreateRequest{Name: "t", MaxInFlight: -1}, "max_in_flight_per_partition -1, want 1 to"},
-		{CreateRequest{Name: "t", MaxAckedAhead: -1}, "max_acked_ahead_per_partition -1, want 1 to"},
+		{CreateRequest{Name: "t", TopicSettings: settings{RetentionMS: ptr(int64(1))}}, "retention_ms 1, want 0 (forever) or 3600000 to 9223372036854"},
+		{CreateRequest{Name: "t", TopicSettings: settings{RetentionMS: ptr(int64(3_599_999))}}, "retention_ms 3599999, want"},
+		{CreateRequest{Name: "t", TopicSettings: settings{RetentionMS: ptr(int64(-1))}}, "retention_ms -1, want"},
+		{CreateRequest{Name: "t", TopicSettings: settings{RetentionMS: ptr(int64(9_223_372_036_855))}}, "retention_ms 9223372036855, want"},
+		{CreateRequest{Name: "t", TopicSettings: settings{VisibilityTimeoutMS: ptr(int64(-1))}}, "visibility_timeout_ms -1, want 1 to 31536000000"},
+		{CreateRequest{Name: "t", TopicSettings: settings{VisibilityTimeoutMS: ptr(int64(31_536_000_001))}}, "visibility_timeout_ms 31536000001, want"},
+		{CreateRequest{Name: "t", TopicSettings: settings{MaxInFlight: ptr(-1)}}, "max_in_flight_per_partition -1, want 1 to"},
+		{CreateRequest{Name: "t", TopicSettings: settings{MaxAckedAhead: ptr(-1)}}, "max_acked_ahead_per_partition -1, want 1 to"},
 	} {
 		_, err := g.Create(context.Background(), c.r)
 		if !errors.Is(err, model.ErrInvalid) || !strings.HasPrefix(err.Error(), "invalid argument: "+c.want) {
@@ -185,8 +187,8 @@ func TestCreateTC3(t *testing.T) {
 		}
 	}
 	for i, r := range []CreateRequest{ // the bounds themselves
-		{Partitions: 108, RetentionMS: ptr(model.RetentionMSMin), VisibilityTimeoutMS: 1, MaxInFlight: 1, MaxAckedAhead: 1},
-		{Partitions: 3, RetentionMS: ptr(model.RetentionMSMax), VisibilityTimeoutMS: model.VisibilityMSMax},
+		{Partitions: 108, TopicSettings: settings{RetentionMS: ptr(model.RetentionMSMin), VisibilityTimeoutMS: ptr(int64(1)), MaxInFlight: ptr(1), MaxAckedAhead: ptr(1)}},
+		{Partitions: 3, TopicSettings: settings{RetentionMS: ptr(model.RetentionMSMax), VisibilityTimeoutMS: ptr(model.VisibilityMSMax)}},
 	} {
 		r.Name = fmt.Sprintf("%0*d", model.TopicNameMax, i)
 		if _, err := g.Create(context.Background(), r); err != nil {
@@ -242,7 +244,7 @@ func TestCreateTC15WithoutLeader(t *testing.T) {
 	if _, err := g.Create(ctx, CreateRequest{Name: "t"}); !errors.Is(err, model.ErrUnavailable) {
 		t.Errorf("create: %v", err)
 	}
-	if _, err := g.Alter(ctx, "t", AlterRequest{RetentionMS: ptr(int64(0))}); !errors.Is(err, model.ErrUnavailable) {
+	if _, err := g.Alter(ctx, "t", AlterRequest{TopicSettings: settings{RetentionMS: ptr(int64(0))}}); !errors.Is(err, model.ErrUnavailable) {
 		t.Errorf("alter: %v", err)
 	}
 	if err := g.Delete(ctx, "t", access.Identity{}); !errors.Is(err, model.ErrUnavailable) {
@@ -263,7 +265,7 @@ func TestPlacementOfDrainingAndDeadMembers(t *testing.T) {
 	if _, ok := g.store.Topic("t"); ok {
 		t.Error("TC-16: written all the same")
 	}
-	if _, err := g.Alter(ctx, "first", AlterRequest{Partitions: ptr(4)}); !errors.Is(err, model.ErrAllDraining) {
+	if _, err := g.Alter(ctx, "first", AlterRequest{Partitions: 4}); !errors.Is(err, model.ErrAllDraining) {
 		t.Errorf("TA-14: %v", err)
 	}
 	g.propose(t, catalog.MarkDead{ID: node})
@@ -276,7 +278,7 @@ func TestPlacementOfDrainingAndDeadMembers(t *testing.T) {
 		!strings.Contains(g.log.String(), "metastore: no alive member to own new partitions") {
 		t.Errorf("TC-17: log %s", g.log.String())
 	}
-	if v, err := g.Alter(ctx, "first", AlterRequest{Partitions: ptr(4)}); err != nil || v.OwnerOf(3) != "" || v.OwnerOf(2) != node {
+	if v, err := g.Alter(ctx, "first", AlterRequest{Partitions: 4}); err != nil || v.OwnerOf(3) != "" || v.OwnerOf(2) != node {
 		t.Errorf("grown without members: %+v, %v", v, err)
 	}
 	if !strings.Contains(g.log.String(), "topic partitions increased without immediate assignment") {
@@ -287,17 +289,17 @@ func TestPlacementOfDrainingAndDeadMembers(t *testing.T) {
 func TestAlterTA1(t *testing.T) {
 	g := newRig(t)
 	ctx := context.Background()
-	created, err := g.Create(ctx, CreateRequest{Name: "t", MaxInFlight: 5, MaxAckedAhead: 6})
+	created, err := g.Create(ctx, CreateRequest{Name: "t", TopicSettings: settings{MaxInFlight: ptr(5), MaxAckedAhead: ptr(6)}})
 	must(t, err)
-	v, err := g.Alter(ctx, "t", AlterRequest{RetentionMS: ptr(int64(7_200_000)), MaxInFlight: ptr(9), Partitions: ptr(5)})
+	v, err := g.Alter(ctx, "t", AlterRequest{Partitions: 5, TopicSettings: settings{RetentionMS: ptr(int64(7_200_000)), MaxInFlight: ptr(9)}})
 	must(t, err)
 	if v.RetentionMS != 7_200_000 || v.MaxInFlight != 9 || v.MaxAckedAhead != 6 || v.Partitions != 5 || v.OwnerOf(4) != node || v.ID != created.ID {
 		t.Errorf("%+v", v)
 	}
-	if v, err = g.Alter(ctx, "t", AlterRequest{MaxInFlight: ptr(0), Partitions: ptr(0)}); err != nil || v.MaxInFlight != 1024 || v.Partitions != 5 {
+	if v, err = g.Alter(ctx, "t", AlterRequest{Partitions: 0, TopicSettings: settings{MaxInFlight: ptr(0)}}); err != nil || v.MaxInFlight != 1024 || v.Partitions != 5 {
 		t.Errorf("0 sets the default cap and leaves the partitions: %+v, %v", v, err)
 	}
-	if v, err = g.Alter(ctx, "t", AlterRequest{RetentionMS: ptr(int64(0))}); err != nil || v.RetentionMS != 0 {
+	if v, err = g.Alter(ctx, "t", AlterRequest{TopicSettings: settings{RetentionMS: ptr(int64(0))}}); err != nil || v.RetentionMS != 0 {
 		t.Errorf("0 keeps forever: %+v, %v", v, err)
 	}
 }
@@ -314,14 +316,14 @@ func TestAlterRefusals(t *testing.T) {
 		text     string
 	}{
 		{"TA-2", "t", AlterRequest{}, model.ErrInvalid, "no field to change"},
-		{"TA-2 zero partitions", "t", AlterRequest{Partitions: ptr(0)}, model.ErrInvalid, "no field to change"},
-		{"TA-3 equal", "t", AlterRequest{Partitions: ptr(4)}, model.ErrInvalid, "partitions 4, must be greater than the current 4"},
-		{"TA-3 fewer", "t", AlterRequest{Partitions: ptr(3)}, model.ErrInvalid, "partitions 3, must be greater than the current 4"},
-		{"TA-3 too many", "t", AlterRequest{Partitions: ptr(109)}, model.ErrInvalid, "partitions 109, want 3 to 108"},
-		{"retention", "t", AlterRequest{RetentionMS: ptr(int64(5))}, model.ErrInvalid, "retention_ms 5"},
-		{"cap", "t", AlterRequest{MaxInFlight: ptr(-1)}, model.ErrInvalid, "max_in_flight_per_partition -1"},
-		{"other cap", "t", AlterRequest{MaxAckedAhead: ptr(-2)}, model.ErrInvalid, "max_acked_ahead_per_partition -2"},
-		{"TA-13", "nope", AlterRequest{MaxInFlight: ptr(1)}, model.ErrTopicNotFound, "topic not found"},
+		{"TA-2 zero partitions", "t", AlterRequest{Partitions: 0}, model.ErrInvalid, "no field to change"},
+		{"TA-3 equal", "t", AlterRequest{Partitions: 4}, model.ErrInvalid, "partitions 4, must be greater than the current 4"},
+		{"TA-3 fewer", "t", AlterRequest{Partitions: 3}, model.ErrInvalid, "partitions 3, must be greater than the current 4"},
+		{"TA-3 too many", "t", AlterRequest{Partitions: 109}, model.ErrInvalid, "partitions 109, want 3 to 108"},
+		{"retention", "t", AlterRequest{TopicSettings: settings{RetentionMS: ptr(int64(5))}}, model.ErrInvalid, "retention_ms 5"},
+		{"cap", "t", AlterRequest{TopicSettings: settings{MaxInFlight: ptr(-1)}}, model.ErrInvalid, "max_in_flight_per_partition -1"},
+		{"other cap", "t", AlterRequest{TopicSettings: settings{MaxAckedAhead: ptr(-2)}}, model.ErrInvalid, "max_acked_ahead_per_partition -2"},
+		{"TA-13", "nope", AlterRequest{TopicSettings: settings{MaxInFlight: ptr(1)}}, model.ErrTopicNotFound, "topic not found"},
 		{"TA-13 empty", "nope", AlterRequest{}, model.ErrTopicNotFound, "topic not found"},
 	} {
 		if _, err := g.Alter(ctx, c.name, c.r); !errors.Is(err, c.want) || !strings.Contains(fmt.Sprint(err), c.text) {
@@ -329,7 +331,7 @@ func TestAlterRefusals(t *testing.T) {
 		}
 	}
 	// TA-15: the groups before the failing one stay applied.
-	if _, err := g.Alter(ctx, "t", AlterRequest{RetentionMS: ptr(int64(7_200_000)), MaxInFlight: ptr(77), Partitions: ptr(2)}); !errors.Is(err, model.ErrInvalid) {
+	if _, err := g.Alter(ctx, "t", AlterRequest{Partitions: 2, TopicSettings: settings{RetentionMS: ptr(int64(7_200_000)), MaxInFlight: ptr(77)}}); !errors.Is(err, model.ErrInvalid) {
 		t.Errorf("TA-15: %v", err)
 	}
 	if v, _ := g.store.Topic("t"); v.RetentionMS != 7_200_000 || v.MaxInFlight != 77 || v.Partitions != 4 {
@@ -394,11 +396,11 @@ func TestCompareAndSetRetriesOnce(t *testing.T) {
 		do   func(m *Manager) error
 	}{
 		{"alter TA-12", func(m *Manager) error {
-			_, err := m.Alter(context.Background(), "t", AlterRequest{RetentionMS: ptr(int64(0))})
+			_, err := m.Alter(context.Background(), "t", AlterRequest{TopicSettings: settings{RetentionMS: ptr(int64(0))}})
 			return err
 		}},
 		{"partitions TA-12", func(m *Manager) error {
-			_, err := m.Alter(context.Background(), "t", AlterRequest{Partitions: ptr(5)})
+			_, err := m.Alter(context.Background(), "t", AlterRequest{Partitions: 5})
 			return err
 		}},
 		{"delete TD-15", func(m *Manager) error { return m.Delete(context.Background(), "t", access.Identity{}) }},
@@ -445,7 +447,7 @@ func TestPartitionsGrownUnderTheRequest(t *testing.T) {
 		g.propose(t, catalog.UpdateTopic{Name: "t", ID: v.ID, Partitions: ptr(4), PartitionsFrom: 3})
 	})
 	m := g.over(&racing{g.store, once})
-	v, err = m.Alter(context.Background(), "t", AlterRequest{Partitions: ptr(6)})
+	v, err = m.Alter(context.Background(), "t", AlterRequest{Partitions: 6})
 	if err != nil || v.Partitions != 6 || v.OwnerOf(5) != node || v.OwnerOf(3) != "" {
 		t.Errorf("%+v, %v", v, err)
 	}

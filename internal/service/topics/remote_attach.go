@@ -76,7 +76,7 @@ func (t RemoteTarget) check(child string) error {
 	if err := model.ValidateTopicName(t.Topic); err != nil && t.Topic != "" {
 		return invalid("remote_topic: %w", err)
 	}
-	return checkRange("lanes", orDefault(t.Lanes, 1), 1, model.RemoteLanesMax)
+	return checkRange("lanes", cmp.Or(t.Lanes, 1), 1, model.RemoteLanesMax)
 }
 
 // Attached is the outcome of AttachRemote, as it is answered with and without a dry run.
@@ -103,7 +103,7 @@ type DryRun struct {
 // AttachRemote makes a remote child, once its target has passed the checks from every member (RC-1 to
 // RC-6).
 func (m *Manager) AttachRemote(ctx context.Context, r AttachRequest, t RemoteTarget) (Attached, error) {
-	if err := firstError(m.CheckAttach(r), t.check(r.Child)); err != nil {
+	if err := cmp.Or(m.CheckAttach(r), t.check(r.Child)); err != nil {
 		return Attached{}, err
 	}
 	t.Topic = cmp.Or(t.Topic, r.Parent)
@@ -125,9 +125,9 @@ func (m *Manager) AttachRemote(ctx context.Context, r AttachRequest, t RemoteTar
 	entry := catalog.AttachRemote{
 		Parent: parent.Name, ParentID: parent.ID, Child: r.Child, ChildID: model.NewIncarnation(),
 		Epoch: newEpoch(), DelayMS: r.DelayMS, At: m.Clock.Now().Unix(),
-		Remote: model.RemoteChild{Name: t.Remote, Topic: t.Topic, From: cmp.Or(t.From, fromAttach), Lanes: orDefault(t.Lanes, 1), CreatedBy: r.Caller.Username},
+		Remote: model.RemoteChild{Name: t.Remote, Topic: t.Topic, From: cmp.Or(t.From, fromAttach), Lanes: cmp.Or(t.Lanes, 1), CreatedBy: r.Caller.Username},
 	}
-	if err := firstError(m.checkNameFree(r.Child), m.checkFits(parent, entry), checkHeadroom(parent.RetentionMS, r.DelayMS)); err != nil {
+	if err := cmp.Or(m.checkNameFree(r.Child), m.checkFits(parent, entry), parent.CheckChildDelay(r.DelayMS)); err != nil {
 		return Attached{}, err
 	}
 	verdict, err := m.checkTarget(ctx, parent.Name, r.Child, &entry.Remote, !t.DryRun)

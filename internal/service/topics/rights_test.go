@@ -38,7 +38,7 @@ func TestLeaderChecksRights(t *testing.T) {
 		return err
 	}
 	alter := func(caller string) error {
-		_, err := m.Alter(ctx, "a-1", AlterRequest{RetentionMS: ptr(int64(0)), Caller: as(caller)})
+		_, err := m.Alter(ctx, "a-1", AlterRequest{Caller: as(caller), TopicSettings: settings{RetentionMS: ptr(int64(0))}})
 		return err
 	}
 	schema := func(caller string) error {

@@ -183,7 +183,7 @@ func (m *Machine) writeRetrying(todo []pending, out []any) error {
 	deadline := m.clock.Now().Add(writeRetryBudget)
 	defer m.metrics.applyStalled.Store(false)
 	defer m.full.Store(false)
-	for wait := writeRetryFirst; ; wait = min(2*wait, writeRetryMax) {
+	for backoff := (clock.Backoff{}); ; {
 		err := m.write(todo, out)
 		if err == nil {
 			return nil
@@ -193,6 +193,7 @@ func (m *Machine) writeRetrying(todo []pending, out []any) error {
 			m.opts.Logger.Warn("metastore: could not write raft entry; retrying", "index", todo[0].index, "err", err)
 		}
 		m.full.Store(DiskFull(err))
+		wait := backoff.Next(writeRetryFirst, writeRetryMax)
 		if DiskFull(err) {
 			deadline = m.clock.Now().Add(writeRetryBudget)
 			if m.Full != nil && wait == writeRetryMax {

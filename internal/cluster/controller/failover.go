@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
+	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/cluster/replicaset"
@@ -77,9 +79,9 @@ type failoverState struct {
 // reachable. Each successor gets twice as much time. Otherwise replicas that cannot reach each other would pass the
 // leadership around faster than any of them could bring followers in sync.
 type shortage struct {
-	leader string
-	until  time.Duration
-	wait   time.Duration
+	leader  string
+	until   time.Duration
+	backoff clock.Backoff
 }
 
 // failover is a change that gives a partition a new leader.
@@ -242,7 +244,8 @@ func (c *Controller) findFailovers(mayLead func(model.Volume) bool) (found []fai
 
 // stall is the timer of a partition that cannot commit although enough of its target members are reachable.
 type stall struct {
-	until, wait time.Duration
+	until   time.Duration
+	backoff clock.Backoff
 }
 
 // noteStalled records a stalled partition; a follower's disk may be failing or full. When the timer expires, the
@@ -250,12 +253,11 @@ type stall struct {
 func (c *Controller) noteStalled(key model.PartitionKey, before map[model.PartitionKey]stall) {
 	w := &c.term.failover
 	l, ok := before[key]
-	if !ok {
-		l = stall{c.term.elapsed + stalledAfter, stalledAfter}
+	expired := ok && c.term.elapsed >= l.until
+	if !ok || expired {
+		l.until = c.term.elapsed + l.backoff.Next(stalledAfter, math.MaxInt64)
 	}
-	if c.term.elapsed >= l.until {
-		l.wait *= 2
-		l.until = c.term.elapsed + l.wait
+	if expired {
 		w.stalled[key], c.term.planned.done = true, false
 	}
 	w.stalls[key] = l
@@ -267,7 +269,7 @@ func (w *failoverState) restartStallTimers(wishes []targetChange, now time.Durat
 	for i := range wishes {
 		key := model.PartitionKey{Topic: wishes[i].view.Name, Partition: wishes[i].index}
 		if l, ok := w.stalls[key]; ok && w.stalled[key] {
-			l.until = now + l.wait
+			l.until = now + l.backoff.Delay
 			w.stalls[key], w.stalled[key] = l, false
 		}
 	}
@@ -283,12 +285,8 @@ func (w *failoverState) dueAt(at time.Duration) {
 // shortageExpired records a shortage and reports whether it has lasted long enough to replace the leader.
 func (w *failoverState) shortageExpired(before map[model.PartitionKey]shortage, key model.PartitionKey, leader string, now time.Duration) bool {
 	s, ok := before[key]
-	switch {
-	case !ok:
-		s = shortage{leader: leader, until: now + failoverAfter, wait: failoverAfter}
-	case s.leader != leader:
-		wait := min(2*s.wait, shortageMax)
-		s = shortage{leader: leader, until: now + wait, wait: wait}
+	if !ok || s.leader != leader {
+		s.leader, s.until = leader, now+s.backoff.Next(failoverAfter, shortageMax)
 	}
 	w.short[key] = s
 	if now >= s.until {

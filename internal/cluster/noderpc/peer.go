@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/quic-go/quic-go"
+
+	"github.com/narad-mq/narad/internal/base/clock"
 )
 
 // Dialling.
@@ -38,7 +40,7 @@ type peer struct {
 	mu      sync.Mutex // guards the rest
 	dialing *dial      // the dial in progress, shared by all waiters
 	failed  error      // why the last attempt failed; nil after a successful authentication
-	backoff time.Duration
+	backoff clock.Backoff
 	retryAt time.Time // end of the backoff
 }
 
@@ -143,14 +145,13 @@ func (p *peer) dial(d *dial) {
 
 // fail starts the backoff, which doubles with each consecutive failure. The caller holds mu.
 func (p *peer) fail(err error) {
-	p.backoff = min(max(2*p.backoff, backoffMin), backoffMax)
-	p.failed, p.retryAt = err, p.client.clk.Now().Add(p.backoff)
+	p.failed, p.retryAt = err, p.client.clk.Now().Add(p.backoff.Next(backoffMin, backoffMax))
 }
 
 // resetBackoff is called once the peer has responded and proved that it knows the secret.
 func (p *peer) resetBackoff() {
 	p.mu.Lock()
-	p.failed, p.backoff = nil, 0
+	p.failed, p.backoff = nil, clock.Backoff{}
 	p.mu.Unlock()
 }
 

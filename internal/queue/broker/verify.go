@@ -17,7 +17,8 @@ import (
 )
 
 // verifyBackoffMax is the longest pause between attempts to get a replica verified.
-// Its leader may be down.
+// Its leader may be down. The pause grows by half, not twofold like clock.Backoff, so
+// that more attempts fall into the time for which readiness waits.
 const verifyBackoffMax = time.Minute
 
 // CheckCopies verifies this node's replicas after a start. Nothing else checks the

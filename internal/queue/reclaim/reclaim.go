@@ -180,7 +180,7 @@ func (r *Reclaimer) Close() error {
 // while failures continue.
 func (r *Reclaimer) run(ctx context.Context) {
 	defer close(r.done)
-	pause := retryFirst
+	var backoff clock.Backoff
 	var due time.Time // of the timer; zero = it is not armed
 	timer := clock.Stopped(r.clock)
 	defer timer.Stop()
@@ -208,10 +208,9 @@ func (r *Reclaimer) run(ctx context.Context) {
 		}
 		switch {
 		case err == nil || keptForGood(err):
-			pause = retryFirst
+			backoff.Reset()
 		case ctx.Err() == nil:
-			arm(pause)
-			pause = min(2*pause, retryMax)
+			arm(backoff.Next(retryFirst, retryMax))
 		}
 	}
 }

@@ -44,17 +44,17 @@ func (c *changes) take() []*Leader {
 }
 
 func (c *changes) run(n *Node) {
-	pause := time.Duration(0)
+	var backoff clock.Backoff
 	for batch := c.take(); len(batch) > 0; batch = c.take() {
 		left, err := n.change(batch)
 		if len(left) == 0 {
-			pause = 0
+			backoff.Reset()
 			continue
 		}
 		c.mu.Lock()
 		c.waiting = append(c.waiting, left...)
 		c.mu.Unlock()
-		pause = min(max(2*pause, retryMin), retryMax)
+		pause := backoff.Next(retryMin, retryMax)
 		n.warn.Warn(n.opts.Logger, "change", "replica sets are not changed yet", "partitions", len(left), "again_in", pause, "err", err)
 		if !clock.Sleep(n.ctx, n.opts.Clock, pause) {
 			return

@@ -32,7 +32,7 @@ type link struct {
 	live       queue      // followers that commits wait for
 	catchUp    queue      // all other followers
 	backingOff []*follower
-	backoff    time.Duration // the current backoff; 0 = the last RPC succeeded in full
+	backoff    clock.Backoff // reset when an RPC succeeds in full
 	away       bool          // an RPC without data failed, and none has succeeded since
 	back       time.Time     // when away was last cleared
 }
@@ -205,7 +205,7 @@ func (k *link) send(batch []*follower) int {
 	}
 	if well {
 		k.mu.Lock()
-		k.backoff = 0
+		k.backoff.Reset()
 		k.mu.Unlock()
 	}
 	return bytes
@@ -295,8 +295,7 @@ func (k *link) retryLater(f *follower) {
 	if len(k.backingOff) > 1 {
 		return
 	}
-	k.backoff = min(max(2*k.backoff, retryMin), retryMax)
-	pause := k.backoff
+	pause := k.backoff.Next(retryMin, retryMax)
 	if !k.n.workers.Go(func() { k.wakeAfter(pause) }) {
 		k.backingOff = nil
 	}

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/remote/remote"
 )
@@ -28,7 +29,7 @@ type gate struct {
 	open     bool
 	cause    error     // that closed it
 	until    time.Time // no probe before
-	failures int       // in a row
+	backoff  clock.Backoff
 	closings atomic.Int64
 
 	// A check has passed after a proxy's 401 to the probe, and no probe since: that proxy goes by the path.
@@ -153,7 +154,7 @@ func (g *gate) openUnlessClosed(closings int64) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.closings.Load() == closings {
-		g.open, g.cause, g.until, g.failures = true, nil, time.Time{}, 0
+		g.open, g.cause, g.until, g.backoff = true, nil, time.Time{}, clock.Backoff{}
 	}
 }
 
@@ -178,9 +179,8 @@ func (g *gate) close(cause error) {
 	if now.Before(g.until) {
 		return
 	}
-	g.failures++
 	g.closings.Add(1)
-	wait := backoff(g.failures, gateBackoffMax)
+	wait := clock.Jitter(g.backoff.Next(backoffFirst, gateBackoffMax))
 	if f, ok := errors.AsType[*remote.Failure](cause); ok {
 		wait = max(wait, f.RetryAfter)
 		if f.Class == remote.AuthFailed { // the target's budget of failed logins is one for all our nodes

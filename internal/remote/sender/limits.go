@@ -33,11 +33,5 @@ const (
 	warnEvery        = time.Minute
 )
 
-// backoff is the wait after so many failures in a row: doubling up to limit, the upper half at random.
-func backoff(failures int, limit time.Duration) time.Duration {
-	d := min(backoffFirst<<min(failures-1, 16), limit)
-	return d/2 + rand.N(d/2)
-}
-
 // jittered is d, give or take a fifth.
 func jittered(d time.Duration) time.Duration { return d*4/5 + rand.N(d*2/5+1) }

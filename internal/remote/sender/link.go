@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/remote/remote"
 )
@@ -18,7 +19,7 @@ type link struct {
 	counts  linkCounts
 	queue   *queue
 	streams int
-	refused int // checks that were made and failed since one passed; of its goroutine
+	backoff clock.Backoff // between failed checks; only the link's goroutine uses it
 
 	edited   chan struct{} // the stub changed
 	doubted  chan struct{} // a stream has withdrawn the route
@@ -152,7 +153,7 @@ func (l *link) check(ctx context.Context, to *model.RemoteChild, asked bool) (r 
 		return err
 	})
 	if err == nil {
-		l.refused = 0
+		l.backoff.Reset()
 		return r, jittered(time.Duration(g.client.Remote().Limits.CheckIntervalMS) * time.Millisecond), nil
 	}
 	l.counts.failedChecks.Inc()
@@ -163,8 +164,7 @@ func (l *link) check(ctx context.Context, to *model.RemoteChild, asked bool) (r 
 	if state := stateOf(err); state.NeedsPerson() && !state.ofRemote() {
 		return nil, stallRetry, err
 	}
-	l.refused++
-	again = backoff(l.refused, gateBackoffMax)
+	again = clock.Jitter(l.backoff.Next(backoffFirst, gateBackoffMax))
 	if f, ok := errors.AsType[*remote.Failure](err); ok {
 		again = max(again, f.RetryAfter)
 	}

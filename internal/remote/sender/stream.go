@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/remote/remote"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
@@ -21,11 +22,11 @@ type Stream struct {
 	lanes     []lane
 	topicID   string // the life of the target that the lanes have sent to
 
-	failures   int       // turns in a row that failed
-	failedAt   int64     // see outcome
-	retryAt    time.Time // no turn before, unless something was mended
-	mended     int       // the link's count at the last turn
-	recoveries int64     // the queue's count at the last failure
+	backoff    clock.Backoff // between failed turns
+	failedAt   int64         // see outcome
+	retryAt    time.Time     // no turn before, unless something was mended
+	mended     int           // the link's count at the last turn
+	recoveries int64         // the queue's count at the last failure
 
 	mu       sync.Mutex // guards the rest
 	state    State      // of the last turn
@@ -247,14 +248,14 @@ func laneOf(r *commitlog.Stored, lanes int) int {
 // settle notes how a turn went, and when the next may be.
 func (st *Stream) settle(r *route, o outcome) {
 	now, state := st.link.s.opts.Clock.Now(), stateOf(o.err)
-	st.failures++
+	delay := st.backoff.Next(backoffFirst, streamBackoffMax)
 	switch {
 	case o.err == nil:
-		st.failures = 0
+		st.backoff.Reset()
 	case state.NeedsPerson():
 		st.retryAt = now.Add(stallRetry)
 	default:
-		st.retryAt = now.Add(backoff(st.failures, streamBackoffMax))
+		st.retryAt = now.Add(clock.Jitter(delay))
 	}
 	if o.err != nil {
 		st.failedAt, st.recoveries = o.failedAt, st.link.queue.recoveries.Load()

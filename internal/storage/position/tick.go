@@ -58,7 +58,7 @@ func (c *Committer) syncDue(now time.Time) {
 				return false
 			}
 			if _, waiting = t.waiting(); !waiting {
-				t.backoff = 0
+				t.backoff.Reset()
 			}
 		}
 		t.unsynced = waiting

@@ -80,8 +80,7 @@ func (c *Committer) backOffOnError(t *Tracked, now time.Time, err error) {
 	if err == nil || errors.Is(err, errGone) {
 		return
 	}
-	t.backoff = min(max(2*t.backoff, c.tick), retryMax)
-	t.again = now.Add(t.backoff)
+	t.again = now.Add(t.backoff.Next(c.tick, retryMax))
 	c.limit.Warn(c.opts.Logger, "retry", "consumer offset commit failed; it is tried again",
-		"topic", t.key.Topic, "partition", t.key.Partition, "again_in", t.backoff, "err", err)
+		"topic", t.key.Topic, "partition", t.key.Partition, "again_in", t.backoff.Delay, "err", err)
 }

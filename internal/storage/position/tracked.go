@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
@@ -40,7 +41,7 @@ type Tracked struct {
 	stuck atomic.Bool // the last write or sync has timed out and not returned
 
 	unsynced bool          // in work.unsynced; this and the next fields belong to the committer's goroutine
-	backoff  time.Duration // after the last failure; 0 = none since a sync that succeeded
+	backoff  clock.Backoff // reset by a sync that succeeds
 	again    time.Time     // when the backoff ends
 }
 

@@ -8,11 +8,12 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/rawjson"
 	"github.com/narad-mq/narad/internal/queue/broker"
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 var ackParams = [...]string{"receipt_handle", "extend"}
 
-var errBodyBesideHandle = &refusal{status: 400, code: codeInvalid, text: "invalid argument: a request with receipt_handle in the query takes no body: the route (ack, nack or extend) says what to do, " +
+var errBodyBesideHandle = &refusal{Status: 400, Code: request.CodeInvalid, Text: "invalid argument: a request with receipt_handle in the query takes no body: the route (ack, nack or extend) says what to do, " +
 	"and a list of receipt_handles goes in the body without that parameter"}
 
 // ack serves POST /v1/topics/{topic}/ack (A-1 to A-16).
@@ -72,7 +73,7 @@ func settleOp(extend param) (model.SettleOp, error) {
 	case extend.value == "0":
 		return model.Nack, nil
 	}
-	return 0, invalid("extend must be true or 1 to extend, 0 to nack, or false")
+	return 0, request.Invalid("extend must be true or 1 to extend, 0 to nack, or false")
 }
 
 // ackBatch settles a list of handles in order and answers with one result each:
@@ -98,7 +99,7 @@ func (a *API) ackBatch(c *call, be *Backends, op model.SettleOp) error {
 	for i, item := range list {
 		if item.err != nil {
 			be.Router.CountRejected(broker.RejectBadHandle)
-			results[i] = translate(c.route.op, item.err)
+			results[i] = request.Translate(c.route.op, item.err)
 			continue
 		}
 		handles, places = append(handles, item.handle), append(places, i)
@@ -109,7 +110,7 @@ func (a *API) ackBatch(c *call, be *Backends, op model.SettleOp) error {
 	}
 	for j, err := range errs {
 		if err != nil {
-			results[places[j]] = translate(c.route.op, err)
+			results[places[j]] = request.Translate(c.route.op, err)
 		}
 	}
 	buf := a.buffers.get(16 + 96*len(list))
@@ -153,7 +154,7 @@ func decodeHandles(body []byte) ([]listedHandle, error) {
 			return err
 		}
 		if list != nil {
-			return invalidJSON(`json: field "receipt_handles" appears twice`)
+			return request.InvalidJSON(`json: field "receipt_handles" appears twice`)
 		}
 		return s.Array("receipt_handles", elem)
 	})
@@ -174,11 +175,11 @@ func appendResults(dst []byte, results []*refusal) []byte {
 			continue
 		}
 		dst = append(dst, `{"status":`...)
-		dst = strconv.AppendInt(dst, int64(r.status), 10)
+		dst = strconv.AppendInt(dst, int64(r.Status), 10)
 		dst = append(dst, `,"error":`...)
-		dst = rawjson.AppendString(dst, strings.ToValidUTF8(r.text, "\ufffd"))
+		dst = rawjson.AppendString(dst, strings.ToValidUTF8(r.Text, "\ufffd"))
 		dst = append(dst, `,"code":`...)
-		dst = rawjson.AppendString(dst, r.code)
+		dst = rawjson.AppendString(dst, r.Code)
 		dst = append(dst, '}')
 	}
 	return append(dst, "]}\n"...)

@@ -7,6 +7,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 // TestAck covers.
@@ -107,8 +109,8 @@ func FuzzDecodeHandles(f *testing.F) {
 	f.Fuzz(func(t *testing.T, body []byte) {
 		list, err := decodeHandles(body)
 		if err != nil {
-			if r := translate("ack", err); r.status != 400 || !json.Valid(r.body()) {
-				t.Fatalf("%d %s", r.status, r.body())
+			if r := request.Translate("ack", err); r.Status != 400 || !json.Valid(errorBody(r)) {
+				t.Fatalf("%d %s", r.Status, errorBody(r))
 			}
 			return
 		}

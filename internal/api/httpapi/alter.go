@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/service/request"
 	"github.com/narad-mq/narad/internal/service/topics"
 )
 
@@ -38,12 +39,12 @@ func (a *API) alterTopic(c *call, be *Backends) error {
 		}
 	}
 	if err != nil {
-		r := translate(c.route.op, err)
-		a.auditGroups(c, groups[:done], r.status, nil)
-		a.auditGroups(c, groups[done:], r.status, err)
+		r := request.Translate(c.route.op, err)
+		a.auditGroups(c, groups[:done], r.Status, nil)
+		a.auditGroups(c, groups[done:], r.Status, err)
 		if done > 0 {
 			partly := *r
-			partly.cause = fmt.Errorf("%w: %w", errPartly, err)
+			partly.Cause = fmt.Errorf("%w: %w", errPartly, err)
 			return &partly
 		}
 		return r

@@ -21,6 +21,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/queue/router"
 	"github.com/narad-mq/narad/internal/remote/remote"
+	"github.com/narad-mq/narad/internal/service/request"
 	"github.com/narad-mq/narad/internal/service/users"
 )
 
@@ -169,7 +170,7 @@ func (a *API) OpsHandler() http.Handler {
 
 func (a *API) serve(w http.ResponseWriter, r *http.Request, ops bool) {
 	c := a.calls.Get().(*call)
-	*c = call{req: r, resp: w, stopping: a.stopping, start: a.clock.Now(), route: &unmatched}
+	*c = call{api: a, req: r, resp: w, stopping: a.stopping, start: a.clock.Now(), route: &unmatched}
 	c.path, c.query = target(r)
 	w.Header()["Cache-Control"] = noStoreHeader
 	a.metrics.inFlight.Inc()
@@ -222,7 +223,7 @@ func (a *API) handle(c *call, ops bool) error {
 	case !known:
 		return errMethod
 	case be == nil && !r.ops:
-		return errNotReady
+		return request.ErrNotReady
 	}
 	if err := a.rejectUnsupported(c, be); err != nil {
 		return err
@@ -259,50 +260,43 @@ func (a *API) finish(c *call) {
 
 // refuse answers with an error.
 func (a *API) refuse(c *call, err error) {
-	r := translate(c.route.op, err)
-	if r.status >= 500 {
+	r := request.Translate(c.route.op, err)
+	if r.Status >= 500 {
 		a.serverError(c, r)
 	}
-	if r.retryAfter != "" {
-		c.resp.Header().Set("Retry-After", r.retryAfter)
+	if r.RetryAfter != "" {
+		c.resp.Header().Set("Retry-After", r.RetryAfter)
 	}
-	if r.status == 401 {
+	if r.Status == 401 {
 		c.resp.Header().Set("WWW-Authenticate", challenge)
 	}
-	if r.status == statusClientGone || r.aboutNode() {
+	if r.Status == request.ErrClientGone.Status || aboutNode(r) {
 		c.resp.Header().Set("Connection", "close")
 	}
-	if r.from != nil {
-		c.relay(r.from)
-		return
-	}
-	c.resp.Header().Set("X-Content-Type-Options", "nosniff")
-	if r.code != "" && !r.plain {
-		_ = c.send(r.status, typeJSON, r.body())
-		return
-	}
-	if r.status == 405 {
+	if r.Status == 405 {
 		c.resp.Header().Set("Allow", allowed(c.path))
 	}
-	_ = c.send(r.status, typeText, append([]byte(r.text), '\n'))
+	c.resp.Header().Set("X-Content-Type-Options", "nosniff")
+	contentType, body := request.ErrorBody(r)
+	_ = c.send(r.Status, contentType, body)
 }
 
 // serverError counts and logs a 5xx. A probe that finds a node not ready is told
 // so, which is no error of the node.
 func (a *API) serverError(c *call, r *refusal) {
-	if r.code == codeNotReady || r.code == "shutting_down" {
+	if r.Code == request.CodeNotReady || r.Code == "shutting_down" {
 		return
 	}
 	if !c.onBehalf { // counted where the client arrived
 		a.metrics.serverErrors.Inc()
 	}
 	op := c.route.op
-	if !a.limiter.Allow(op + "/" + r.code) {
+	if !a.limiter.Allow(op + "/" + r.Code) {
 		return
 	}
 	var err error = r
-	if r.cause != nil {
-		err = r.cause
+	if r.Cause != nil {
+		err = r.Cause
 	}
 	attrs := []any{slog.String("op", op), slog.Any("err", err)}
 	if c.topic != "" {

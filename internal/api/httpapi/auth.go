@@ -8,6 +8,7 @@ import (
 	"io"
 
 	"github.com/narad-mq/narad/internal/base/access"
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 // Authenticator checks the credentials of a request: package access.
@@ -25,7 +26,7 @@ const challenge = `Basic realm="narad"`
 // still. Nothing was applied, and this replica has come as far as the leader's by now.
 func (a *API) readmit(c *call, be *Backends, err error) bool {
 	var r *refusal
-	if !a.secured || c.caller == nil || !errors.As(err, &r) || r.status != 401 || errors.Is(err, errPartly) {
+	if !a.secured || c.caller == nil || !errors.As(err, &r) || r.Status != 401 || errors.Is(err, errPartly) {
 		return false
 	}
 	caller, err := be.Auth.Authenticate(c.req.Context(), c.req.Header.Get("Authorization"))
@@ -40,18 +41,22 @@ func (a *API) readmit(c *call, be *Backends, err error) bool {
 // hands out messages: either may have been taken away meanwhile. While no user changes that is
 // a look into the cache.
 func (a *API) stillMayConsume(c *call, be *Backends) error {
-	caller, err := a.callerNow(c, be)
+	caller, err := c.Reauthenticate()
 	return cmp.Or(err, caller.MayConsume(c.topic))
 }
 
-// callerNow is who the credentials of a request stand for by now, with the grants of now (AUTH-5).
-// With an error it is nil, who may do nothing. With security off the node may have learnt since that
-// its cluster is secured (AUTH-15).
-func (a *API) callerNow(c *call, be *Backends) (*access.Caller, error) {
+// by is the caller as the services take it.
+func (c *call) by() request.Caller {
+	return request.Caller{Caller: c.caller, LimitKey: c.identity, Credentials: c}
+}
+
+// Reauthenticate implements request.Credentials. While no user changes, it only reads a cache.
+func (c *call) Reauthenticate() (*access.Caller, error) {
+	be := c.api.serving.Load()
 	if err := c.mayAct(be); err != nil {
 		return nil, err
 	}
-	if !a.secured {
+	if !c.api.secured {
 		return c.caller, nil
 	}
 	return be.Auth.Authenticate(c.req.Context(), c.req.Header.Get("Authorization"))
@@ -78,7 +83,7 @@ func (a *API) admit(c *call, r *route, ops bool, be *Backends) error {
 	case ops, r != nil && r.ops && (r.path != metricsPath || a.openMetrics):
 		return nil
 	case be == nil:
-		return errNotReady // nothing is known of users yet
+		return request.ErrNotReady // nothing is known of users yet
 	}
 	caller, err := be.Auth.Authenticate(c.req.Context(), c.req.Header.Get("Authorization"))
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/queue/router"
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 // Backlog looks at and changes the queues of a topic, of one partition or of all: package router.
@@ -49,7 +50,7 @@ func (a *API) peek(c *call, be *Backends) error {
 	preview, badPreview := intParam("preview_bytes", p[3], previewDefault, 0, model.PayloadBytesMax)
 	q := model.PeekRequest{Leased: p[0].value == "leased", Limit: limit, Preview: preview}
 	if p[0].set && !q.Leased && p[0].value != "ready" {
-		err = invalid("state must be ready or leased")
+		err = request.Invalid("state must be ready or leased")
 	}
 	view, missing := readableHere(c, be)
 	if err := cmp.Or(c.caller.MayPeek(c.topic), missing, err, badAfter, badLimit, badPreview); err != nil {
@@ -95,7 +96,7 @@ func placeParam(p param) (router.Place, error) {
 	partition, badPartition := strconv.ParseUint(before, 10, 31)
 	offset, badOffset := strconv.ParseUint(after, 10, 63)
 	if badPartition != nil || badOffset != nil {
-		return router.Place{}, invalid("after must be the next of an earlier answer")
+		return router.Place{}, request.Invalid("after must be the next of an earlier answer")
 	}
 	return router.Place{Partition: int(partition), Offset: int64(offset)}, nil
 }
@@ -110,7 +111,7 @@ func parseTime(name, s string) (int64, error) {
 	}
 	t, err := model.ParseTime(s)
 	if err != nil {
-		return 0, invalid(fmt.Sprintf("%s %v; oldest and newest name the ends of the log", name, err))
+		return 0, request.Invalid(fmt.Sprintf("%s %v; oldest and newest name the ends of the log", name, err))
 	}
 	return t.UnixMilli(), nil
 }
@@ -173,7 +174,7 @@ func (a *API) seek(c *call, be *Backends) error {
 	badBody := a.readJSON(c, errBodyTooLarge, &b)
 	at, badTime := parseTime("to", string(b.To))
 	if now := a.clock.Now(); at != model.TimeNewest && at > now.Add(seekAheadMax).UnixMilli() {
-		badTime = invalid(fmt.Sprintf("to %.40s is in the future (it is %s) and would skip every message: if that is meant, say newest",
+		badTime = request.Invalid(fmt.Sprintf("to %.40s is in the future (it is %s) and would skip every message: if that is meant, say newest",
 			b.To, now.UTC().Format(time.RFC3339)))
 	}
 	if err := cmp.Or(err, badBody, badTime); err != nil {
@@ -194,7 +195,7 @@ func managing[T any](a *API, c *call, be *Backends, do func(context.Context, *mo
 	if !ok {
 		return none, model.ErrTopicNotFound
 	}
-	caller, err := a.callerNow(c, be) // the body may have been held back
+	caller, err := c.Reauthenticate() // the body may have been held back
 	if err := cmp.Or(err, caller.MayManage(&view.Topic), view.CheckLocal()); err != nil {
 		return none, err
 	}

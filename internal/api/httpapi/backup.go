@@ -58,7 +58,7 @@ type archiveStream struct {
 
 // Write implements io.Writer.
 func (s archiveStream) Write(b []byte) (int, error) {
-	caller, err := s.a.callerNow(s.c, s.be)
+	caller, err := s.c.Reauthenticate()
 	if err := cmp.Or(err, caller.MayAdminister()); err != nil {
 		return 0, err
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/rawjson"
 	"github.com/narad-mq/narad/internal/queue/ingress"
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 // encoding is a payload_encoding or key_encoding as sent.
@@ -50,12 +51,12 @@ func decodeBatch(body []byte) ([]ingress.Message, *ingress.Stream, error) {
 	messages := make([]ingress.Message, len(elements))
 	for i := range elements {
 		if messages[i], err = elements[i].message(); err != nil {
-			return nil, nil, inMessage(i, translate("produce", err))
+			return nil, nil, request.InMessage(i, request.Translate("produce", err))
 		}
 		if stream != nil {
 			stream.Positions = append(stream.Positions, elements[i].source)
 		} else if elements[i].source != noSource() {
-			return nil, nil, inMessage(i, invalid("source_offset and source_time_ms go with an origin"))
+			return nil, nil, request.InMessage(i, request.Invalid("source_offset and source_time_ms go with an origin"))
 		}
 	}
 	return messages, stream, nil
@@ -93,7 +94,7 @@ func scanBatch(body []byte) ([]batchElement, *ingress.Stream, error) {
 			return err
 		}
 		if elements != nil {
-			return invalidJSON(`json: field "messages" appears twice`)
+			return request.InvalidJSON(`json: field "messages" appears twice`)
 		}
 		return s.Array("messages", elem)
 	})
@@ -113,7 +114,7 @@ func streamField(s *rawjson.Scanner, name []byte, stream *ingress.Stream) error 
 	}
 	text, ok, err := s.OptionalText(string(name))
 	if err == nil && !ok {
-		return invalid(string(name) + " is not valid UTF-8")
+		return request.Invalid(string(name) + " is not valid UTF-8")
 	}
 	*into = string(text)
 	return err
@@ -179,7 +180,7 @@ func (e *batchElement) message() (ingress.Message, error) {
 	}
 	switch e.payloadEncoding {
 	case encodingUnknown:
-		return m, &refusal{status: 400, code: "unknown_encoding", text: "unknown payload_encoding: want base64 or json"}
+		return m, &refusal{Status: 400, Code: "unknown_encoding", Text: "unknown payload_encoding: want base64 or json"}
 	case encodingBase64:
 		s := rawjson.NewScanner(e.payload)
 		if s.Peek() != '"' {
@@ -220,9 +221,9 @@ func (e *batchElement) message() (ingress.Message, error) {
 func (e *batchElement) judgeKey(m *ingress.Message) (err error) {
 	switch {
 	case e.keyBad:
-		return &refusal{status: 400, code: "invalid_key", text: "key is not valid UTF-8: send it with key_encoding base64"}
+		return &refusal{Status: 400, Code: "invalid_key", Text: "key is not valid UTF-8: send it with key_encoding base64"}
 	case e.keyEncoding == encodingUnknown:
-		return &refusal{status: 400, code: "unknown_encoding", text: "unknown key_encoding: want base64"}
+		return &refusal{Status: 400, Code: "unknown_encoding", Text: "unknown key_encoding: want base64"}
 	case e.keyEncoding == encodingBase64:
 		if m.Key, err = decodeBase64(e.key); err != nil {
 			return errKeyBase64

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/narad-mq/narad/internal/queue/ingress"
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 // list is a batch body of n elements.
@@ -68,9 +69,9 @@ func TestDecodeBatch(t *testing.T) {
 			if err == nil {
 				t.Fatalf("decoded %d messages, want %q", len(ms), tc.text)
 			}
-			r := translate("produce", err)
-			if r.status != tc.status || !strings.HasPrefix(r.text, tc.text) {
-				t.Fatalf("%d %q, want %d %q", r.status, r.text, tc.status, tc.text)
+			r := request.Translate("produce", err)
+			if r.Status != tc.status || !strings.HasPrefix(r.Text, tc.text) {
+				t.Fatalf("%d %q, want %d %q", r.Status, r.Text, tc.status, tc.text)
 			}
 		})
 	}
@@ -135,9 +136,9 @@ func FuzzDecodeBatch(f *testing.F) {
 			t.Fatal("the body was written to")
 		}
 		if err != nil {
-			r := translate("produce", err)
-			if r.status != 400 && r.status != 413 || !json.Valid(r.body()) {
-				t.Fatalf("%d %s", r.status, r.body())
+			r := request.Translate("produce", err)
+			if r.Status != 400 && r.Status != 413 || !json.Valid(errorBody(r)) {
+				t.Fatalf("%d %s", r.Status, errorBody(r))
 			}
 			return
 		}

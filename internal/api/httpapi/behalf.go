@@ -15,6 +15,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/service/request"
 	"github.com/narad-mq/narad/internal/service/users"
 )
 
@@ -26,7 +27,7 @@ func (a *API) Change(ctx context.Context, op noderpc.Op, ch peer.Change) peer.An
 	answer := recorder{header: http.Header{}}
 	req := (&http.Request{Body: io.NopCloser(bytes.NewReader(ch.JSON)), ContentLength: int64(len(ch.JSON))}).WithContext(ctx)
 	c := &call{
-		req: req, resp: &answer, stopping: a.stopping, start: a.clock.Now(), onBehalf: true,
+		api: a, req: req, resp: &answer, stopping: a.stopping, start: a.clock.Now(), onBehalf: true,
 		caller: access.OnBehalf(ch.Caller), topic: ch.Topic, child: ch.Child, route: &unmatched,
 	}
 	if ch.Force {
@@ -36,7 +37,7 @@ func (a *API) Change(ctx context.Context, op noderpc.Op, ch peer.Change) peer.An
 	switch {
 	case err == nil:
 	case errors.Is(err, model.ErrNotLeader) && !errors.Is(err, model.ErrOutcomeUnknown) && !errors.Is(err, errPartly):
-		a.refuse(c, &refusal{status: 421, code: "not_leader", text: model.ErrNotLeader.Error(), cause: err})
+		a.refuse(c, &refusal{Status: 421, Code: "not_leader", Text: model.ErrNotLeader.Error(), Cause: err})
 	default:
 		a.refuse(c, err)
 	}
@@ -60,14 +61,14 @@ func (a *API) change(c *call, op noderpc.Op, ch peer.Change) error {
 	be := a.serving.Load()
 	switch {
 	case be == nil:
-		return errNotReady
+		return request.ErrNotReady
 	case be.Forward != nil && !be.Forward.LeaderIsHere():
 		return model.ErrNotLeader
 	}
 	c.shownBy = be.Forward
 	i := slices.IndexFunc(routes[:], func(r route) bool { return r.change == op })
 	if i < 0 {
-		return invalid(fmt.Sprintf("operation %s is no change of metadata", op))
+		return request.Invalid(fmt.Sprintf("operation %s is no change of metadata", op))
 	}
 	c.route = &routes[i]
 	switch op {

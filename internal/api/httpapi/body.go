@@ -12,6 +12,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 // A body of at most exactMax declared bytes is read into one buffer of exactly
@@ -96,7 +97,7 @@ func bodyError(r *http.Request, err error) error {
 	case errors.As(err, &timeout) && timeout.Timeout(): // first: net/http ends Ctx then too
 		return errBodyTimeout
 	case r.Context().Err() != nil, errors.Is(err, io.ErrUnexpectedEOF):
-		return errClientGone
+		return request.ErrClientGone
 	}
 	return errBodyUnreadable
 }
@@ -164,9 +165,9 @@ func (p *decoders) readCompressed(r *http.Request, enc coding, limit int, over *
 	case errors.As(err, &ref), errors.Is(err, model.ErrOverloaded):
 		return nil, err
 	case limit == bodyMax: // a single message need not be JSON
-		return nil, invalid("the body does not match its Content-Encoding: " + err.Error())
+		return nil, request.Invalid("the body does not match its Content-Encoding: " + err.Error())
 	}
-	return nil, invalidJSON(err.Error())
+	return nil, request.InvalidJSON(err.Error())
 }
 
 // decoders pools decompressors; their windows are the expensive part.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/memory"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 // A produce takes its memory from the node's budget before it reads its body, and returns it with
@@ -150,7 +151,7 @@ func (a *API) awaitBodyMemory(c *call, m *bodyMemory, cost, limit int64) error {
 	case err == nil:
 		return nil
 	case c.req.Context().Err() != nil:
-		return errClientGone
+		return request.ErrClientGone
 	}
 	discardBody(c.req, limit)
 	return errNoBodyMemory

@@ -11,6 +11,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/metastore"
 	"github.com/narad-mq/narad/internal/cluster/peer"
 	"github.com/narad-mq/narad/internal/queue/fanout"
+	"github.com/narad-mq/narad/internal/service/request"
 	"github.com/narad-mq/narad/internal/service/topics"
 )
 
@@ -39,7 +40,7 @@ func (a *API) attachChild(c *call, be *Backends) error {
 	var b attachBody
 	err := a.readJSON(c, errBodyTooLarge, &b)
 	if errors.Is(err, errBodyTooLarge) {
-		return invalid(err.Error()) // AC-2: 400, not 413
+		return request.Invalid(err.Error()) // AC-2: 400, not 413
 	}
 	if err != nil {
 		return err

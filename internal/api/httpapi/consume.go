@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 // batchAnswerMax bounds the encoded records of a batch answer in bytes; the first
@@ -102,7 +103,7 @@ func (a *API) parseConsume(p *[len(consumeParams)]param) (consumeQuery, error) {
 	}
 	if wait.set {
 		if q.wait, err = time.ParseDuration(wait.value); err != nil || q.wait < 0 {
-			return q, invalid("wait must be a duration of at least 0, like 500ms or 10s")
+			return q, request.Invalid("wait must be a duration of at least 0, like 500ms or 10s")
 		}
 		if q.wait > a.maxWait {
 			q.wait, q.clamped = a.maxWait, true
@@ -113,7 +114,7 @@ func (a *API) parseConsume(p *[len(consumeParams)]param) (consumeQuery, error) {
 	}
 	if since := p[paramSince]; since.set {
 		if !partition.set || offset.set || most.set {
-			return q, invalid("since needs partition, and excludes offset and max")
+			return q, request.Invalid("since needs partition, and excludes offset and max")
 		}
 		at, err := parseTime("since", since.value)
 		q.offset, q.since = 0, &at
@@ -127,13 +128,13 @@ func (a *API) parseConsume(p *[len(consumeParams)]param) (consumeQuery, error) {
 
 func (q *consumeQuery) parseOffset(offset param, pinned bool) (err error) {
 	if q.offset, err = strconv.ParseInt(offset.value, 10, 64); err != nil || q.offset < 0 {
-		return invalid("offset must be an integer of at least 0")
+		return request.Invalid("offset must be an integer of at least 0")
 	}
 	if !pinned {
 		return errReplayPart
 	}
 	if q.max > 0 {
-		return invalid("max and offset exclude each other; GET /v1/topics/{topic}/replay reads a batch")
+		return request.Invalid("max and offset exclude each other; GET /v1/topics/{topic}/replay reads a batch")
 	}
 	return nil
 }
@@ -188,7 +189,7 @@ func (a *API) sendDeliveries(c *call, rt Router, got []model.Delivery, batch boo
 	*buf = append(*buf, '\n')
 	if err := c.send(200, typeJSON, *buf); err != nil {
 		rt.Release(c.req.Context(), c.topic, kept)
-		c.status = statusClientGone
+		c.status = request.ErrClientGone.Status
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 // loop is the way from a node to itself: it calls the handlers of what is served.
@@ -58,8 +59,8 @@ func TestRefusalsCrossNodesUnchanged(t *testing.T) {
 		model.ErrNotLeader, model.ErrUnavailable,
 	} {
 		wrapped := fmt.Errorf("partition t/0 <&>: %w", err)
-		want, got := translate("commit", wrapped), translate("commit", through(wrapped))
-		got.cause, want.cause = nil, nil
+		want, got := request.Translate("commit", wrapped), request.Translate("commit", through(wrapped))
+		got.Cause, want.Cause = nil, nil
 		if !reflect.DeepEqual(got, want) {
 			t.Errorf("%v: through a peer %+v, here %+v", err, got, want)
 		}

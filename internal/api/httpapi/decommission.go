@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/membership"
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
@@ -54,17 +53,17 @@ func (a *API) decommission(c *call, be *Backends) error {
 // leader's own list is kept; a leader of an older release sends none.
 func withReasons(err error, be *Backends, id string) error {
 	r, ok := errors.AsType[*refusal](err)
-	if !ok || r.code != "conflict" {
+	if !ok || r.Code != "conflict" {
 		return err
 	}
 	var details struct {
 		Reasons []membership.Blocker `json:"reasons"`
 	}
-	if r.from != nil && json.Unmarshal(r.from.body, &details) == nil && details.Reasons != nil {
+	if json.Unmarshal([]byte(r.Relayed), &details) == nil && details.Reasons != nil {
 		return err
 	}
 	details.Reasons = append([]membership.Blocker{}, be.Duties.Departure(id).Blocked...)
-	return detailed(&model.DetailedError{Status: r.status, Code: r.code, Text: r.text, Details: details})
+	return &refusal{Status: r.Status, Code: r.Code, Text: r.Text, Details: details}
 }
 
 // abortDecommission serves DELETE /v1/cluster/members/{id}/decommission (DM-6).
@@ -82,7 +81,7 @@ func (a *API) checkDecommission(c *call, be *Backends) error {
 		known = known || m.ID == c.user
 	}
 	if !known {
-		return &refusal{status: 404, code: "member_not_found", text: fmt.Sprintf("no member %q", c.user)}
+		return &refusal{Status: 404, Code: "member_not_found", Text: fmt.Sprintf("no member %q", c.user)}
 	}
 	d := be.Duties.Departure(c.user)
 	reasons := append([]membership.Blocker{}, d.Blocked...)

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 // Forward reaches the Raft leader, which decides every change of metadata (RT-3).
@@ -84,13 +86,13 @@ func (a *API) forwardAlter(c *call, be *Backends, groups []string) error {
 		c.relay(answer)
 		return nil
 	}
-	r := translate(c.route.op, err)
+	r := request.Translate(c.route.op, err)
 	last := len(groups) - 1
 	if errors.Is(err, model.ErrUnavailable) {
 		last = 0 // nothing was delivered
 	}
-	a.auditGroups(c, groups[:last], r.status, model.ErrOutcomeUnknown)
-	a.auditGroups(c, groups[last:], r.status, err)
+	a.auditGroups(c, groups[:last], r.Status, model.ErrOutcomeUnknown)
+	a.auditGroups(c, groups[last:], r.Status, err)
 	return r
 }
 
@@ -130,7 +132,7 @@ func unanswered(ctx context.Context, err error) error {
 		return ctx.Err()
 	}
 	// The client learns neither who leads nor what failed between the nodes.
-	return outcomeUnknown("the metastore leader did not answer", fmt.Errorf("%w: %w", model.ErrOutcomeUnknown, err))
+	return request.OutcomeUnknown("the metastore leader did not answer", fmt.Errorf("%w: %w", model.ErrOutcomeUnknown, err))
 }
 
 // relay is an answer of another node on its way to the client.
@@ -146,16 +148,24 @@ const relayTextMax = 64 << 10
 
 // refusal is the answer as an error of this node.
 func (r *relay) refusal() *refusal {
-	out := &refusal{status: r.status, from: r}
+	out := &refusal{Status: r.status, Relayed: string(r.body)}
 	var w struct{ Error, Code string }
 	if len(r.body) <= relayTextMax && json.Unmarshal(r.body, &w) == nil {
-		out.text, out.code = w.Error, w.Code
+		out.Text, out.Code = w.Error, w.Code
 	}
-	if out.text == "" {
-		out.text = fmt.Sprintf("status %d", r.status)
+	if r.contentType == request.TypeText {
+		out.Text, out.Plain = strings.TrimSuffix(string(r.body), "\n"), true
 	}
-	if out.code == "outcome_unknown" {
-		out.cause = model.ErrOutcomeUnknown
+	for _, h := range r.header {
+		if h.Name == "Retry-After" {
+			out.RetryAfter = h.Value
+		}
+	}
+	if out.Text == "" {
+		out.Text = fmt.Sprintf("status %d", r.status)
+	}
+	if out.Code == "outcome_unknown" {
+		out.Cause = model.ErrOutcomeUnknown
 	}
 	return out
 }

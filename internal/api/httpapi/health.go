@@ -7,6 +7,7 @@ import (
 	"net/url"
 
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 // Health says whether this node can do its part in the cluster.
@@ -35,7 +36,7 @@ func (a *API) readyz(c *call, be *Backends) error {
 				return notReady(err)
 			}
 		}
-		return errNotReady
+		return request.ErrNotReady
 	}
 	err := be.Health.Ready()
 	if err == nil {
@@ -57,7 +58,7 @@ func (a *API) readyz(c *call, be *Backends) error {
 }
 
 func notReady(why error) error {
-	return &refusal{status: 503, code: codeNotReady, text: why.Error(), cause: why}
+	return &refusal{Status: 503, Code: request.CodeNotReady, Text: why.Error(), Cause: why}
 }
 
 // scrapeMetrics serves /metrics through the handler of the Prometheus library.

@@ -98,8 +98,8 @@ func (h *capShare) release() {
 
 func (k *identityCap) refusal() *refusal {
 	return &refusal{
-		status: 429, code: "too_many_in_flight", retryAfter: "1",
-		text: fmt.Sprintf("too many in-flight %s requests for this identity (limit %d per node)", k.what, k.max),
+		Status: 429, Code: "too_many_in_flight", RetryAfter: "1",
+		Text: fmt.Sprintf("too many in-flight %s requests for this identity (limit %d per node)", k.what, k.max),
 	}
 }
 

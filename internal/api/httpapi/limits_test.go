@@ -21,6 +21,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/config"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
+	"github.com/narad-mq/narad/internal/service/request"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
@@ -280,8 +281,8 @@ func TestBodyErrors(t *testing.T) {
 		err  error
 		want *refusal
 	}{
-		{t.Context(), io.ErrUnexpectedEOF, errClientGone},
-		{gone, errors.New("connection reset"), errClientGone},
+		{t.Context(), io.ErrUnexpectedEOF, request.ErrClientGone},
+		{gone, errors.New("connection reset"), request.ErrClientGone},
 		{gone, &timeoutError{}, errBodyTimeout},
 		{t.Context(), errors.New("malformed chunk"), errBodyUnreadable},
 	} {

@@ -15,6 +15,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/membership"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
 	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 // Members is the cluster as this node's replica knows it: package metastore.
@@ -108,7 +109,7 @@ func (a *API) listMembers(c *call, be *Backends) error {
 		}
 	}
 	if len(list) == 0 && leader == "" {
-		return errNotReady // it knows nothing yet, which is not that there is nobody
+		return request.ErrNotReady // it knows nothing yet, which is not that there is nobody
 	}
 	slices.SortFunc(list, func(a, b memberView) int { return cmp.Compare(a.ID, b.ID) })
 	if detail {

@@ -15,6 +15,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/membership"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
 	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 // roster is a cluster with everything a listing tells apart.
@@ -374,7 +375,7 @@ func TestOwnerTexts(t *testing.T) {
 				s.do(t, "GET", "/v1/topics/t/consume?partition=1&offset=0", ""),
 				s.do(t, "POST", "/v1/topics/t/ack?receipt_handle=1:2:3", ""),
 			} {
-				if got.status != tc.status || got.body != tc.text+"\n" || got.header.Get("Content-Type") != typeText ||
+				if got.status != tc.status || got.body != tc.text+"\n" || got.header.Get("Content-Type") != request.TypeText ||
 					got.header.Get("X-Content-Type-Options") != "nosniff" || got.header.Get("Retry-After") != tc.retryAfter {
 					t.Errorf("%d %v %q", got.status, got.header, got.body)
 				}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 // partitionRequest is what the leader is asked for about one partition.
@@ -30,7 +31,7 @@ func (a *API) recoverPartition(c *call, be *Backends) error {
 			return err
 		}
 		if ask.From = p[0].value; ask.From == "" || p[1].value != "true" {
-			return invalid("from must name the member whose copy is to lead, and accept_loss=true that what it lacks is given up")
+			return request.Invalid("from must name the member whose copy is to lead, and accept_loss=true that what it lacks is given up")
 		}
 	}
 	return a.changePartition(c, be, ask, "cluster.partition.recover", slog.String("from", ask.From))
@@ -56,7 +57,7 @@ func (a *API) readPartitionRequest(c *call) (ask partitionRequest, err error) {
 	names, _ := c.route.match(c.path)
 	c.topic = names[0]
 	if ask.Partition, err = strconv.Atoi(names[1]); err != nil {
-		return ask, invalid(fmt.Sprintf("partition %q is no number", names[1]))
+		return ask, request.Invalid(fmt.Sprintf("partition %q is no number", names[1]))
 	}
 	return ask, nil
 }

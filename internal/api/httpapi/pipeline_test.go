@@ -14,6 +14,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/config"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/queue/ingress"
+	"github.com/narad-mq/narad/internal/service/request"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
@@ -124,8 +125,8 @@ func TestServerErrorLog(t *testing.T) {
 // TestErrorTextIsJSON (BODY-3): a text that quotes raw bytes of the request is
 // still valid JSON.
 func TestErrorTextIsJSON(t *testing.T) {
-	r := &refusal{status: 400, code: "x", text: "bad \xff\x00\"<name>"}
-	if got, want := string(r.body()), "{\"error\":\"bad \ufffd\\u0000\\\"\\u003cname\\u003e\",\"code\":\"x\"}\n"; got != want {
+	r := &refusal{Status: 400, Code: "x", Text: "bad \xff\x00\"<name>"}
+	if got, want := string(errorBody(r)), "{\"error\":\"bad \ufffd\\u0000\\\"\\u003cname\\u003e\",\"code\":\"x\"}\n"; got != want {
 		t.Fatalf("%q, want %q", got, want)
 	}
 }
@@ -137,7 +138,7 @@ func TestDocumentedCodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	src := ""
-	for _, name := range []string{"errors.go", "refusal.go", "limits.go", "batch.go"} {
+	for _, name := range []string{"../../service/request/errors.go", "refusal.go", "limits.go", "batch.go"} {
 		b, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
@@ -145,14 +146,14 @@ func TestDocumentedCodes(t *testing.T) {
 		src += string(b)
 	}
 	n := 0
-	for _, part := range strings.Split(src, `code: "`)[1:] {
+	for _, part := range strings.Split(src, `Code: "`)[1:] {
 		code, _, _ := strings.Cut(part, `"`)
 		if !strings.Contains(string(doc), "`"+code+"`") {
 			t.Errorf("docs/errors.md lacks %s", code)
 		}
 		n++
 	}
-	for _, code := range []string{codeInvalid, "invalid_json", codeBodyTooLarge, "message_too_large", "message_required", "receipt_handle_required", codeInternal, "control_plane_unavailable", "outcome_unknown", codeNotReady, "shutting_down", "client_closed_request"} {
+	for _, code := range []string{request.CodeInvalid, "invalid_json", codeBodyTooLarge, "message_too_large", "message_required", "receipt_handle_required", request.CodeInternal, "control_plane_unavailable", "outcome_unknown", request.CodeNotReady, "shutting_down", "client_closed_request"} {
 		if !strings.Contains(string(doc), "`"+code+"`") {
 			t.Errorf("docs/errors.md lacks %s", code)
 		}
@@ -298,4 +299,9 @@ func TestC21_ClientLeaves(t *testing.T) {
 	testutil.Eventually(t, 5*time.Second, func() bool {
 		return promtest.ToFloat64(s.api.metrics.requests.WithLabelValues("GET /v1/topics/{topic}/consume", "GET", "499")) == 1
 	}, "a 499 in the metrics")
+}
+
+func errorBody(r *refusal) []byte {
+	_, body := request.ErrorBody(r)
+	return body
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/queue/ingress"
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 // Producer takes messages into this node's write-ahead log: they are durable
@@ -141,7 +142,7 @@ func (a *API) produceBatch(c *call, be *Backends) error {
 	}
 	switch {
 	case stream != nil && committed:
-		return invalid("a batch with an origin is always answered after its commit, without positions: leave committed out")
+		return request.Invalid("a batch with an origin is always answered after its commit, without positions: leave committed out")
 	case stream != nil:
 		err = be.Produce.CommitStream(c.req.Context(), c.topic, *stream, messages)
 	case committed:
@@ -196,8 +197,8 @@ func batchCommitted(query string) (committed bool, err error) {
 	return boolParam(produceParams[2], q[2])
 }
 
-var errBatchIdempotencyKey = &refusal{status: 400, code: errIdempotencyKey.code,
-	text: `a batch as a whole takes no idempotency key: give each message an "idempotency_key" field`}
+var errBatchIdempotencyKey = &refusal{Status: 400, Code: errIdempotencyKey.Code,
+	Text: `a batch as a whole takes no idempotency key: give each message an "idempotency_key" field`}
 
 // readProduce waits for memory, then reads and decompresses a body of at most limit bytes. A larger
 // one is rejected with over.

@@ -4,6 +4,8 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 // param is one documented query parameter as it was sent.
@@ -36,7 +38,7 @@ func queryParams(query string, names []string, out []param) error {
 			}
 			value, err := unescapeQuery(rawValue)
 			if err != nil {
-				return invalid("query parameter " + want + " is not percent-encoded properly")
+				return request.Invalid("query parameter " + want + " is not percent-encoded properly")
 			}
 			out[i] = param{value: value, set: true}
 			break
@@ -63,7 +65,7 @@ func onceEach(query string, names []string, out []param) error {
 	}
 	for i := range out {
 		if out[i].twice {
-			return invalid("query parameter " + names[i] + " is given more than once")
+			return request.Invalid("query parameter " + names[i] + " is given more than once")
 		}
 	}
 	return nil
@@ -93,7 +95,7 @@ func boolParam(name string, p param) (bool, error) {
 	case p.value == "true":
 		return true, nil
 	}
-	return false, invalid(name + " must be true or false")
+	return false, request.Invalid(name + " must be true or false")
 }
 
 // intParam reads an optional integer within bounds.
@@ -103,7 +105,7 @@ func intParam(name string, p param, absent, least, most int) (int, error) {
 	}
 	n, err := strconv.Atoi(p.value)
 	if err != nil || n < least || n > most {
-		return 0, invalid(name + " must be an integer from " + strconv.Itoa(least) + " to " + strconv.Itoa(most))
+		return 0, request.Invalid(name + " must be an integer from " + strconv.Itoa(least) + " to " + strconv.Itoa(most))
 	}
 	return n, nil
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/queue/router"
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 const (
@@ -23,7 +24,7 @@ func (a *API) replayBatch(c *call, be *Backends) error {
 	var q consumeQuery
 	badOffset := q.parseOffset(p[0], partition != anyPartition)
 	if !p[0].set {
-		badOffset = invalid("offset is required, with partition; GET /v1/topics/{topic}/offsets?at=oldest lists the first of each partition")
+		badOffset = request.Invalid("offset is required, with partition; GET /v1/topics/{topic}/offsets?at=oldest lists the first of each partition")
 	}
 	limit, badLimit := intParam("max", p[1], replayDefault, 1, model.PeekMessagesMax)
 	view, missing := readableHere(c, be)

@@ -10,16 +10,15 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/access"
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
-const (
-	typeJSON = "application/json"
-	typeText = "text/plain; charset=utf-8"
-)
+const typeJSON = request.TypeJSON
 
 // call is the state of one request on its way through the core. Calls are
 // pooled: nothing may hold one after Serve has returned.
 type call struct {
+	api      *API
 	req      *http.Request
 	resp     http.ResponseWriter
 	path     string          // as sent, percent-encoded, without the query

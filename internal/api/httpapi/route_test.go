@@ -3,6 +3,8 @@ package httpapi
 import (
 	"strings"
 	"testing"
+
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 // TestResolve: only exact, clean paths name something, and the topic is decoded
@@ -124,7 +126,7 @@ func TestPIPE5_RouteMatch(t *testing.T) {
 			if tc.method != "HEAD" && got.body != want {
 				t.Fatalf("body %q, want %q", got.body, want)
 			}
-			if got.header.Get("Content-Type") != typeText || got.header.Get("X-Content-Type-Options") != "nosniff" {
+			if got.header.Get("Content-Type") != request.TypeText || got.header.Get("X-Content-Type-Options") != "nosniff" {
 				t.Fatalf("headers %v, want plain text and nosniff", got.header)
 			}
 		})

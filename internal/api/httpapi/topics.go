@@ -16,6 +16,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/rawjson"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
 	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/service/request"
 	"github.com/narad-mq/narad/internal/service/topics"
 )
 
@@ -174,7 +175,7 @@ func pageLimit(p param) (int, error) {
 		return pageMax, nil
 	}
 	if err != nil || n < 1 {
-		return 0, invalid("limit must be an integer of at least 1")
+		return 0, request.Invalid("limit must be an integer of at least 1")
 	}
 	return min(n, pageMax), nil
 }
@@ -261,7 +262,7 @@ func (a *API) readJSON(c *call, over *refusal, into any) error {
 	}
 	c.body = withoutBOM(body)
 	if err := rawjson.DecodeStrict(c.body, "the body", into); err != nil {
-		return invalidJSON(err.Error())
+		return request.InvalidJSON(err.Error())
 	}
 	return nil
 }

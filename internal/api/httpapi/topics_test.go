@@ -1,9 +1,7 @@
 package httpapi
 
 import (
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -236,21 +234,4 @@ func TestTopicsDelete(t *testing.T) {
 	}
 	n.create(t, "t")
 	n.do(t, "GET", "/v1/topics/t/consume", "").expect(t, 204, "")
-}
-
-// TestAuditOutcome: AUD-2.
-func TestAuditOutcome(t *testing.T) {
-	for _, tc := range []struct {
-		status int
-		err    error
-		want   string
-	}{
-		{200, nil, "ok"}, {400, nil, "ok"}, {403, errors.New("x"), "denied"}, {409, errors.New("x"), "rejected"},
-		{500, errors.New("x"), "failed"}, {503, model.ErrUnavailable, "failed"}, {503, fmt.Errorf("x: %w", model.ErrOutcomeUnknown), "unknown"},
-		{499, context.Canceled, "unknown"}, {503, context.DeadlineExceeded, "unknown"},
-	} {
-		if got, _ := auditOutcome(tc.status, tc.err); got != tc.want {
-			t.Errorf("%d %v: %s, want %s", tc.status, tc.err, got, tc.want)
-		}
-	}
 }

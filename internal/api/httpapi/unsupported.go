@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 // ignoredHeader names the query parameters of a request that had no effect (BODY-12).
@@ -46,7 +48,7 @@ func (a *API) rejectUnsupported(c *call, be *Backends) error {
 	if err := c.checkStrayBody(); err != nil {
 		return err
 	}
-	caller, err := a.callerNow(c, be) // the body may have been held back
+	caller, err := c.Reauthenticate() // the body may have been held back
 	if err == nil {
 		c.caller = caller
 	}
@@ -67,7 +69,7 @@ func (c *call) checkParams() error {
 		}
 		name = name[:min(len(name), nameBytesMax)]
 		if why := c.route.objection(name, value, c.route.strict); why != "" {
-			return invalid(fmt.Sprintf("query parameter %q is not supported: %s", name, why))
+			return request.Invalid(fmt.Sprintf("query parameter %q is not supported: %s", name, why))
 		}
 		if name == "" || len(ignored) > ignoredNamesMax {
 			continue
@@ -155,7 +157,7 @@ func (c *call) checkStrayBody() error {
 	if len(r.params) > 0 {
 		text += ", only the query parameters " + strings.Join(r.params, ", ")
 	}
-	words, err := c.strayWords(invalid(text))
+	words, err := c.strayWords(request.Invalid(text))
 	if err != nil {
 		return err
 	}
@@ -163,7 +165,7 @@ func (c *call) checkStrayBody() error {
 	words = append(words, "")
 	for i, name := range words[:len(words)-1] {
 		if why := r.objection(name, words[i+1], strict); why != "" {
-			return invalid(fmt.Sprintf("%s; %.*q in the body is not supported: %s", text, nameBytesMax, name, why))
+			return request.Invalid(fmt.Sprintf("%s; %.*q in the body is not supported: %s", text, nameBytesMax, name, why))
 		}
 	}
 	return nil
@@ -174,7 +176,7 @@ func (c *call) checkStrayBody() error {
 func rejectCompression(header string) error {
 	for name := range strings.SplitSeq(header, ",") {
 		if name = strings.ToLower(strings.TrimSpace(name)); hasWord("gzip x-gzip zstd deflate br compress x-compress snappy lz4", name) {
-			return &refusal{status: 415, code: errEncoding.code, text: "unsupported Content-Encoding " + name + ": only produce takes a compressed body"}
+			return &refusal{Status: 415, Code: errEncoding.Code, Text: "unsupported Content-Encoding " + name + ": only produce takes a compressed body"}
 		}
 	}
 	return nil

@@ -5,6 +5,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/access"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/service/request"
 	"github.com/narad-mq/narad/internal/service/users"
 )
 
@@ -89,7 +90,7 @@ func (a *API) setGrants(c *call, be *Backends) error {
 		return err
 	}
 	if b.Grants == nil {
-		return invalid("grants required")
+		return request.Invalid("grants required")
 	}
 	if err := access.ValidateGrants(*b.Grants); err != nil {
 		return err

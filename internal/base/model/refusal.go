@@ -6,15 +6,24 @@ import (
 	"strings"
 )
 
-// Refusal is the answer to a request that an error ends: the same on every node, and
-// whether a client or another node asked.
+// Refusal is an API error: the response to a request that failed. It is the same on every node,
+// and for a client and another node. Code that needs a text or fields of its own returns a
+// *Refusal; all other errors go through the table below.
 type Refusal struct {
 	Status     int
-	Code       string // names the cause for programs
+	Code       string // names the cause for programs; "" = the response is plain text
 	Text       string // for people
-	RetryAfter string // header of the answer to a client, in seconds; "" = none
+	RetryAfter string // header of the response to a client, in seconds; "" = none
 	Plain      bool   // a client gets the text alone, a batch its code as well (BODY-4)
+	Details    any    // further fields of the response: marshals to a JSON object that is not empty
+	Relayed    string // the body that the Raft leader sent, which the client gets unchanged (BODY-5)
+	Cause      error  // what a 5xx logs; nil = the text
 }
+
+func (r *Refusal) Error() string { return r.Text }
+
+// Unwrap returns the cause, so that errors.Is still finds ErrOutcomeUnknown.
+func (r *Refusal) Unwrap() error { return r.Cause }
 
 // refusalRow is a row of the table from sentinel errors to refusals.
 type refusalRow struct {

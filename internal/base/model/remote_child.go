@@ -50,12 +50,3 @@ type BlockedRecord struct {
 	State       string `json:"state"` // rejected_record or record_too_large
 	CommittedAt int64  `json:"committed_at_ms"`
 }
-
-// DetailedError is a refusal whose answer has fields beside its text and code.
-type DetailedError struct {
-	Status     int
-	Code, Text string
-	Details    any // marshals to a JSON object with at least one field
-}
-
-func (e *DetailedError) Error() string { return e.Text }

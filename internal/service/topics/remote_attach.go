@@ -230,7 +230,7 @@ func (m *Manager) checkTarget(ctx context.Context, parent, child string, to *mod
 }
 
 func checkFailed(to *model.RemoteChild, class remote.Class, checks []remote.Report) error {
-	return &model.DetailedError{
+	return &model.Refusal{
 		Status: class.Status(), Code: "remote_check_failed",
 		Text:    fmt.Sprintf("topic %q on remote %s: %s: %s", to.Topic, to.Name, class, class.Advice()),
 		Details: map[string]any{"class": class, "checks": checks},

@@ -125,7 +125,7 @@ func (s Skip) entry(ctx context.Context, m *Manager, parent *model.TopicView, st
 		if at != nil {
 			text += fmt.Sprintf(", but on %d", at.Offset)
 		}
-		return c, &model.DetailedError{Status: 409, Code: "not_blocked", Text: text, Details: map[string]any{"blocked_at": at}}
+		return c, &model.Refusal{Status: 409, Code: "not_blocked", Text: text, Details: map[string]any{"blocked_at": at}}
 	}
 	c.Skip = &catalog.SkipMark{Partition: p, Offset: offset, CommittedAt: at.CommittedAt}
 	return c, nil

@@ -159,7 +159,7 @@ func (u unshipped) refusal(stubs []string) error {
 	case !u.LagComplete:
 		count += " and those of a partition that did not report, or of a member that came or went meanwhile"
 	}
-	return &model.DetailedError{Status: 409, Code: "unshipped_records", Details: u, Text: fmt.Sprintf(
+	return &model.Refusal{Status: 409, Code: "unshipped_records", Details: u, Text: fmt.Sprintf(
 		"remote child %q has unshipped records (%s): stop the producers and wait for a lag of 0, or detach it with force to abandon them",
 		strings.Join(stubs, ", "), count)}
 }
@@ -191,7 +191,7 @@ func (m *Manager) checkTargetsRemain(ctx context.Context, stubs []string, destro
 			default:
 				return nil
 			}
-			return &model.DetailedError{Status: 409, Code: "remote_check_failed", Details: map[string]any{"class": class},
+			return &model.Refusal{Status: 409, Code: "remote_check_failed", Details: map[string]any{"class": class},
 				Text: fmt.Sprintf("topic %q on remote %s: %s: "+why, to.Topic, to.Name, class, name)}
 		})
 	}

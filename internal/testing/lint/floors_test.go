@@ -27,9 +27,12 @@ var floors = map[string]floor{
 
 	"internal/node/preflight": {level: 6},
 	"internal/node/migrate":   {level: 6},
-	"internal/api/httpapi":    {level: 6},
+	"internal/api/httpapi":    {level: 6, also: []string{"internal/service/admin", "internal/service/queue"}},
+	"internal/service/admin":  {level: 6},
+	"internal/service/queue":  {level: 6},
 
 	"internal/queue/router":       {level: 5},
+	"internal/service/request":    {level: 5},
 	"internal/service/topics":     {level: 5},
 	"internal/service/users":      {level: 5},
 	"internal/cluster/controller": {level: 5},

@@ -21,7 +21,8 @@ import (
 const (
 	dialTimeout = time.Second
 	backoffMin  = 250 * time.Millisecond
-	backoffMax  = 2 * time.Second
+	// DialBackoffMax is the longest time for which a node is not dialled again after a failure.
+	DialBackoffMax = 2 * time.Second
 )
 
 // Errors of a dial.
@@ -145,7 +146,7 @@ func (p *peer) dial(d *dial) {
 
 // fail starts the backoff, which doubles with each consecutive failure. The caller holds mu.
 func (p *peer) fail(err error) {
-	p.failed, p.retryAt = err, p.client.clk.Now().Add(p.backoff.Next(backoffMin, backoffMax))
+	p.failed, p.retryAt = err, p.client.clk.Now().Add(p.backoff.Next(backoffMin, DialBackoffMax))
 }
 
 // resetBackoff is called once the peer has responded and proved that it knows the secret.

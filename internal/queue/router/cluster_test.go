@@ -13,6 +13,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
@@ -73,6 +75,7 @@ type member struct {
 	replica  *replica
 	broker   *broker.Broker
 	router   *Router
+	metrics  *prometheus.Registry
 	arrived  func() // called with each answer that came; nil = nothing is
 	serves   served // guarded by wire.mu, like down
 	down     bool
@@ -152,9 +155,10 @@ func simulated() (disk.FS, string) { return disktest.NewSim(1), "/data" }
 func (c *cluster) start(m *member) {
 	clk := counting{clock.Real(), &c.wire.timers}
 	peers := peer.NewClient(peer.Options{RPC: &caller{c.wire, m}, Self: m.id, Clock: clk, Logger: c.log})
+	m.metrics = prometheus.NewRegistry()
 	b, err := broker.Open(broker.Options{
 		FS: m.fs, DataDir: m.dir, Node: m.id, Topics: m.replica, Clock: clk, Logger: c.log,
-		CaughtUp: m.replica.CaughtUp, Notifier: peers,
+		CaughtUp: m.replica.CaughtUp, Notifier: peers, Registry: m.metrics,
 	})
 	if err != nil {
 		c.t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
 // settleMost is how long an owner that does not answer may hold up a settlement, or a
@@ -77,6 +78,57 @@ func TestA7_A8_A9_A10_Settle(t *testing.T) {
 			t.Fatalf("A-15: the client left: %v", err)
 		}
 	})
+}
+
+// A leader that has just restarted is unreachable until this node's dial backoff ends.
+func TestA8SettlementOutlastsTheDialBackoff(t *testing.T) {
+	for _, count := range []int{1, 3} {
+		inCluster(t, 2, func(t *testing.T, c *cluster) {
+			c.create("t", "n1")
+			c.commit(1, "t", 0, "a", "b", "c")
+			var list []model.Settlement
+			for _, d := range c.take(0, count) {
+				list = append(list, model.Settlement{Handle: d.Handle})
+			}
+			view, _ := c.all.Topic("t")
+			shown := *view
+			shown.Sets = []*model.ReplicaSet{{InSync: make([]model.Volume, 2)}}
+			c.nodes[0].replica.older.Store("t", &shown)
+			settle := func(want error, most time.Duration) {
+				t.Helper()
+				r, began := c.nodes[0].router, time.Now()
+				var errs []error
+				if count == 1 {
+					errs = append(errs, r.Settle(t.Context(), "t", list[0]))
+				} else {
+					errs, _ = r.SettleMany(t.Context(), "t", list)
+				}
+				took := time.Since(began)
+				if len(errs) != count || slices.ContainsFunc(errs, func(err error) bool { return !errors.Is(err, want) }) || took > most+2*placementPoll {
+					t.Fatalf("%v after %s, want %d times %v after %s", errs, took, count, want, most)
+				}
+			}
+			c.fault("n0>n1", refuses)
+			settle(model.ErrAckNotDelivered, redialMax)
+			time.AfterFunc(noderpc.DialBackoffMax, func() { c.fault("n0>n1", 0) })
+			settle(nil, noderpc.DialBackoffMax)
+			if count > 1 && c.calls("ack") > 0 {
+				t.Errorf("%d handles of the batch were retried singly", c.calls("ack"))
+			}
+			families, _ := c.nodes[0].metrics.Gather()
+			rejected := 0.0
+			for _, f := range families {
+				for _, m := range f.Metric {
+					if f.GetName() == "narad_ack_rejected_total" {
+						rejected += m.GetCounter().GetValue()
+					}
+				}
+			}
+			if int(rejected) != count {
+				t.Errorf("%v rejections counted for %d settlements", rejected, count)
+			}
+		})
+	}
 }
 
 // moved is a member whose replica shows another placement.

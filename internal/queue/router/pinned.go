@@ -24,7 +24,7 @@ var errNoOwner = errors.New("the partition has no owner")
 // the wait (C-28).
 func (r *Router) consumePinned(ctx context.Context, req model.ConsumeRequest) (got []model.Delivery, owned bool, err error) {
 	until := r.Clock.Now().Add(req.Wait)
-	err = r.atOwner(ctx, req.Topic, req.Partition, leaderWait{followMax, until}, func(view *model.TopicView) (err error) {
+	err = r.atOwner(ctx, req.Topic, req.Partition, leaderWait{failoverBy: until}, func(view *model.TopicView) (err error) {
 		req.Wait = max(until.Sub(r.Clock.Now()), 0)
 		switch view.OwnerOf(req.Partition) {
 		case "":

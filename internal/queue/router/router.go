@@ -85,7 +85,7 @@ func (r *Router) now() int64 { return int64(r.Clock.Now().Sub(r.epoch)) }
 // Read is a replay read: the message at offset, or false when offset lies at or
 // past the high watermark.
 func (r *Router) Read(ctx context.Context, topic string, partition int, offset int64) (m model.Message, ok bool, err error) {
-	err = r.atOwner(ctx, topic, partition, leaderWait{transfer: followMax}, func(view *model.TopicView) (err error) {
+	err = r.atOwner(ctx, topic, partition, leaderWait{}, func(view *model.TopicView) (err error) {
 		if partition < 0 || partition >= view.Partitions {
 			return errPartitionRange
 		}

@@ -3,6 +3,7 @@ package router
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 
 	"github.com/narad-mq/narad/internal/base/model"
@@ -15,87 +16,86 @@ import (
 // ErrOwnerDown and ErrAckNotDelivered mean that nothing was applied, and ErrAckUnanswered that the outcome
 // is unknown. The leader's own errors are passed on.
 func (r *Router) Settle(ctx context.Context, topic string, s model.Settlement) error {
-	h := s.Handle
-	return r.atOwner(ctx, topic, h.Partition, leaderWait{transfer: followMax}, func(view *model.TopicView) error {
-		if r.isLocal(view, h) {
-			return r.Local.Settle(ctx, view.Name, s)
+	err := r.atOwner(ctx, topic, s.Handle.Partition, leaderWait{}, func(view *model.TopicView) error {
+		if r.isLocal(view, s.Handle) {
+			return r.Local.Settle(ctx, topic, s)
 		}
-		owner, err := r.remoteOwner(view, h.Partition)
-		if err == nil {
-			err = r.settleError(ctx, view, h, owner, r.Peers.Settle(ctx, owner.Addr, topic, s))
+		owner, err := r.remoteOwner(view, s.Handle.Partition)
+		if err != nil {
+			return err
 		}
-		r.countRefusal(err)
-		return err
+		return r.settleError(ctx, view, s.Handle, owner, r.Peers.Settle(ctx, owner.Addr, topic, s))
 	})
+	r.countFailure(err)
+	return err
 }
 
-// SettleMany applies a batch; errs[i] is what Settle would have returned for list[i]. The
-// handles of one leader are settled in order, so a handle listed twice is acked or nacked once and then
-// has no lease. Different leaders are called concurrently. err is set only if the topic cannot be
-// resolved.
+// SettleMany applies a batch; errs[i] is what Settle would have returned for list[i]. The settlements for
+// one leader are applied in order, so a handle listed twice is acked or nacked once and then has no lease.
+// Those that Settle would retry are retried together. err is set only if the topic cannot be resolved.
 func (r *Router) SettleMany(ctx context.Context, topic string, list []model.Settlement) (errs []error, err error) {
 	view, err := r.Table.topic(topic)
 	if err != nil {
 		return nil, err
 	}
 	errs = make([]error, len(list))
-	var groups map[string]*group // by owner
-	for i, s := range list {
-		if r.isLocal(view, s.Handle) {
-			continue
+	open := make([]int, 0, model.ScanMessagesMax) // indexes of the settlements to send
+	for i := range list {
+		open = append(open, i)
+	}
+	var wait leaderWait
+	for err == nil {
+		r.settleOnce(ctx, view, list, open, errs)
+		open = slices.DeleteFunc(open, func(i int) bool { return !r.mayRetry(&wait, view, list[i].Handle.Partition, errs[i]) })
+		if len(open) == 0 || !r.pause(ctx, &wait) {
+			break
 		}
-		owner, err := r.remoteOwner(view, s.Handle.Partition)
-		if err != nil {
-			errs[i] = err
-			r.countRefusal(err)
-			continue
-		}
-		g := groups[owner.ID]
-		if g == nil {
-			if groups == nil {
-				groups = make(map[string]*group)
+		if view, err = r.Table.topic(topic); err != nil {
+			for _, i := range open {
+				errs[i] = err
 			}
-			g = &group{owner: owner}
-			groups[owner.ID] = g
-		}
-		g.list, g.indexes = append(g.list, s), append(g.indexes, i)
-	}
-	var wg sync.WaitGroup
-	for _, g := range groups {
-		wg.Go(func() { r.settleGroup(ctx, view, g, errs) })
-	}
-	for i, s := range list {
-		if r.isLocal(view, s.Handle) {
-			errs[i] = r.Local.Settle(ctx, view.Name, s)
 		}
 	}
-	wg.Wait()
-	for i, s := range list {
-		if errors.Is(errs[i], model.ErrNotOwner) && view.SetOf(s.Handle.Partition) != nil {
-			errs[i] = r.Settle(ctx, topic, s) // the partition's leader changed meanwhile
-		}
+	for _, err := range errs {
+		r.countFailure(err)
 	}
 	return errs, nil
 }
 
-// group is the part of a batch that goes to one leader.
-type group struct {
-	owner   Target
-	list    []model.Settlement
-	indexes []int // indexes of list in the batch
-}
-
-// settleGroup settles one group. It writes only that group's elements of errs.
-func (r *Router) settleGroup(ctx context.Context, view *model.TopicView, g *group, errs []error) {
-	got, failed := r.Peers.SettleMany(ctx, g.owner.Addr, view.Name, g.list)
-	for j, i := range g.indexes {
-		err := failed
-		if err == nil {
-			err = got[j]
+// settleOnce sends the settlements at the indexes open, with one concurrent request to each leader, and
+// writes their elements of errs.
+func (r *Router) settleOnce(ctx context.Context, view *model.TopicView, list []model.Settlement, open []int, errs []error) {
+	remote := map[Target][]int{}
+	for _, i := range open {
+		if h := list[i].Handle; !r.isLocal(view, h) {
+			var owner Target
+			if owner, errs[i] = r.remoteOwner(view, h.Partition); errs[i] == nil {
+				remote[owner] = append(remote[owner], i)
+			}
 		}
-		errs[i] = r.settleError(ctx, view, g.list[j].Handle, g.owner, err)
-		r.countRefusal(errs[i])
 	}
+	var wg sync.WaitGroup
+	for owner, indexes := range remote {
+		wg.Go(func() {
+			group := make([]model.Settlement, len(indexes))
+			for j, i := range indexes {
+				group[j] = list[i]
+			}
+			got, failed := r.Peers.SettleMany(ctx, owner.Addr, view.Name, group)
+			for j, i := range indexes {
+				if errs[i] = failed; failed == nil {
+					errs[i] = got[j]
+				}
+				errs[i] = r.settleError(ctx, view, list[i].Handle, owner, errs[i])
+			}
+		})
+	}
+	for _, i := range open {
+		if r.isLocal(view, list[i].Handle) {
+			errs[i] = r.Local.Settle(ctx, view.Name, list[i])
+		}
+	}
+	wg.Wait()
 }
 
 // isLocal reports whether the local broker handles h. That includes a partition that the topic does not
@@ -117,9 +117,10 @@ func (r *Router) settleError(ctx context.Context, view *model.TopicView, h model
 	return r.ownerError(ctx, view, h.Partition, owner, as, err)
 }
 
-// countRefusal counts the failed settlements that no leader has counted.
-func (r *Router) countRefusal(err error) {
+// countFailure counts the failed settlements that no leader has counted.
+func (r *Router) countFailure(err error) {
 	switch {
+	case err == nil:
 	case errors.Is(err, model.ErrOwnerDown), errors.Is(err, model.ErrAckNotDelivered):
 		r.Local.CountRejected(broker.RejectOwnerDown)
 	case errors.Is(err, model.ErrAckUnanswered):

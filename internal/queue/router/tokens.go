@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
@@ -50,7 +51,7 @@ type waiting struct {
 	sent        map[string]sent
 
 	probe time.Time     // when the next probe is due
-	pause time.Duration // between probes, when tokens do not work
+	pause clock.Backoff // between probes, when tokens do not work
 }
 
 // sent is a registration at one leader. It exists from just before it is sent until the leader uses the
@@ -77,10 +78,10 @@ func (t *tokens) join(topic string, until time.Time) {
 		t.topics[topic] = w
 	}
 	if w.n == 0 {
-		w.until, w.pause = until, 0
+		w.until, w.pause = until, clock.Backoff{}
 		w.probe = now.Add(safetyEvery)
 		if t.tokenless(topic, w, now) {
-			w.probe = now.Add(t.nextPause(w))
+			w.probe = now.Add(w.pause.Next(fallbackMin, fallbackMax))
 		}
 	}
 	w.n++
@@ -88,7 +89,7 @@ func (t *tokens) join(topic string, until time.Time) {
 	if until.After(w.until) {
 		w.until = until
 	}
-	if asleep || w.pause > 0 || t.lacksToken(topic, w, now) {
+	if asleep || w.pause.Delay > 0 || t.lacksToken(topic, w, now) {
 		t.markDirty(topic)
 	}
 }
@@ -220,7 +221,7 @@ func (t *tokens) collectDue(now time.Time, todo map[string][]peer.Token) (probin
 		if _, asks := dirty[topic]; asks || round {
 			t.addDue(topic, w, now, todo)
 		}
-		soon := round && w.pause == 0 && w.probe.Before(t.round) // probe early rather than late
+		soon := round && w.pause.Delay == 0 && w.probe.Before(t.round) // probe early rather than late
 		if (soon || !now.Before(w.probe)) && t.probeIsDue(topic, w, now) {
 			probing = append(probing, topic)
 		}
@@ -232,7 +233,7 @@ func (t *tokens) collectDue(now time.Time, todo map[string][]peer.Token) (probin
 // wakeForProbe makes run wake for the next probe of a topic whose tokens do not work. For other topics the
 // regular rounds are enough. Caller holds mu.
 func (t *tokens) wakeForProbe(w *waiting) {
-	if w.pause > 0 {
+	if w.pause.Delay > 0 {
 		t.early = earlier(t.early, w.probe)
 	}
 }
@@ -289,19 +290,13 @@ func (t *tokens) needsToken(w *waiting, o Target, now time.Time) bool {
 // probeIsDue schedules a topic's next probe and reports whether to probe now. Caller holds mu.
 func (t *tokens) probeIsDue(topic string, w *waiting, now time.Time) bool {
 	if t.tokenless(topic, w, now) {
-		w.probe = now.Add(t.nextPause(w))
+		w.probe = now.Add(w.pause.Next(fallbackMin, fallbackMax))
 		return true
 	}
-	w.pause = 0
+	w.pause.Reset()
 	w.probe = now.Add(safetyEvery)
 	view, err := t.r.Table.topic(topic)
 	return err == nil && !t.r.Table.route(view).local
-}
-
-// nextPause increases and returns the interval between probes of a topic whose tokens do not work.
-func (t *tokens) nextPause(w *waiting) time.Duration {
-	w.pause = min(max(2*w.pause, fallbackMin), fallbackMax)
-	return w.pause
 }
 
 // tokenless reports whether some leader cannot notify this node, because it rejected tokens or this node
@@ -370,8 +365,8 @@ func (t *tokens) register(owner string, list []peer.Token) {
 			continue
 		}
 		delete(w.sent, owner)
-		if refuses && w.pause == 0 {
-			w.probe = t.r.Clock.Now().Add(t.nextPause(w))
+		if refuses && w.pause.Delay == 0 {
+			w.probe = t.r.Clock.Now().Add(w.pause.Next(fallbackMin, fallbackMax))
 		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 // Topic is a topic as the server describes it. Times are Unix seconds.
 type Topic struct {
 	Name              string        `json:"name"`
-	ID                string        `json:"id"`                   // changes when the topic is deleted and made again
+	ID                string        `json:"id"`                   // changes when the topic is deleted and created again
 	RestoreID         string        `json:"restore_id,omitempty"` // of a topic that came from a backup; changes with each restore
 	Partitions        int           `json:"partitions"`
 	Retention         time.Duration `json:"-"` // or Forever
@@ -22,22 +22,22 @@ type Topic struct {
 	MaxInFlight       int           `json:"max_in_flight_per_partition"`
 	MaxAckedAhead     int           `json:"max_acked_ahead_per_partition"`
 	CreatedAt         int64         `json:"created_at"`
-	Owner             string        `json:"owner,omitempty"` // who made it; "" with security off
+	Owner             string        `json:"owner,omitempty"` // the user who created it; "" with security off
 	Role              string        `json:"role,omitempty"`  // standalone, parent or child
 
-	Replicas  int `json:"replicas,omitempty"`    // copies of each partition; 0 = one
-	MinInSync int `json:"min_in_sync,omitempty"` // copies that have to have a message before it is visible; 0 = the one
+	Replicas  int `json:"replicas,omitempty"`    // of each partition; 0 = one
+	MinInSync int `json:"min_in_sync,omitempty"` // replicas that must store a message before it is visible; 0 = one
 
 	Children      []string      `json:"children,omitempty"`       // of a parent, in the order they were attached
 	Parent        string        `json:"parent,omitempty"`         // of a child
 	AttachEpoch   string        `json:"attach_epoch,omitempty"`   // of a child; new on each attach
 	FanoutDelay   time.Duration `json:"-"`                        // of a delay child
-	AttachOffsets []int64       `json:"attach_offsets,omitempty"` // of a child: where its copy begins, by parent partition
+	AttachOffsets []int64       `json:"attach_offsets,omitempty"` // of a child: the first offset it receives, by parent partition
 	Remote        *RemoteChild  `json:"remote,omitempty"`         // of a remote child, which has no partitions here
 
-	// Of DescribeTopic and TopicsWithDepth.
+	// Set by DescribeTopic and TopicsWithDepth.
 	Messages *Depth `json:"messages,omitempty"`
-	Partial  bool   `json:"partial,omitempty"` // some partition could not be asked, and is not counted
+	Partial  bool   `json:"partial,omitempty"` // some partitions did not respond and are not counted
 
 	// Deprecated: Use Retention. Here 0 means forever.
 	RetentionMS int64 `json:"-"`
@@ -59,19 +59,19 @@ type PartitionStats struct {
 	OldestSegmentAt int64  `json:"oldest_segment_at,omitempty"`
 	OwnerNode       string `json:"owner_node"`
 	Status          string `json:"status"`                   // ok, under_replicated, owner_unavailable, waiting_for_leader
-	OwnerLiveness   string `json:"owner_liveness,omitempty"` // why the owner did not answer; see Answered
+	OwnerLiveness   string `json:"owner_liveness,omitempty"` // why the leader did not respond; see Answered
 
 	Messages *Depth `json:"messages,omitempty"` // nil = not known
 
-	Replicas []string `json:"replicas,omitempty"` // nodes meant to hold a copy; nil = the owner alone
+	Replicas []string `json:"replicas,omitempty"` // nodes assigned a replica; nil = only the leader
 	InSync   []string `json:"in_sync,omitempty"`  // nodes that hold every committed message
-	Epoch    uint64   `json:"epoch,omitempty"`    // +1 with each change of these
+	Epoch    uint64   `json:"epoch,omitempty"`    // grows with each change of the leader, Replicas or InSync
 
-	BehindBytes map[string]int64 `json:"behind_bytes,omitempty"` // what each copy lacks that is being made, by node
-	Stuck       []string         `json:"stuck,omitempty"`        // those of these nodes whose copies get no further
+	BehindBytes map[string]int64 `json:"behind_bytes,omitempty"` // what each replica that is catching up still lacks, by node
+	Stuck       []string         `json:"stuck,omitempty"`        // the nodes in BehindBytes that make no progress
 }
 
-// Answered reports whether the owner described the partition. If not, the numbers are zero.
+// Answered reports whether the partition's leader described the partition. If not, the numbers are zero.
 func (s *PartitionStats) Answered() bool { return s.OwnerLiveness == "" }
 
 // TopicDetails is a topic with its partitions.
@@ -82,8 +82,7 @@ type TopicDetails struct {
 	PartitionStats []PartitionStats `json:"partition_stats"`
 }
 
-// CreateTopic is what a new topic may say about itself; a zero field takes the
-// server's default.
+// CreateTopic describes a new topic. A zero field takes the server's default.
 type CreateTopic struct {
 	Name              string          `json:"name"`
 	Partitions        int             `json:"partitions,omitempty"`
@@ -91,9 +90,9 @@ type CreateTopic struct {
 	VisibilityTimeout time.Duration   `json:"-"`
 	MaxInFlight       int             `json:"max_in_flight_per_partition,omitempty"`
 	MaxAckedAhead     int             `json:"max_acked_ahead_per_partition,omitempty"`
-	Replicas          int             `json:"replicas,omitempty"`    // copies of each partition, each on another node
-	MinInSync         int             `json:"min_in_sync,omitempty"` // copies that a message needs; 0 = most of them
-	Schema            json.RawMessage `json:"schema,omitempty"`      // JSON Schema every payload must meet
+	Replicas          int             `json:"replicas,omitempty"`    // of each partition, each on a different node
+	MinInSync         int             `json:"min_in_sync,omitempty"` // replicas that must store a message; 0 = a majority
+	Schema            json.RawMessage `json:"schema,omitempty"`      // JSON Schema every payload must match
 	Parent            string          `json:"parent,omitempty"`      // make it a child of this topic
 	FanoutDelay       time.Duration   `json:"-"`                     // of a child
 
@@ -105,39 +104,129 @@ type CreateTopic struct {
 	FanoutDelayMS int64 `json:"-"`
 }
 
-// AlterTopic is what may change in a topic's life; a nil or zero field stays as it is. Its
-// schema changes with SetSchema.
+// AlterTopic describes a change of a topic. A nil or zero field is left unchanged. Use SetSchema
+// to change the schema.
 type AlterTopic struct {
 	Retention         time.Duration `json:"-"`                    // or Forever
 	VisibilityTimeout time.Duration `json:"-"`                    // of leases taken or extended from then on
-	Partitions        *int          `json:"partitions,omitempty"` // only up
+	Partitions        *int          `json:"partitions,omitempty"` // can only grow
 	MaxInFlight       *int          `json:"max_in_flight_per_partition,omitempty"`
 	MaxAckedAhead     *int          `json:"max_acked_ahead_per_partition,omitempty"`
-	Replicas          *int          `json:"replicas,omitempty"`    // up and down
-	MinInSync         *int          `json:"min_in_sync,omitempty"` // 0 = most of the replicas
+	Replicas          *int          `json:"replicas,omitempty"`    // can grow or shrink
+	MinInSync         *int          `json:"min_in_sync,omitempty"` // 0 = a majority
 
 	// Deprecated: Use Retention. Here nil means unchanged and 0 forever.
 	RetentionMS *int64 `json:"-"`
 }
 
-// CreateTopic makes a topic, ready for use when it returns. A name that exists is
-// ErrExists. After an error that is Uncertain look whether the topic is there.
+// topicDurations has the JSON form of the settings that are durations. The other settings need only
+// their fields in Topic, CreateTopic and AlterTopic.
+type topicDurations struct {
+	Retention         *retention `json:"retention_ms,omitzero"`
+	VisibilityTimeout *millis    `json:"visibility_timeout_ms,omitzero"`
+	FanoutDelay       *millis    `json:"fanout_delay_ms,omitzero"`
+}
+
+func durationsAt(keep, visibility, delay *time.Duration) topicDurations {
+	return topicDurations{(*retention)(keep), (*millis)(visibility), (*millis)(delay)}
+}
+
+func (t *Topic) wire() any {
+	return &struct {
+		*Topic
+		fieldsOnly
+		topicDurations
+	}{t, fieldsOnly{}, durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
+}
+
+// MarshalJSON writes the API's form.
+func (t Topic) MarshalJSON() ([]byte, error) {
+	t.useMS()
+	return json.Marshal(t.wire())
+}
+
+// UnmarshalJSON reads the API's form.
+func (t *Topic) UnmarshalJSON(b []byte) error {
+	err := json.Unmarshal(b, t.wire())
+	t.fillMS()
+	return err
+}
+
+func (t *TopicDetails) wire() any {
+	return &struct {
+		*TopicDetails
+		fieldsOnly
+		topicDurations
+	}{t, fieldsOnly{}, durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
+}
+
+// MarshalJSON writes the API's form.
+func (t TopicDetails) MarshalJSON() ([]byte, error) {
+	t.useMS()
+	return json.Marshal(t.wire())
+}
+
+// UnmarshalJSON reads the API's form.
+func (t *TopicDetails) UnmarshalJSON(b []byte) error {
+	err := json.Unmarshal(b, t.wire())
+	t.fillMS()
+	return err
+}
+
+func (t *CreateTopic) wire() any {
+	return &struct {
+		*CreateTopic
+		fieldsOnly
+		topicDurations
+	}{t, fieldsOnly{}, durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
+}
+
+// MarshalJSON writes the API's form.
+func (t CreateTopic) MarshalJSON() ([]byte, error) {
+	overrideRetentionMS(&t.Retention, t.RetentionMS)
+	overrideMS(&t.VisibilityTimeout, t.VisibilityTimeoutMS)
+	overrideMS(&t.FanoutDelay, t.FanoutDelayMS)
+	return json.Marshal(t.wire())
+}
+
+// UnmarshalJSON reads the API's form.
+func (t *CreateTopic) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, t.wire()) }
+
+func (t *AlterTopic) wire() any {
+	return &struct {
+		*AlterTopic
+		fieldsOnly
+		topicDurations
+	}{t, fieldsOnly{}, durationsAt(&t.Retention, &t.VisibilityTimeout, nil)}
+}
+
+// MarshalJSON writes the API's form.
+func (t AlterTopic) MarshalJSON() ([]byte, error) {
+	overrideRetentionMS(&t.Retention, t.RetentionMS)
+	return json.Marshal(t.wire())
+}
+
+// UnmarshalJSON reads the API's form.
+func (t *AlterTopic) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, t.wire()) }
+
+// CreateTopic creates a topic, which is ready for use when the call returns. It returns ErrExists
+// if the name is in use. After an Uncertain error, check whether the topic exists.
 func (c *Client) CreateTopic(ctx context.Context, in CreateTopic) (Topic, error) {
 	var out Topic
 	err := c.doJSON(ctx, &request{op: opChange, method: http.MethodPost, path: "/v1/topics", want: http.StatusCreated}, in, &out)
 	return out, err
 }
 
-// EnsureTopic returns the topic of that name, and makes it if there is none. What an
-// existing topic looks like is not compared with in.
+// EnsureTopic returns the topic of that name, and creates it if there is none. It does not compare
+// an existing topic's settings with in.
 func (c *Client) EnsureTopic(ctx context.Context, in CreateTopic) (Topic, error) {
 	t, err := c.CreateTopic(ctx, in)
-	if unsure := Uncertain(err); unsure || errors.Is(err, ErrExists) && !errors.Is(err, ErrNameTaken) {
+	if uncertain := Uncertain(err); uncertain || errors.Is(err, ErrExists) && !errors.Is(err, ErrNameTaken) {
 		var d TopicDetails
 		if d, err = c.DescribeTopic(ctx, in.Name); err == nil {
 			t = d.Topic
-			t.Messages, t.Partial = nil, false // as if it had been made
-		} else if unsure {
+			t.Messages, t.Partial = nil, false // as CreateTopic returns it
+		} else if uncertain {
 			err = wrap(err, opRead, 1, true)
 		}
 	}
@@ -157,8 +246,8 @@ func (c *Client) describe(ctx context.Context, topic string, pin Pin) (TopicDeta
 	return out, err
 }
 
-// AlterTopic changes a topic and returns it as it is then. What it changes before a
-// part that fails stays changed.
+// AlterTopic changes a topic and returns the result. If one setting is invalid, none changes.
+// Partitions are added afterwards; if that fails, the settings stay changed.
 func (c *Client) AlterTopic(ctx context.Context, topic string, in AlterTopic) (Topic, error) {
 	var out Topic
 	err := c.doJSON(ctx, &request{op: opChange, method: http.MethodPatch, path: topicPath(topic, ""), want: http.StatusOK}, in, &out)
@@ -177,7 +266,7 @@ const listPageSize = 1000
 // page. An error is the last thing it yields.
 func (c *Client) Topics(ctx context.Context) iter.Seq2[Topic, error] { return c.topics(ctx, false) }
 
-// TopicsWithDepth is Topics with Topic.Messages, for which the owners of all partitions are asked.
+// TopicsWithDepth is Topics with Topic.Messages, for which the server asks every partition's leader.
 func (c *Client) TopicsWithDepth(ctx context.Context) iter.Seq2[Topic, error] {
 	return c.topics(ctx, true)
 }

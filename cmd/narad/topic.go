@@ -68,16 +68,9 @@ func topicCreate(r *remote) *cobra.Command {
 		}),
 	}
 	f := c.Flags()
-	f.IntVar(&in.Partitions, "partitions", 0, "number of partitions (0 = server default)")
+	bindSettings(c, &in)
 	f.StringVar(&retention, "retention", "", "how long messages are kept, such as 48h or 7d, or forever (default: the server's)")
 	f.StringVar(&schema, "schema", "", "JSON Schema that every payload must meet: the document, @file, or - for standard input")
-	durationVar(c, &in.VisibilityTimeout, "visibility", 0, "lease length (0 = server default)")
-	f.StringVar(&in.Parent, "parent", "", "make it a child of this topic: it gets a copy of what is produced to that one from now on")
-	durationVar(c, &in.FanoutDelay, "delay", 0, "of a child: copy each message this long after it was committed to the parent")
-	f.IntVar(&in.MaxInFlight, "max-in-flight", 0, "leases a partition gives out at most (0 = server default)")
-	f.IntVar(&in.MaxAckedAhead, "max-acked-ahead", 0, "gaps a partition may have among its acked messages (0 = server default)")
-	f.IntVar(&in.Replicas, "replicas", 0, "copies of each partition, each on another node (0 = server default)")
-	f.IntVar(&in.MinInSync, "min-in-sync", 0, "copies that must have a message before it is visible (0 = most of the replicas)")
 	return c
 }
 
@@ -107,8 +100,8 @@ func topicDescribe(r *remote) *cobra.Command {
 }
 
 func topicAlter(r *remote) *cobra.Command {
-	var partitions, inFlight, ackedAhead, replicas, inSync, base int
-	var visibility time.Duration
+	var in client.AlterTopic
+	var base int
 	var retention, schema string
 	c := &cobra.Command{
 		Use: "alter <name>", Aliases: []string{"edit"}, Short: "Change a topic's retention, visibility timeout, partitions, copies, caps or schema",
@@ -119,25 +112,14 @@ func topicAlter(r *remote) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			in := client.AlterTopic{Retention: keep, VisibilityTimeout: visibility}
-			given := func(name string, v *int) *int {
-				if cmd.Flags().Changed(name) {
-					return v
-				}
-				return nil
-			}
-			in.Partitions = given("partitions", &partitions)
-			in.MaxInFlight = given("max-in-flight", &inFlight)
-			in.MaxAckedAhead = given("max-acked-ahead", &ackedAhead)
-			in.Replicas = given("replicas", &replicas)
-			in.MinInSync = given("min-in-sync", &inSync)
+			in.Retention = keep
 			document, err := schemaText(schema, r.in)
 			if err != nil {
 				return err
 			}
 			baseGiven := cmd.Flags().Changed("schema-base-version")
 			switch {
-			case cmd.Flags().Changed("visibility") && visibility == 0:
+			case cmd.Flags().Changed("visibility") && in.VisibilityTimeout == 0:
 				return usageError{errors.New("--visibility 0: want a duration above zero, such as 30s")}
 			case in == (client.AlterTopic{}) && document == nil:
 				return usageError{errors.New("nothing to change: give at least one flag")}
@@ -166,15 +148,10 @@ func topicAlter(r *remote) *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.IntVar(&partitions, "partitions", 0, "new number of partitions; only up")
+	bindSettings(c, &in)
 	f.StringVar(&schema, "schema", "", "next version of the JSON Schema: the document, @file, or - for standard input; null removes the schema")
-	durationVar(c, &visibility, "visibility", 0, "length of the leases that are taken or extended from now on")
 	f.IntVar(&base, "schema-base-version", 0, "refuse unless this is the current schema version (0 = there is none yet)")
 	f.StringVar(&retention, "retention", "", "how long messages are kept, such as 48h or 7d, or forever")
-	f.IntVar(&inFlight, "max-in-flight", 0, "leases a partition gives out at most (0 = server default)")
-	f.IntVar(&ackedAhead, "max-acked-ahead", 0, "gaps a partition may have among its acked messages (0 = server default)")
-	f.IntVar(&replicas, "replicas", 0, "copies of each partition, up or down (0 = server default)")
-	f.IntVar(&inSync, "min-in-sync", 0, "copies that must have a message before it is visible (0 = most of the replicas)")
 	return c
 }
 

@@ -68,7 +68,7 @@ func printTopic(w io.Writer, t client.Topic) {
 	fmt.Fprintf(w, "Partitions:\t%d\n", t.Partitions)
 	fmt.Fprintf(w, "Replicas:\t%d, at least %d in sync\n", max(t.Replicas, 1), max(t.MinInSync, 1))
 	fmt.Fprintf(w, "Retention:\t%s\n", durationText(t.Retention))
-	fmt.Fprintf(w, "Visibility timeout:\t%s\n", durationText(t.VisibilityTimeout))
+	printSettings(w, t)
 	fmt.Fprintf(w, "Per partition:\tat most %d in flight, %d acked ahead\n", t.MaxInFlight, t.MaxAckedAhead)
 	if t.Owner != "" {
 		fmt.Fprintf(w, "Owner:\t%s\n", t.Owner)

@@ -1,0 +1,86 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"reflect"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/narad-mq/narad/client"
+)
+
+// topicSettings lists the flags of "topic create" and "topic alter" that fill a field of
+// client.CreateTopic or client.AlterTopic. A command has the flags whose fields its type has.
+var topicSettings = []struct {
+	flag, field       string
+	usage, alterUsage string // alterUsage "" = usage
+	label             string // of the line that shows a value other than zero; "" = printTopic shows it
+}{
+	{flag: "partitions", field: "Partitions", usage: "number of partitions (0 = server default)", alterUsage: "new number of partitions; can only grow"},
+	{flag: "visibility", field: "VisibilityTimeout", label: "Visibility timeout", usage: "lease length (0 = server default)", alterUsage: "length of leases taken or extended from now on"},
+	{flag: "max-in-flight", field: "MaxInFlight", usage: "maximum leases per partition (0 = server default)"},
+	{flag: "max-acked-ahead", field: "MaxAckedAhead", usage: "maximum gaps between the acked messages of a partition (0 = server default)"},
+	{flag: "replicas", field: "Replicas", usage: "replicas of each partition, each on a different node (0 = server default)"},
+	{flag: "min-in-sync", field: "MinInSync", usage: "replicas that must store a message before it is visible (0 = a majority)"},
+	{flag: "parent", field: "Parent", usage: "create it as a child of this topic; it receives a copy of each message produced there from now on"},
+	{flag: "delay", field: "FanoutDelay", usage: "with --parent: copy each message this long after the parent committed it"},
+}
+
+// bindSettings adds the flags that fill a *client.CreateTopic or a *client.AlterTopic. A pointer field
+// stays nil unless its flag is given.
+func bindSettings(c *cobra.Command, request any) {
+	_, alter := request.(*client.AlterTopic)
+	pointers := map[string]reflect.Value{}
+	for _, s := range topicSettings {
+		field := reflect.ValueOf(request).Elem().FieldByName(s.field)
+		if !field.IsValid() {
+			continue
+		}
+		if field.Kind() == reflect.Pointer {
+			field.Set(reflect.New(field.Type().Elem()))
+			pointers[s.flag], field = field, field.Elem()
+		}
+		if alter {
+			s.usage = cmp.Or(s.alterUsage, s.usage)
+		}
+		switch to := field.Addr().Interface().(type) {
+		case *int:
+			c.Flags().IntVar(to, s.flag, 0, s.usage)
+		case *bool:
+			c.Flags().BoolVar(to, s.flag, false, s.usage)
+		case *string:
+			c.Flags().StringVar(to, s.flag, "", s.usage)
+		case *map[string]string:
+			c.Flags().StringToStringVar(to, s.flag, nil, s.usage)
+		case *[]time.Duration:
+			c.Flags().DurationSliceVar(to, s.flag, nil, s.usage)
+		default:
+			durationVar(c, to.(*time.Duration), s.flag, 0, s.usage)
+		}
+	}
+	c.PreRun = func(c *cobra.Command, _ []string) {
+		for flag, field := range pointers {
+			if !c.Flags().Changed(flag) {
+				field.SetZero()
+			}
+		}
+	}
+}
+
+// printSettings prints the settings that have a label.
+func printSettings(w io.Writer, t client.Topic) {
+	for _, s := range topicSettings {
+		field := reflect.ValueOf(t).FieldByName(s.field)
+		if s.label == "" || field.IsZero() {
+			continue
+		}
+		value := field.Interface()
+		if d, ok := value.(time.Duration); ok {
+			value = durationText(d)
+		}
+		fmt.Fprintf(w, "%s:\t%v\n", s.label, value)
+	}
+}

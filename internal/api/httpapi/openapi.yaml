@@ -126,7 +126,7 @@ paths:
     patch:
       operationId: alterTopic
       summary: Change a topic
-      description: "Applied in the order retention, visibility, caps, replicas, partitions, schema, each by itself: the first failure answers, earlier ones stay applied."
+      description: "Applied in three steps: the settings, partitions, schema. Steps before a failing one stay applied. If one setting is rejected, no setting changes."
       requestBody:
         required: true
         content:

@@ -46,7 +46,8 @@ type Topic struct {
 }
 
 // TopicSettings is a subset of a topic's settings, in a create or alter request or in a Raft entry.
-// Each field points to a value for the Topic field of the same name; nil means not given.
+// Each field points to a value for the Topic field of the same name; nil means not given. To clear
+// a list or a map, point to an empty one: JSON turns a nil one into null, which also means not given.
 type TopicSettings struct {
 	RetentionMS         *int64 `json:"retention_ms,omitempty"`
 	VisibilityTimeoutMS *int64 `json:"visibility_timeout_ms,omitempty"`

@@ -75,9 +75,7 @@ func (t *TopicContents) Check() error {
 		return fmt.Errorf("topic %q is a remote child", t.Name)
 	case t.Partitions < 1 || t.Partitions > partitionsStoredMax:
 		return fmt.Errorf("topic %q has %d partitions, want 1 to %d", t.Name, t.Partitions, partitionsStoredMax)
-	case t.Replicas > model.ReplicasMax || t.RetentionMS > model.RetentionMSMax || t.VisibilityTimeoutMS > model.VisibilityMSMax,
-		min(t.Replicas, t.MinInSync, t.MaxInFlight, t.MaxAckedAhead) < 0, min(t.RetentionMS, t.VisibilityTimeoutMS, t.FanoutDelayMS) < 0,
-		slices.ContainsFunc(t.AttachOffsets, func(offset int64) bool { return offset < 0 }):
+	case t.CheckStored() != nil, t.FanoutDelayMS < 0, slices.ContainsFunc(t.AttachOffsets, func(offset int64) bool { return offset < 0 }):
 		return fmt.Errorf("topic %q has a setting out of its range", t.Name)
 	}
 	for version := range t.Schemas {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/narad-mq/narad/internal/base/model"
 )
@@ -49,11 +50,37 @@ func entry[C Command](name string) entryInfo {
 	}}
 }
 
+// settingsEntry is entry for a command that carries topic settings. A setting that this release does
+// not know stops the node as an unknown entry type does, because applying the rest would lose it.
+func settingsEntry[C Command](name string) entryInfo {
+	e := entry[C](name)
+	decode := e.decode
+	e.decode = func(payload []byte) (Command, error) {
+		c, err := decode(payload)
+		if err == nil {
+			err = decodeStrict(payload, new(C))
+		}
+		return c, err
+	}
+	return e
+}
+
+// decodeStrict decodes JSON, and returns model.ErrFormatVersion for a field that v does not have.
+func decodeStrict(b []byte, v any) error {
+	d := json.NewDecoder(bytes.NewReader(b))
+	d.DisallowUnknownFields()
+	err := d.Decode(v)
+	if err != nil && strings.HasPrefix(err.Error(), "json: unknown field") { // encoding/json has no error type for it
+		return fmt.Errorf("%w (%w): run the release that wrote it, or a later one", model.ErrFormatVersion, err)
+	}
+	return err
+}
+
 // registry lists the types this build applies by their numbers. Read-only. Each data format
 // above 2 has one row, made by formatEntry.
 var registry = [...]entryInfo{
 	// Every release applies these.
-	1:  entry[CreateTopic]("create topic"),
+	1:  settingsEntry[CreateTopic]("create topic"),
 	2:  entry[UpdateTopic]("update topic"),
 	3:  entry[DeleteTopic]("delete topic"),
 	4:  entry[PutSchema]("put schema version"),
@@ -77,7 +104,7 @@ var registry = [...]entryInfo{
 	22: entry[PlacePartitions]("place partitions"),
 
 	// Added in release 3.1. Each carries the state that its proposer checked.
-	23: entry[CreateLinkedTopic]("create topic with schema and link"),
+	23: settingsEntry[CreateLinkedTopic]("create topic with schema and link"),
 	24: entry[AlterTopic]("compare-and-set topic update"),
 	25: entry[RemoveTopic]("compare-and-set topic delete"),
 	26: entry[PutSchemaVersion]("compare-and-set schema version"),
@@ -99,13 +126,14 @@ var registry = [...]entryInfo{
 	38: entry[RecoverCluster]("cluster recovery"),
 
 	39: entry[ChangeReplicas]("compare-and-set replica sets"),
-	40: entry[CreateReplicatedTopic]("create topic with copies"),
+	40: settingsEntry[CreateReplicatedTopic]("create topic with copies"),
 	41: entry[AlterReplicas]("change number of copies"),
 	42: entry[GrowReplicatedTopic]("add partitions with copies"),
 	43: entry[AlterVisibility]("change visibility timeout"),
 
 	// Using any type from here on ends the chance to roll back to commit bb7354d.
 	44: formatEntry(model.DataFormat3),
+	45: settingsEntry[AlterSettings]("change topic settings"),
 }
 
 // NewestType is the highest type this build applies.
@@ -154,6 +182,9 @@ func Decode(b []byte, newest EntryType) (Command, error) {
 		return nil, fmt.Errorf("%w %d, this build applies 1 to %d", errUnknownType, b[0], uint8(newest))
 	}
 	c, err := registry[t].decode(b[1:])
+	if errors.Is(err, model.ErrFormatVersion) {
+		return nil, fmt.Errorf("%w: %s: %w", errUnknownType, t, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", errUndecodable, t, err)
 	}

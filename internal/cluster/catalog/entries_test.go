@@ -68,6 +68,8 @@ func allCommands() map[EntryType]Command {
 		AlterReplicas{Name: "t", ID: "00112233aabbccdd", Replicas: 3, MinInSync: 2},
 		GrowReplicatedTopic{Name: "t", ID: "00112233aabbccdd", First: 3, Copies: [][]string{{"a", "b"}}},
 		AlterVisibility{Name: "t", ID: "00112233aabbccdd", TimeoutMS: 5000},
+		RaiseFormat{Format: model.DataFormat3},
+		AlterSettings{Name: "t", ID: "00112233aabbccdd", Settings: model.TopicSettings{RetentionMS: new(int64(0)), MaxInFlight: &caps}},
 		RecoverCluster{Recovery: Recovery{Cluster: model.ID{1}, Former: model.ID{2}, Node: "a", By: "ops", At: 17, Index: 9, Lost: []string{"b"}}},
 	} {
 		out[TypeOf(c)] = c
@@ -118,6 +120,7 @@ func TestEntryGoldenVectors(t *testing.T) {
 		{"\x29" + `{"name":"t","id":"00112233aabbccdd","replicas":3,"min_in_sync":2}`, "change number of copies"},
 		{"\x2a" + `{"name":"t","id":"00112233aabbccdd","first":3,"copies":[["a","b"]]}`, "add partitions with copies"},
 		{"\x2b" + `{"name":"t","id":"00112233aabbccdd","timeout_ms":5000}`, "change visibility timeout"},
+		{"\x2d" + `{"name":"t","id":"00112233aabbccdd","settings":{"retention_ms":0,"max_in_flight_per_partition":7}}`, "change topic settings"},
 		{"\x20" + `{"username":"u"}`, "user delete that releases its topics"},
 		{"\x04" + `{"topic":"t","version":1,"schema":{"type":"object"}}`, "put schema version"},
 	} {
@@ -148,6 +151,11 @@ func TestDecodeEntryRefuses(t *testing.T) {
 		{"not JSON", []byte("\x01{"), errUndecodable},
 		{"wrong kind", []byte("\x03[1]"), errUndecodable},
 		{"too large", append([]byte{3}, bytes.Repeat([]byte(" "), EntryBytesMax)...), errUndecodable},
+		{"newer setting in an alter", []byte("\x2d" + `{"name":"t","settings":{"replicas":2,"newer":1}}`), errUnknownType},
+		{"newer setting in a create", []byte("\x01" + `{"topic":{"name":"t","newer":1}}`), errUnknownType},
+		{"newer setting in a linked create", []byte("\x17" + `{"topic":{"name":"t","newer":1}}`), errUnknownType},
+		{"newer setting in a replicated create", []byte("\x28" + `{"topic":{"name":"t","newer":1}}`), errUnknownType},
+		{"setting of the wrong type", []byte("\x2d" + `{"name":"t","settings":{"replicas":"2"}}`), errUndecodable},
 		{"newer type", []byte{byte(NewestType) + 1, '{', '}'}, errUnknownType},
 	} {
 		if _, err := Decode(c.b, NewestType); !errors.Is(err, c.want) {

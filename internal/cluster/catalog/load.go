@@ -2,6 +2,7 @@ package catalog
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 
 	"go.etcd.io/bbolt"
@@ -172,9 +173,11 @@ func (r *rowCursor) forTopic(topic []byte, f func(n int, key, value []byte) erro
 
 // loadView decodes one stored topic and checks that the record is what its key says.
 func loadView(k, v []byte) (*model.TopicView, error) {
-	rec, err := decodeJSON[model.Topic](bucketTopics, k, v)
-	if err != nil {
-		return nil, err
+	var rec model.Topic
+	if err := decodeStrict(v, &rec); errors.Is(err, model.ErrFormatVersion) {
+		return nil, fmt.Errorf("fsm.db: topic %q: %w", k, err) // the next write would drop the unknown setting
+	} else if err != nil {
+		return nil, fmt.Errorf("fsm.db: topics %q: %w: %w", k, model.ErrCorrupt, err)
 	}
 	if rec.Name != string(k) || rec.Partitions < 0 || rec.Partitions > partitionsStoredMax {
 		return nil, fmt.Errorf("fsm.db: topic %q holds the record of %q with %d partitions: %w", k, rec.Name, rec.Partitions, model.ErrCorrupt)

@@ -44,6 +44,9 @@ func (c CreateLinkedTopic) create(t *txn) error {
 	if twin, taken := t.caseTwin(rec.Name); taken {
 		return rejectf(model.ErrNameTaken, "%q exists", twin)
 	}
+	if err := t.checkWithTopics(rec.CheckRelated); err != nil {
+		return err
+	}
 	var history [][]byte
 	if len(c.Schema) > 0 {
 		history = [][]byte{c.Schema}
@@ -174,6 +177,33 @@ func (c AlterVisibility) apply(t *txn) error {
 		return rejectf(model.ErrInvalid, "visibility timeout of %d ms, want 1 to %d", c.TimeoutMS, model.VisibilityMSMax)
 	}
 	rec.VisibilityTimeoutMS = c.TimeoutMS
+	return t.putTopic(rec)
+}
+
+// AlterSettings (type 45) changes any of a topic's settings, all or none. The proposer has replaced
+// zeros with its defaults. It is rejected with ErrTopicNotFound, ErrTopicChanged, ErrInvalid or
+// ErrConflict. A new setting needs no new entry type: the proposer first raises the cluster's format
+// to the one that the setting needs, as it does before a create.
+type AlterSettings struct {
+	Name     string              `json:"name"`
+	ID       model.Incarnation   `json:"id"`
+	Settings model.TopicSettings `json:"settings"`
+}
+
+func (c AlterSettings) apply(t *txn) error {
+	rec, err := t.topicOf(c.Name, c.ID)
+	if err != nil {
+		return err
+	}
+	if err := t.checkRemoteRules(&rec, nil); err != nil {
+		return err
+	}
+	if err := t.checkWithTopics(func(topics model.TopicLookup) (err error) {
+		rec, err = rec.Altered(c.Settings, topics)
+		return err
+	}); err != nil {
+		return err
+	}
 	return t.putTopic(rec)
 }
 

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/narad-mq/narad/internal/base/model"
@@ -151,19 +152,26 @@ func (t *txn) checkRemoteRules(rec *model.Topic, retention *int64) error {
 	if rec.Remote != nil {
 		return rejectf(model.ErrConflict, "remote child %q lives on remote %s", rec.Name, rec.Remote.Name)
 	}
-	if retention == nil || *retention == 0 || *retention >= model.RemoteRetentionMin || rec.RetentionMS != 0 && *retention >= rec.RetentionMS {
+	if retention == nil {
 		return nil
 	}
-	for _, name := range rec.Children {
-		child, ok, err := getJSON[model.Topic](t.tx, bucketTopics, []byte(name))
-		if err != nil {
-			return err
+	return t.checkWithTopics(func(topics model.TopicLookup) error { return rec.CheckRemoteRetention(*retention, topics) })
+}
+
+// checkWithTopics runs a check that reads other topics, and turns its error into a rejection.
+func (t *txn) checkWithTopics(check func(model.TopicLookup) error) error {
+	var failed error
+	err := check(func(name string) *model.Topic {
+		rec, ok, err := getJSON[model.Topic](t.tx, bucketTopics, []byte(name))
+		if failed = cmp.Or(failed, err); !ok {
+			return nil
 		}
-		if ok && child.Remote != nil {
-			return rejectf(model.ErrConflict, "retention_ms %d of %q, a parent of remote children needs %d or 0", *retention, rec.Name, model.RemoteRetentionMin)
-		}
+		return &rec
+	})
+	if failed != nil || err == nil {
+		return failed
 	}
-	return nil
+	return reject(err)
 }
 
 func setIf[T any](dst *T, src *T) {

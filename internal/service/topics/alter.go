@@ -96,7 +96,8 @@ func (m *Manager) Alter(ctx context.Context, name string, r AlterRequest) (*mode
 	return v, err
 }
 
-// alterSettings checks all the settings before it changes any.
+// alterSettings checks all the settings before it changes any. From data format 3 on, one entry
+// changes them. In format 2 that entry would end the chance to roll back, so the older ones are used.
 func (m *Manager) alterSettings(ctx context.Context, v *model.TopicView, s model.TopicSettings) error {
 	after, err := v.Altered(s, m.lookup)
 	if err != nil {
@@ -109,6 +110,16 @@ func (m *Manager) alterSettings(ctx context.Context, v *model.TopicView, s model
 			return err
 		}
 		defer done()
+	}
+	if err := m.requireFormat(ctx, after.Format()); err != nil {
+		return err
+	}
+	if m.Store.Format() > model.DataFormat2 {
+		err := m.Store.Propose(ctx, catalog.AlterSettings{Name: v.Name, ID: v.ID, Settings: s})
+		// A joiner that has not reported its release holds the entry's first use back. The older entries pass.
+		if !errors.Is(err, model.ErrHeldBack) || max(v.Format(), after.Format()) > model.DataFormat2 {
+			return err
+		}
 	}
 	for i, entry := range format2Entries(&v.Topic, &after, s) {
 		if err := m.propose(ctx, entry); err != nil {

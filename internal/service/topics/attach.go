@@ -187,10 +187,10 @@ func (m *Manager) createUnder(ctx context.Context, by *access.Caller, r CreateRe
 		return nil, err
 	}
 	defer done()
-	err = m.propose(ctx, createEntry(catalog.CreateLinkedTopic{
+	err = m.proposeCreate(ctx, catalog.CreateLinkedTopic{
 		Topic: rec, Schema: r.Schema,
 		Parent: &catalog.ParentLink{Name: parent.Name, ID: parent.ID, Epoch: newEpoch(), DelayMS: r.DelayMS, Offsets: offsets},
-	}, placed))
+	}, placed)
 	if err != nil {
 		return nil, err
 	}

@@ -30,6 +30,7 @@ type Store interface {
 	NameTaken(name string) (existing string, ok bool)
 	// LatestSchema is the newest version of a topic's schema; version 0 = none.
 	LatestSchema(topic string) (doc []byte, version int, err error)
+	Format() model.DataFormat
 	Writable() error
 	Propose(ctx context.Context, c catalog.Command) error
 }
@@ -136,7 +137,7 @@ func (m *Manager) tryCreate(ctx context.Context, r CreateRequest, rec model.Topi
 		return nil, err
 	}
 	defer done()
-	if err := m.propose(ctx, createEntry(catalog.CreateLinkedTopic{Topic: rec, Schema: r.Schema}, placed)); err != nil { // TC-21
+	if err := m.proposeCreate(ctx, catalog.CreateLinkedTopic{Topic: rec, Schema: r.Schema}, placed); err != nil {
 		return nil, err
 	}
 	view := &model.TopicView{Topic: rec, Owners: make([]string, rec.Partitions)}
@@ -247,14 +248,28 @@ func (m *Manager) propose(ctx context.Context, c catalog.Command) error {
 	return err
 }
 
-// createEntry is the entry that makes a topic with its partitions where they were placed: of
-// one copy each, the one that older releases know as well.
-func createEntry(c catalog.CreateLinkedTopic, placed [][]string) catalog.Command {
+// proposeCreate commits a new topic with its placement in one entry (TC-21).
+func (m *Manager) proposeCreate(ctx context.Context, c catalog.CreateLinkedTopic, placed [][]string) error {
+	if err := c.Topic.CheckRelated(m.lookup); err != nil {
+		return err
+	}
+	if err := m.requireFormat(ctx, c.Topic.Format()); err != nil {
+		return err
+	}
 	if c.Topic.Copies() > 1 {
-		return catalog.CreateReplicatedTopic{CreateLinkedTopic: c, Copies: placed}
+		return m.propose(ctx, catalog.CreateReplicatedTopic{CreateLinkedTopic: c, Copies: placed})
 	}
 	c.Owners = owners(placed)
-	return c
+	return m.propose(ctx, c)
+}
+
+// requireFormat raises the cluster's data format to f if it is lower (FMT-21). From then on, every
+// member knows the settings of that format.
+func (m *Manager) requireFormat(ctx context.Context, f model.DataFormat) error {
+	if f <= m.Store.Format() {
+		return nil
+	}
+	return m.Store.Propose(ctx, catalog.RaiseFormat{Format: f})
 }
 
 // owners are the first members of each partition; nil for no partition.

@@ -1,0 +1,41 @@
+package catalog
+
+import (
+	"errors"
+	"testing"
+
+	"github.com/narad-mq/narad/internal/base/model"
+)
+
+func TestAlterSettingsChangesAllOrNone(t *testing.T) {
+	m := newMachine(t, t.TempDir())
+	parent := create("t")
+	m.ok(parent, create("c"), AttachChild{Parent: "t", Child: "c", Epoch: "e", DelayMS: 1})
+	id, before := parent.Topic.ID, m.hash()
+	for _, c := range []struct {
+		name string
+		do   AlterSettings
+		want error
+	}{
+		{"no such topic", AlterSettings{Name: "x", ID: id}, model.ErrTopicNotFound},
+		{"another incarnation", AlterSettings{Name: "t", ID: "ffffffffffffffff"}, model.ErrTopicChanged},
+		{"out of range", AlterSettings{"t", id, model.TopicSettings{MaxInFlight: new(5), Replicas: new(6)}}, model.ErrInvalid},
+		{"too short for the child", AlterSettings{"t", id, model.TopicSettings{MaxInFlight: new(5), RetentionMS: new(model.RetentionMSMin)}}, model.ErrConflict},
+	} {
+		if err := m.do(c.do); !errors.Is(err, c.want) || m.hash() != before {
+			t.Errorf("%s: %v, want %v and no change", c.name, err, c.want)
+		}
+	}
+	m.ok(AlterSettings{"t", id, model.TopicSettings{MaxInFlight: new(5), RetentionMS: new(model.RetentionMSMin + 1), Replicas: new(3)}})
+	v, _ := m.Topic("t")
+	if v.MaxInFlight != 5 || v.RetentionMS != model.RetentionMSMin+1 || v.Replicas != 3 || v.MaxAckedAhead != parent.Topic.MaxAckedAhead || len(v.Children) != 1 {
+		t.Errorf("%+v", v.Topic)
+	}
+}
+
+func TestAStoredTopicWithAnUnknownSettingDoesNotLoad(t *testing.T) {
+	_, err := loadView([]byte("t"), []byte(`{"name":"t","partitions":3,"newer":1}`))
+	if !errors.Is(err, model.ErrFormatVersion) || errors.Is(err, model.ErrCorrupt) {
+		t.Error(err)
+	}
+}

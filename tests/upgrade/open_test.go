@@ -217,9 +217,9 @@ func verifyIdempotencyKeys(t *testing.T, dataDir string, topic client.Topic, key
 	}
 	for _, m := range keyed {
 		got := findKeys(t, dataDir, model.Incarnation(topic.ID), m,
-			model.KeySource(m.IdempotencyKey, m.Key, m.Payload),
-			model.KeySource(m.IdempotencyKey, m.Key, []byte("another payload")),
-			model.KeySource("an unused key", m.Key, m.Payload))
+			model.KeySource(m.IdempotencyKey, &model.Content{Key: m.Key, Payload: m.Payload}),
+			model.KeySource(m.IdempotencyKey, &model.Content{Key: m.Key, Payload: []byte("another payload")}),
+			model.KeySource("an unused key", &model.Content{Key: m.Key, Payload: m.Payload}))
 		if want := []int64{m.Offset, model.OtherStored, model.NotStored}; !slices.Equal(got, want) {
 			t.Fatalf("idempotency key %s of %s on %s: a retry, a reuse and a new key found %v, want %v", m.IdempotencyKey, m.Topic, filepath.Base(dataDir), got, want)
 		}

@@ -24,7 +24,8 @@ const (
 type batchElement struct {
 	payload         []byte // the value as written; nil = absent
 	key             []byte
-	keyBad          bool // the key is not valid UTF-8
+	attrs           model.Attributes // only from a remote child
+	keyBad          bool             // the key is not valid UTF-8
 	payloadEncoding encoding
 	keyEncoding     encoding
 	partition       int64
@@ -57,6 +58,8 @@ func decodeBatch(body []byte) ([]ingress.Message, *ingress.Stream, error) {
 			stream.Positions = append(stream.Positions, elements[i].source)
 		} else if elements[i].source != noSource() {
 			return nil, nil, request.InMessage(i, request.Invalid("source_offset and source_time_ms go with an origin"))
+		} else if elements[i].attrs != nil {
+			return nil, nil, request.InMessage(i, request.Invalid("attributes go with an origin"))
 		}
 	}
 	return messages, stream, nil
@@ -148,12 +151,22 @@ func batchField(s *rawjson.Scanner, name []byte, e *batchElement) (err error) {
 		e.source.Offset, err = sourceField(s, "source_offset")
 	case "source_time_ms":
 		e.source.TimeMS, err = sourceField(s, "source_time_ms")
+	case "attributes":
+		e.attrs, err = attributesField(s)
 	case "idempotency_key":
 		e.idempotencyKey, _, err = s.OptionalText("idempotency_key")
 	default:
 		return rawjson.UnknownField(name)
 	}
 	return err
+}
+
+func attributesField(s *rawjson.Scanner) (a model.Attributes, err error) {
+	text, ok, err := s.OptionalText("attributes")
+	if err == nil && (!ok || a.UnmarshalText(text) != nil) {
+		err = request.Invalid("attributes are malformed, or need a newer release")
+	}
+	return a, err
 }
 
 func encodingField(s *rawjson.Scanner, field string) (encoding, error) {
@@ -174,7 +187,7 @@ func encodingField(s *rawjson.Scanner, field string) (encoding, error) {
 // message judges the form of one element. Its errors do not name the
 // message.
 func (e *batchElement) message() (ingress.Message, error) {
-	m := ingress.Message{Content: model.Content{Payload: e.payload, Key: e.key}, Partition: anyPartition}
+	m := ingress.Message{Content: model.Content{Payload: e.payload, Key: e.key, Attrs: e.attrs}, Partition: anyPartition}
 	if e.payload == nil {
 		return m, errMessage
 	}

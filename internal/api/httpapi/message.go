@@ -64,5 +64,5 @@ func firstByte(json []byte) byte { return bytes.TrimLeft(json, " \t\r\n")[0] }
 
 // messageSizeHint is about what a message object takes.
 func messageSizeHint(m *model.Message) int {
-	return 192 + len(m.Topic) + len(m.Key)*3/2 + len(m.Payload)*3/2
+	return 192 + len(m.Topic) + m.Size()*3/2
 }

@@ -3125,6 +3125,9 @@ components:
                 format: int64
                 description: required with origin; when the source stored it; does not fall
                 minimum: 0
+              attributes:
+                type: string
+                description: only with origin; what a remote child sends of a message besides key and payload. Opaque, in base64
               idempotency_key:
                 description: as the header of a single produce
                 type: string

@@ -6,13 +6,42 @@ import (
 	"strings"
 )
 
-// Record is a message on its way to its partition: what the ingress WAL holds
-// and what an owner is asked to commit. Slices are owned by the record and never
-// written again once it was accepted.
+// Content is the part of a message that every layer stores and passes on unchanged. Its slices are
+// never written to once the message is accepted.
+type Content struct {
+	Key     []byte // nil or empty = no key
+	Payload []byte
+	Attrs   Attributes `json:",omitempty"`
+}
+
+// Size returns the bytes that the content counts against size and memory bounds.
+func (c *Content) Size() int { return len(c.Key) + len(c.Payload) + len(c.Attrs) }
+
+// CopyTo returns a copy of c whose bytes are appended to *arena. Nil fields stay nil.
+func (c *Content) CopyTo(arena *[]byte) Content {
+	clone := func(b []byte) []byte {
+		if b == nil {
+			return nil
+		}
+		at := len(*arena)
+		*arena = append(*arena, b...)
+		return (*arena)[at:len(*arena):len(*arena)]
+	}
+	return Content{Key: clone(c.Key), Payload: clone(c.Payload), Attrs: clone(c.Attrs)}
+}
+
+// Clone returns a copy of c that keeps no larger buffer alive.
+func (c *Content) Clone() Content {
+	arena := make([]byte, 0, c.Size())
+	return c.CopyTo(&arena)
+}
+
+// Record is a message on its way to its partition: what the ingress WAL holds, and what a
+// partition leader is asked to commit.
 type Record struct {
 	Content
-	AcceptedAt  int64       // Unix milliseconds; 0 = by nobody: a copy for a child topic
-	Incarnation Incarnation // life of the topic it was accepted for; "" = by name
+	AcceptedAt  int64       // Unix milliseconds; 0 for a fan-out copy
+	Incarnation Incarnation // of the topic that it was accepted for; "" = commit by topic name
 	Source      Source
 }
 
@@ -22,17 +51,17 @@ type Message struct {
 	Partition int
 	Offset    int64
 	Content
-	CommittedAt int64 // Unix milliseconds, stamped by the owner
+	CommittedAt int64 // Unix milliseconds, stamped by the partition leader
 }
 
 // Delivery is one lease of a message.
 type Delivery struct {
 	Message
 	Handle Handle
-	Count  int // 1 for the first delivery this owner process made of the record
+	Count  int // 1 for the first delivery of the record by this leader's process
 }
 
-// Handle is a receipt handle: it names one delivery, not one message. Its text
+// Handle is a receipt handle: it identifies one delivery, not one message. Its text
 // form is partition:offset:nonce, three unsigned decimals (LSE-1).
 type Handle struct {
 	Partition int
@@ -126,11 +155,11 @@ type Position struct {
 	Ahead     []Run
 }
 
-// NoPosition is the state of a partition nobody has acked in.
+// NoPosition is the state of a partition in which nothing is acked.
 func NoPosition() Position { return Position{Committed: -1} }
 
-// PartitionStats describes one partition; field order is the order of emission. A partition
-// that could not be asked has zero numbers.
+// PartitionStats describes one partition; the fields are in the order of the JSON output. The
+// numbers are zero if its leader could not be asked.
 type PartitionStats struct {
 	Index           int    `json:"index"`
 	Segments        int    `json:"segments"`
@@ -142,18 +171,18 @@ type PartitionStats struct {
 	OldestSegmentAt int64  `json:"oldest_segment_at,omitempty"` // Unix seconds
 	OwnerNode       string `json:"owner_node"`
 	Status          string `json:"status"`                   // ok, under_replicated, owner_unavailable, waiting_for_leader
-	OwnerLiveness   string `json:"owner_liveness,omitempty"` // why the owner was not asked; "" = it was
+	OwnerLiveness   string `json:"owner_liveness,omitempty"` // why the leader was not asked; "" = it was
 
 	Messages *Depth `json:"messages,omitempty"` // nil = not known
 
-	// Of its replica set; absent where there is none.
-	Replicas []string `json:"replicas,omitempty"` // nodes meant to hold a copy, the preferred leader first
+	// The replica set; absent if the partition has none.
+	Replicas []string `json:"replicas,omitempty"` // nodes that should hold a replica, the preferred leader first
 	InSync   []string `json:"in_sync,omitempty"`  // nodes that hold every committed record
 	Epoch    uint64   `json:"epoch,omitempty"`
 
-	// BehindBytes is what each copy lacks that is being made, by node.
+	// BehindBytes is how far each replica that is catching up lags, by node.
 	BehindBytes map[string]int64 `json:"behind_bytes,omitempty"`
-	// Stuck are those of these nodes whose copies have got no further for a minute, and the one that has
-	// refused the lead for as long (RS-13a).
+	// Stuck lists the lagging replicas that have made no progress for a minute, and a successor that has
+	// rejected leadership for as long (RS-13a).
 	Stuck []string `json:"stuck,omitempty"`
 }

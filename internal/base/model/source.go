@@ -20,10 +20,18 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 // KeySource is the source of a message with an idempotency key. Those of one key have the same Name;
 // they are equal if the messages are.
-func KeySource(idempotencyKey string, key, payload []byte) Source {
+func KeySource(idempotencyKey string, c *Content) Source {
 	sum := sha256.Sum256([]byte(idempotencyKey))
-	length := binary.BigEndian.AppendUint32(nil, uint32(len(key))) // else the end of one might be the beginning of the other
-	message := crc32.Update(crc32.Update(crc32.Checksum(length, castagnoli), castagnoli, key), castagnoli, payload)
+	length := binary.BigEndian.AppendUint32(nil, uint32(len(c.Key))) // else the end of one might be the beginning of the other
+	message := uint32(0)
+	for at := range c.Attrs.all() {
+		if at.tag&tagUser != 0 { // the others, such as a send time, differ from retry to retry
+			message = crc32.Update(message, castagnoli, at.encoded)
+		}
+	}
+	for _, part := range [...][]byte{length, c.Key, c.Payload} {
+		message = crc32.Update(message, castagnoli, part)
+	}
 	return Source{
 		Origin: binary.BigEndian.Uint64(sum[:]) | byKey,
 		Seq:    uint64(binary.BigEndian.Uint32(sum[8:]))<<32 | uint64(message),

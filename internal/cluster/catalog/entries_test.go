@@ -71,6 +71,7 @@ func allCommands() map[EntryType]Command {
 		RaiseFormat{Format: model.DataFormat3},
 		AlterSettings{Name: "t", ID: "00112233aabbccdd", Settings: model.TopicSettings{RetentionMS: new(int64(0)), MaxInFlight: &caps}},
 		RecoverCluster{Recovery: Recovery{Cluster: model.ID{1}, Former: model.ID{2}, Node: "a", By: "ops", At: 17, Index: 9, Lost: []string{"b"}}},
+		RaiseFormat{model.DataFormat3},
 	} {
 		out[TypeOf(c)] = c
 	}
@@ -122,6 +123,7 @@ func TestEntryGoldenVectors(t *testing.T) {
 		{"\x2b" + `{"name":"t","id":"00112233aabbccdd","timeout_ms":5000}`, "change visibility timeout"},
 		{"\x2d" + `{"name":"t","id":"00112233aabbccdd","settings":{"retention_ms":0,"max_in_flight_per_partition":7}}`, "change topic settings"},
 		{"\x20" + `{"username":"u"}`, "user delete that releases its topics"},
+		{"\x2c{}", "data format 3"},
 		{"\x04" + `{"topic":"t","version":1,"schema":{"type":"object"}}`, "put schema version"},
 	} {
 		got, err := Decode([]byte(c.wire), NewestType)

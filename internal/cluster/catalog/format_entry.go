@@ -25,6 +25,14 @@ func formatEntry(f model.DataFormat) entryInfo {
 	}
 }
 
+// NewestTypeOf returns the newest entry type that a cluster can use and stay in data format f.
+func NewestTypeOf(f model.DataFormat) EntryType {
+	if next := TypeOf(RaiseFormat{f + 1}); next != 0 {
+		return next - 1
+	}
+	return NewestType
+}
+
 // Format returns the newest data format whose entry type is at most t. A release that applies t
 // reads that format, and a cluster that has used t can no longer run a release that does not.
 func (t EntryType) Format() model.DataFormat {

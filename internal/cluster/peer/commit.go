@@ -27,9 +27,9 @@ const (
 )
 
 // CommitSize returns the most that a record counts against CommitBytesMax, including its share of
-// the incarnation runs.
+// the optional fields.
 func CommitSize(r *model.Record) int {
-	n := recordBytesMin + r.Size() + runBytesMax + sourceBytes
+	n := recordBytesMin + r.Size() + runBytesMax + sourceBytes + lengthBytes
 	if r.Key != nil {
 		n += lengthBytes
 	}
@@ -52,15 +52,15 @@ type commitRequest struct {
 	recs      []model.Record
 }
 
-// encode appends the request and returns its shapes, newest first. The runs are omitted if no
-// record has an incarnation or a source (dedup id). The sources are omitted if no record has one.
+// encode appends the request and returns its shapes, newest first. After the records come their
+// incarnations, sources (dedup ids) and attributes, up to the last of these that any record has.
 func (r *commitRequest) encode(e *noderpc.Encoder) (fits []shape, err error) {
 	e.AppendStr(r.topic)
 	if err := e.AppendPartition(r.partition); err != nil {
 		return nil, err
 	}
 	e.AppendU32(uint32(len(r.recs)))
-	named, sourced, keyed := false, false, false
+	var named, sourced, keyed, attributed bool
 	for i := range r.recs {
 		rec := &r.recs[i]
 		e.AppendOptBytes(rec.Key)
@@ -69,17 +69,24 @@ func (r *commitRequest) encode(e *noderpc.Encoder) (fits []shape, err error) {
 		named = named || rec.Incarnation != ""
 		sourced = sourced || rec.Source != model.Source{}
 		keyed = keyed || rec.Source.HasKey()
+		attributed = attributed || len(rec.Attrs) > 0
 	}
 	fits = append(fits, shape{0, len(*e)})
-	if named || sourced {
+	if named || sourced || attributed {
 		appendRuns(e, r.recs)
 		fits = append(fits, shape{featureRuns, len(*e)})
 	}
-	if sourced {
+	if sourced || attributed {
 		for i := range r.recs {
 			appendSource(e, r.recs[i].Source)
 		}
 		fits = append(fits, shape{featureSources, len(*e)})
+	}
+	if attributed {
+		for i := range r.recs {
+			e.AppendBytes(r.recs[i].Attrs)
+		}
+		return []shape{{0, len(*e)}}, nil // the format gate keeps out peers that cannot read it
 	}
 	slices.Reverse(fits)
 	if keyed {
@@ -108,7 +115,7 @@ func appendRuns(e *noderpc.Encoder, recs []model.Record) {
 	}
 }
 
-// decodeCommit reads op 11. Keys and payloads alias the request body.
+// decodeCommit reads op 11. The contents alias the request body.
 func decodeCommit(d *noderpc.Decoder, level model.ReleaseLevel) (r commitRequest, err error) {
 	r.topic, r.partition = d.Str(), int(d.I32())
 	n := d.Count(recordBytesMin)
@@ -126,6 +133,11 @@ func decodeCommit(d *noderpc.Decoder, level model.ReleaseLevel) (r commitRequest
 	if supports(level, featureSources) && d.More() {
 		for i := range r.recs {
 			r.recs[i].Source = readSource(d)
+		}
+		for i, attributed := 0, d.More(); attributed && bad == nil && i < len(r.recs); i++ {
+			if r.recs[i].Attrs, err = model.ParseAttributes(d.Bytes()); err != nil {
+				return r, err
+			}
 		}
 	}
 	if err := d.Done(); err != nil {

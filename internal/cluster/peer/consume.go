@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -189,12 +190,24 @@ func (c *Client) consume(ctx context.Context, addr string, budget time.Duration,
 // time, nonce, count, the key's presence byte and the payload length.
 const deliveryBytesMin = 4 + 8 + 8 + 8 + 4 + 1 + 4
 
+// withAttributes is set in the count of a delivery whose attributes follow its payload. It is the sign bit,
+// so a release without attributes rejects the response instead of dropping them.
+const withAttributes = 1 << 31
+
+// deliverySize returns the most bytes that d takes in a response.
+func deliverySize(d *model.Delivery) int {
+	if len(d.Attrs) > 0 {
+		return deliveryBytesMin + 2*lengthBytes + d.Size()
+	}
+	return deliveryBytesMin + lengthBytes + d.Size()
+}
+
 // appendDeliveries appends as many of ds as fit in replyBytesMax, but at least one, and returns how
 // many it appended.
 func appendDeliveries(e *noderpc.Encoder, ds []model.Delivery) int {
 	n, size := 0, 0
 	for n < min(len(ds), repliesMax) {
-		size += deliveryBytesMin + lengthBytes + ds[n].Size()
+		size += deliverySize(&ds[n])
 		if n > 0 && size > replyBytesMax {
 			break
 		}
@@ -207,27 +220,40 @@ func appendDeliveries(e *noderpc.Encoder, ds []model.Delivery) int {
 		e.AppendI64(d.Offset)
 		e.AppendI64(d.CommittedAt)
 		e.AppendI64(d.Handle.Nonce)
-		e.AppendI32(int32(d.Count))
+		count := uint32(d.Count)
+		if len(d.Attrs) > 0 {
+			count |= withAttributes
+		}
+		e.AppendU32(count)
 		e.AppendOptBytes(d.Key)
 		e.AppendBytes(d.Payload)
+		if len(d.Attrs) > 0 {
+			e.AppendBytes(d.Attrs)
+		}
 	}
 	return n
 }
 
 // decodeDeliveries reads a response to op 2. A replayed record has nonce and count 0.
-func decodeDeliveries(d *noderpc.Decoder, topic string) ([]model.Delivery, error) {
+func decodeDeliveries(d *noderpc.Decoder, topic string) (out []model.Delivery, err error) {
 	n := d.Count(deliveryBytesMin)
 	if n > repliesMax {
 		return nil, fmt.Errorf("%d messages, at most %d", n, repliesMax)
 	}
-	out := make([]model.Delivery, n)
+	out = make([]model.Delivery, n)
 	for i := range out {
 		m := &out[i]
 		m.Topic, m.Partition, m.Offset, m.CommittedAt = topic, int(d.I32()), d.I64(), d.I64()
 		m.Handle = model.Handle{Partition: m.Partition, Offset: m.Offset, Nonce: d.I64()}
-		m.Count, m.Key, m.Payload = int(d.I32()), d.OptBytes(), d.Bytes()
-		if d.Err() == nil && (m.Partition < 0 || m.Offset < 0 || m.Handle.Nonce < 0 || m.Count < 0) {
-			return nil, fmt.Errorf("message %d: partition %d, offset %d, nonce %d, count %d", i, m.Partition, m.Offset, m.Handle.Nonce, m.Count)
+		count := d.U32()
+		m.Count, m.Key, m.Payload = int(count&^withAttributes), d.OptBytes(), d.Bytes()
+		if count&withAttributes != 0 {
+			if m.Attrs, err = model.ParseAttributes(d.Bytes()); m.Attrs == nil {
+				return nil, fmt.Errorf("message %d: %w", i, cmp.Or(err, d.Err(), model.ErrCorrupt))
+			}
+		}
+		if d.Err() == nil && (m.Partition < 0 || m.Offset < 0 || m.Handle.Nonce < 0) {
+			return nil, fmt.Errorf("message %d: partition %d, offset %d, nonce %d", i, m.Partition, m.Offset, m.Handle.Nonce)
 		}
 	}
 	return out, d.Err()
@@ -296,7 +322,7 @@ func serveConsume(ctx context.Context, q Queue, r ConsumeRequest) (noderpc.Respo
 func deliver(ds []model.Delivery) (noderpc.Response, int) {
 	size := lengthBytes + backloggedBytes
 	for i := range ds {
-		size += deliveryBytesMin + lengthBytes + ds[i].Size()
+		size += deliverySize(&ds[i])
 	}
 	e := make(noderpc.Encoder, 0, min(size, replyBytesMax))
 	n := appendDeliveries(&e, ds)

@@ -2,8 +2,10 @@ package peer
 
 import (
 	"context"
+	"encoding/hex"
 	"errors"
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/narad-mq/narad/internal/base/model"
@@ -31,12 +33,15 @@ func TestALeaderRejectsAFormatThatItDoesNotKnow(t *testing.T) {
 // A new field of model.Record fails this test until every shape of a commit carries it. For a
 // record that has the field set, commitRequest.encode has to leave out the shapes that end before it.
 func TestFMT26NoFallbackCutsOffUserData(t *testing.T) {
-	full := model.Record{Content: model.Content{Key: []byte("k"), Payload: []byte("v")}, AcceptedAt: 5, Incarnation: life1, Source: model.KeySource("once", nil, nil)}
-	for field, value := range reflect.ValueOf(full).Fields() {
-		if value.IsZero() {
+	full := model.Record{Content: model.Content{Key: []byte("k"), Payload: []byte("v")}, AcceptedAt: 5, Incarnation: life1, Source: model.KeySource("once", &model.Content{})}
+	attributed := full
+	attributed.Attrs = attributed.Attrs.With(model.TagTest, []byte("a"))
+	for _, field := range reflect.VisibleFields(reflect.TypeOf(attributed)) {
+		if reflect.ValueOf(attributed).FieldByIndex(field.Index).IsZero() {
 			t.Fatalf("set Record.%s in this test", field.Name)
 		}
 	}
+	onlyAttributed := model.Record{Content: attributed.Content}
 	numbered := full
 	numbered.Source = model.NumberSource(1, 2)
 	// The nodes add these themselves, so an older peer may do without them.
@@ -47,7 +52,7 @@ func TestFMT26NoFallbackCutsOffUserData(t *testing.T) {
 		return r
 	}
 	plain := model.Record{Content: model.Content{Payload: []byte("plain")}}
-	for _, recs := range [][]model.Record{{full}, {numbered}, {plain, full, plain}, {plain, numbered, plain}} {
+	for _, recs := range [][]model.Record{{full}, {numbered}, {plain, full, plain}, {plain, numbered, plain}, {attributed}, {plain, onlyAttributed, plain}} {
 		var e noderpc.Encoder
 		shapes, err := (&commitRequest{topic: "t", recs: recs}).encode(&e)
 		if err != nil || len(shapes) == 0 {
@@ -63,6 +68,31 @@ func TestFMT26NoFallbackCutsOffUserData(t *testing.T) {
 					t.Errorf("shape %d turns %+v into %+v", s.needs, want, got.recs[i])
 				}
 			}
+		}
+	}
+}
+
+func TestAttributesInCommitsAndDeliveries(t *testing.T) {
+	for attrs, wantErr := range map[string]error{"\x02\x02hi": nil, "\x02\x03hi": model.ErrCorrupt, "\xf9\x02hi": model.ErrFormatVersion} {
+		content := model.Content{Payload: []byte("p"), Attrs: model.Attributes(attrs)}
+		field := "00000004" + hex.EncodeToString(content.Attrs)
+
+		var e noderpc.Encoder
+		recs := []model.Record{{Content: content}}
+		_, _ = (&commitRequest{topic: "t", recs: recs}).encode(&e)
+		want := "0000000174" + "00000000" + "00000001" + "00" + "0000000000000000" + "0000000170" +
+			"00000001" + "00000001" + "00000000" + "00000000000000000000000000000000" + field
+		commit, err := decodeCommit(noderpc.NewDecoder(e), model.LevelNewest)
+		if got := hex.EncodeToString(e); got != want || !errors.Is(err, wantErr) || err == nil && !reflect.DeepEqual(commit.recs, recs) {
+			t.Errorf("commit %s, want %s, decodes to %+v, %v", got, want, commit.recs, err)
+		}
+
+		ds := []model.Delivery{{Message: model.Message{Topic: "t", Content: content}, Count: 1}}
+		res, _ := deliver(ds)
+		want = "00000001" + "00000000" + strings.Repeat("0000000000000000", 3) + "80000001" + "00" + "0000000170" + field
+		delivered, err := decodeDeliveries(noderpc.NewDecoder(res.Body), "t")
+		if got := hex.EncodeToString(res.Body); got != want || !errors.Is(err, wantErr) || err == nil && !reflect.DeepEqual(delivered, ds) {
+			t.Errorf("deliveries %s, want %s, decode to %+v, %v", got, want, delivered, err)
 		}
 	}
 }

@@ -46,7 +46,7 @@ const (
 type Head struct {
 	Cluster    model.ID          `json:"cluster"`
 	Began      time.Time         `json:"began"`
-	EntryTypes catalog.EntryType `json:"entry_types"`       // newest that its release knows
+	EntryTypes catalog.EntryType `json:"entry_types"`       // the newest of the cluster's data format
 	Without    []string          `json:"without,omitempty"` // members whose WAL is left out
 }
 

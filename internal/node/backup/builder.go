@@ -15,10 +15,10 @@ import (
 // the order of the entries in the package comment, which is the order they have here.
 type Builder struct{ out *writer }
 
-// NewBuilder starts an archive. without names the members whose data is left out.
+// NewBuilder starts an archive in data format 2. without names the members whose data is left out.
 func NewBuilder(to io.Writer, cluster model.ID, began time.Time, without []string) (*Builder, error) {
 	b := &Builder{out: newWriter(to)}
-	return b, b.out.putJSON(kindHead, Head{Cluster: cluster, Began: began.UTC(), EntryTypes: catalog.NewestType, Without: without})
+	return b, b.out.putJSON(kindHead, Head{Cluster: cluster, Began: began.UTC(), EntryTypes: catalog.NewestTypeOf(model.DataFormat2), Without: without})
 }
 
 // Accepted adds the body of a WAL record.

@@ -35,6 +35,7 @@ type Metadata interface {
 type Options struct {
 	Metadata Metadata
 	Cluster  func() (model.ID, error) // fails while this node follows no leader
+	Format   func() model.DataFormat  // the newest that this node has seen in metadata, or in a request or response
 	Source   func(model.Member) peer.BackupSource
 	Clock    clock.Clock
 	Logger   *slog.Logger
@@ -75,7 +76,7 @@ func (s *Service) Take(ctx context.Context, to io.Writer, without []string) (dig
 		return "", fmt.Errorf("%w: this node is sending another backup: wait for its end", model.ErrConflict)
 	}
 	defer s.busy.Unlock()
-	head := Head{Cluster: cluster, Began: s.opts.Clock.Now().UTC(), EntryTypes: catalog.NewestType, Without: without}
+	head := Head{Cluster: cluster, Began: s.opts.Clock.Now().UTC(), EntryTypes: catalog.NewestTypeOf(s.opts.Format()), Without: without}
 	t := taker{Options: s.opts, out: newWriter(to), extents: map[peer.LogRange]peer.Extent{}, volumes: map[string]model.ID{}}
 	if err = t.take(ctx, head); err != nil {
 		err = cmp.Or(context.Cause(ctx), err)

@@ -78,6 +78,9 @@ func (t *taker) take(ctx context.Context, head Head) error {
 			return err
 		}
 	}
+	if f := t.Format(); f > head.EntryTypes.Format() { // an older release would restore what it cannot read
+		return fmt.Errorf("the cluster moved to data format %d during the backup: take the backup again", f)
+	}
 	return t.out.put(kindEnd, nil)
 }
 

@@ -29,6 +29,7 @@ type stage struct {
 	all     catalog.Contents
 	reads   []string
 	at      map[string]func(*stage) error
+	format  model.DataFormat
 	anew    uint64       // pages at which a WAL overtakes its reader
 	oldest  int64        // of the logs
 	end     int64        // of the logs
@@ -47,6 +48,7 @@ func newStage() *stage {
 		{Topic: model.Topic{Name: "b", ID: model.NewIncarnation(), Partitions: 1, Parent: "a", AttachEpoch: "e"}},
 	}
 	s.Service = New(Options{
+		Format:   func() model.DataFormat { return max(s.format, model.DataFormat2) },
 		Metadata: s, Clock: clock.Real(), Logger: quiet, Cluster: func() (model.ID, error) { return model.NewID(), nil },
 		Source: func(m model.Member) peer.BackupSource { return member{s, m.ID} },
 	})
@@ -127,6 +129,7 @@ func TestBAK3WhatHappensDuringABackup(t *testing.T) {
 		want string
 	}{
 		{"frames a", func(s *stage) error { s.at = nil; return down(s) }, "2 topics, 4 accepted"},
+		{"frames b", func(s *stage) error { s.format = model.DataFormat3; return nil }, "moved to data format 3"},
 		{"frames a", down, "cannot read a/0 from member n1: down"},
 		{"wal n1", down, "--without n1"},
 		{"frames b", recreate(1), "1 topics"},
@@ -156,6 +159,18 @@ func TestBAK3WhatHappensDuringABackup(t *testing.T) {
 				t.Errorf("at %s: %s (%v), want %s", c.at, got, failed, c.want)
 			}
 		})
+	}
+}
+
+func TestFMT25ABackupNeedsOnlyTheFormatOfItsCluster(t *testing.T) {
+	for format, want := range map[model.DataFormat]catalog.EntryType{model.DataFormat2: 43, model.NewestDataFormat: catalog.NewestType} {
+		s := newStage()
+		s.format = format
+		var archive bytes.Buffer
+		_, failed := s.Take(t.Context(), &archive, nil)
+		if sum, err := verify(t, archive.Bytes()); failed != nil || err != nil || sum.EntryTypes != want {
+			t.Errorf("format %d: entry types up to %d, want %d: %v, %v", format, sum.EntryTypes, want, failed, err)
+		}
 	}
 }
 

@@ -51,6 +51,7 @@ func (n *Node) newBackups() *backup.Service {
 			}
 			return n.store.Cluster(), nil
 		},
+		Format: func() model.DataFormat { return max(n.Format(), n.store.Format()) },
 		Source: func(m model.Member) peer.BackupSource {
 			if m.ID == n.cfg.Cluster.NodeID {
 				return backupSource{n.broker, n}

@@ -115,7 +115,7 @@ func wantErr(t *testing.T, err, want error) {
 }
 
 func keyed(key, payload string) []model.Record {
-	return []model.Record{{Content: model.Content{Payload: []byte(payload)}, Source: model.KeySource(key, nil, []byte(payload))}}
+	return []model.Record{{Content: model.Content{Payload: []byte(payload)}, Source: model.KeySource(key, &model.Content{Payload: []byte(payload)})}}
 }
 
 func numbered(seq int) []model.Record {
@@ -169,7 +169,7 @@ func TestP26KeysAreBounded(t *testing.T) {
 	}
 	now := r.clk.Now().UnixMilli()
 	for i := range keysMax - 1 {
-		r.keys.add(model.KeySource(strconv.Itoa(i), nil, nil), int64(i), now)
+		r.keys.add(model.KeySource(strconv.Itoa(i), &model.Content{}), int64(i), now)
 	}
 	if _, err := r.Commit(context.Background(), keyed("last", "m")); !errors.Is(err, model.ErrKeyBusy) {
 		t.Errorf("one more: %v", err)
@@ -188,7 +188,7 @@ func TestKeyTableAgainstAMap(t *testing.T) {
 		pool := memory.NewPool("dedup", math.MaxInt64)
 		table, want := newKeys(NewBudget(pool)), map[int]stored{}
 		table.first = rapid.SampledFrom([]uint32{0, 1<<31 - keyChunkEntries, 1<<32 - keyChunkEntries}).Draw(t, "first")
-		source := func(key int) model.Source { return model.KeySource(strconv.Itoa(key), nil, nil) }
+		source := func(key int) model.Source { return model.KeySource(strconv.Itoa(key), &model.Content{}) }
 		const keys = 600
 		now := stored{1<<32 - 300, 1<<40 - 300}
 		for range rapid.IntRange(1, 12).Draw(t, "rounds") {

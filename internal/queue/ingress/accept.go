@@ -36,6 +36,14 @@ func (e *MessageError) Error() string { return fmt.Sprintf("message %d: %v", e.I
 // Unwrap returns the reason.
 func (e *MessageError) Unwrap() error { return e.Err }
 
+// withoutIndex unwraps a *MessageError, for a produce of a single message.
+func withoutIndex(err error) error {
+	if rejected, ok := errors.AsType[*MessageError](err); ok {
+		return rejected.Err
+	}
+	return err
+}
+
 // Accept makes one message durable in this node's WAL and returns. After a nil return the message will be
 // committed to its partition at least once, even if this process crashes. If the topic is replicated or
 // the message has an idempotency key, Accept behaves like Commit: the commit happens before it returns and
@@ -43,9 +51,9 @@ func (e *MessageError) Unwrap() error { return e.Err }
 //
 // These errors mean that nothing was stored: model.ErrTopicNotFound, ErrDelayedChild, ErrInvalid
 // (`partition out of range`, or a payload that violates the topic's schema), ErrTooLarge, ErrSchemaBusy,
-// ErrDiskReserve, ErrOverloaded, ErrNodeDraining, ErrUnavailable, and the context's error before the
-// message was staged. After model.ErrWALFailed the outcome is unknown: the record may be delivered after a
-// restart.
+// ErrDiskReserve, ErrOverloaded, ErrNodeDraining, ErrUnavailable, ErrHeldBack, and the context's error
+// before the message was staged. After model.ErrWALFailed the outcome is unknown: the record may be
+// delivered after a restart.
 func (in *Ingress) Accept(ctx context.Context, topic string, m Message) error {
 	in.accepting.Add(1)
 	defer in.accepting.Add(-1)
@@ -57,21 +65,16 @@ func (in *Ingress) Accept(ctx context.Context, topic string, m Message) error {
 		_, err := in.commitOne(ctx, view, m)
 		return err
 	}
-	r := &record{topic: view.Name}
-	if err := in.fill(r, view, m, in.clock.Now().UnixMilli()); err != nil {
-		return err
+	records, err := in.records(ctx, view, []Message{m})
+	if err != nil {
+		return withoutIndex(err)
 	}
-	if view.SchemaVersion != 0 {
-		if err := in.check(ctx, view, m.Payload); err != nil {
-			return err
-		}
-	}
-	t, err := in.admit(ctx, view, amount{1, int64(r.Size())}, false)
+	t, err := in.admit(ctx, view, amountOf(records), false)
 	if err != nil {
 		return err
 	}
 	defer in.admission.release(t)
-	return in.log.Append(ctx, r)
+	return in.log.Append(ctx, &records[0])
 }
 
 // AcceptMany makes a batch durable, with one accept time and one topic id. A plain batch is stored all or
@@ -137,10 +140,12 @@ func (in *Ingress) admit(ctx context.Context, view *model.TopicView, n amount, c
 	return t, err
 }
 
-// records builds the records of a batch. It fails if any message is rejected.
+// records builds the records of a produce. It fails if any message is rejected. Every accepted message
+// passes through here, so this is the one place where attributes ask for their data format. That comes
+// last, so that an invalid produce does not raise the format.
 func (in *Ingress) records(ctx context.Context, view *model.TopicView, ms []Message) ([]record, error) {
 	now := in.clock.Now().UnixMilli()
-	records := make([]record, len(ms))
+	records, attributed := make([]record, len(ms)), false
 	for i := range ms {
 		records[i].topic = view.Name
 		err := in.fill(&records[i], view, ms[i], now)
@@ -150,6 +155,10 @@ func (in *Ingress) records(ctx context.Context, view *model.TopicView, ms []Mess
 		if err != nil {
 			return nil, &MessageError{Index: i, Err: err}
 		}
+		attributed = attributed || len(ms[i].Attrs) > 0
+	}
+	if attributed {
+		return records, in.requireFormat(ctx, model.DataFormat3)
 	}
 	return records, nil
 }
@@ -193,7 +202,7 @@ func (in *Ingress) check(ctx context.Context, view *model.TopicView, payload []b
 	return err
 }
 
-// fill sets a record's partition, content and dedup id from m, and checks its size.
+// fill sets a record's partition, content and dedup id from m, and checks its size and attributes.
 func (in *Ingress) fill(r *record, view *model.TopicView, m Message, now int64) error {
 	p, err := in.choosePartition(view, m)
 	if err != nil {
@@ -202,10 +211,13 @@ func (in *Ingress) fill(r *record, view *model.TopicView, m Message, now int64) 
 	r.partition = int32(p)
 	r.Content, r.AcceptedAt, r.Incarnation, r.Source = m.Content, now, view.ID, in.dedupIDs.next()
 	if m.IdempotencyKey != "" {
-		r.Source = model.KeySource(m.IdempotencyKey, m.Key, m.Payload)
+		r.Source = model.KeySource(m.IdempotencyKey, &m.Content)
 	}
 	if n := r.Size(); n > wal.BodyMax {
 		return fmt.Errorf("%w: record of %d bytes, at most %d", model.ErrTooLarge, n, wal.BodyMax)
+	}
+	if len(m.Attrs) > 0 {
+		return m.CheckAttributes()
 	}
 	return nil
 }

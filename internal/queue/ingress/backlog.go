@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/peer"
 	"github.com/narad-mq/narad/internal/storage/wal"
 )
@@ -57,17 +56,4 @@ func (in *Ingress) BacklogOf(ctx context.Context, topic string) (n int64, err er
 		}
 	}
 	return n, ctx.Err()
-}
-
-// ParseRecord turns a record body from another node's WAL into an entry for this node's WAL. It does not
-// retain body.
-func ParseRecord(body []byte) (wal.Entry, error) {
-	if len(body) > wal.BodyMax {
-		return nil, fmt.Errorf("ingress record of %d bytes, at most %d", len(body), wal.BodyMax)
-	}
-	f, err := decodeFields(body)
-	if err != nil {
-		return nil, err
-	}
-	return f.record(string(f.topic), model.Incarnation(f.incarnation)), nil
 }

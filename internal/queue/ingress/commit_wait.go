@@ -2,7 +2,6 @@ package ingress
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -192,12 +191,8 @@ func (in *Ingress) CommitMany(ctx context.Context, topic string, ms []Message) (
 
 func (in *Ingress) commitOne(ctx context.Context, view *model.TopicView, m Message) (Place, error) {
 	places, err := in.commit(ctx, view, []Message{m})
-	var refused *MessageError
-	if errors.As(err, &refused) {
-		err = refused.Err // a single message needs no index
-	}
 	if err != nil {
-		return Place{}, err
+		return Place{}, withoutIndex(err)
 	}
 	return places[0], nil
 }

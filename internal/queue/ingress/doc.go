@@ -79,6 +79,8 @@
 //
 //	03 topic topicID key partition(i32) acceptedAt(i64, Unix ms) origin(u64) number(u64) tried(u8) payload
 //
+// A record with attributes starts with 04 instead, and has one more field at the end: its model.Attributes.
+//
 // The topic id is 16 lowercase hex characters. An empty key means no key. The enclosing frame holds the
 // checksum. Decoding fails if the body has missing or extra bytes, names another format, or holds a
 // partition outside 0..2^31-1. A body is at most 2 MiB.

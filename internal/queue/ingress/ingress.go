@@ -74,6 +74,10 @@ type Options struct {
 	Confirmer Confirmer
 	Memory    *memory.Pool // for records on their way from the WAL to their partitions; nil = unlimited
 
+	// RequireFormat returns nil once this node may write a data format; see node.Node.RequireFormat. It is
+	// called only for messages with attributes.
+	RequireFormat func(context.Context, model.DataFormat) error
+
 	// CaughtUp reports whether Directory has caught up since the node started. Until then, a topic that
 	// Directory lacks may still exist. nil means always caught up.
 	CaughtUp func() bool
@@ -108,6 +112,8 @@ type Ingress struct {
 	direct    *direct
 	admission *admission
 
+	requireFormat func(context.Context, model.DataFormat) error
+
 	accepting atomic.Int64 // messages and batches that are being accepted
 
 	stopOnce sync.Once
@@ -135,6 +141,7 @@ func Open(o Options) (*Ingress, error) {
 	in := &Ingress{
 		clock: o.Clock, dir: o.Directory, schemas: o.Schemas, draining: o.Draining, caughtUp: o.CaughtUp, log: log,
 		metrics: newMetrics(), turns: newRotations(), waits: waits, dedupIDs: newDedupIDs(), placement: o.Placement, admission: adm,
+		requireFormat: o.RequireFormat,
 	}
 	in.direct = newDirect(in)
 	sched := newScheduler(o.Directory, o.Placement, o.Node, log.Checkpoint(), newReporter(in.metrics, o.Logger, o.Clock), waits)

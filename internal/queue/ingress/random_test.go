@@ -140,7 +140,7 @@ func (c *chaos) check() {
 		if err != nil {
 			c.t.Fatal(err)
 		}
-		all[string(f.payload)]++
+		all[string(f.Payload)]++
 	}
 	mustClose(c.t, r)
 	for i, a := range c.records {

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"hash/crc32"
+	"reflect"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -38,6 +39,27 @@ func TestRecordVector(t *testing.T) {
 	sum := crc32.Checksum(append(covered, body...), crc32.MakeTable(crc32.Castagnoli))
 	if sum != 0x5aeefb5f {
 		t.Fatalf("frame checksum %08x, want 5aeefb5f", sum)
+	}
+}
+
+func attributedRecord(attrs string) *record {
+	r := vectorRecord()
+	r.Attrs = model.Attributes(attrs)
+	return r
+}
+
+func TestRecordWithAttributesVector(t *testing.T) {
+	r := attributedRecord("\x02\x02hi")
+	body := r.AppendTo([]byte("before"))[len("before"):]
+	if got, want := hex.EncodeToString(body), "04"+vectorHex[2:]+"00000004"+"02026869"; got != want || r.Size() != len(body) {
+		t.Fatalf("Size %d, body\n%s, want\n%s", r.Size(), got, want)
+	}
+	got, err := ParseRecord(body)
+	if clear(body); err != nil || !reflect.DeepEqual(got, r) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+	if err := CheckFormat(attributedRecord("\xf9\x00").AppendTo(nil)); !errors.Is(err, model.ErrFormatVersion) {
+		t.Errorf("an unknown required attribute: %v", err)
 	}
 }
 
@@ -102,6 +124,9 @@ func TestRecordDamage(t *testing.T) {
 		{"one byte short", func(b []byte) []byte { return b[:len(b)-1] }},
 		{"one byte more", func(b []byte) []byte { return append(b, 0) }},
 		{"payload length zero", put(62, 0, 0, 0, 0)},
+		{"attributes missing", put(0, bodyAttributed)},
+		{"attributes empty", func(b []byte) []byte { return append(put(0, bodyAttributed)(b), 0, 0, 0, 0) }},
+		{"attributes cut short", func([]byte) []byte { return attributedRecord("\x02\x02h").AppendTo(nil) }},
 		{"tried twice", put(61, 2)},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -122,6 +147,7 @@ func TestRecordDamage(t *testing.T) {
 // result gives.
 func FuzzRecord(f *testing.F) {
 	f.Add(vectorRecord().AppendTo(nil))
+	f.Add(attributedRecord("\x02\x02hi").AppendTo(nil))
 	byName := vectorRecord()
 	byName.Incarnation = ""
 	f.Add(byName.AppendTo(nil))

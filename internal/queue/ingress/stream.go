@@ -77,6 +77,8 @@ func (s *Stream) check(ms []Message) error {
 		switch {
 		case ms[i].Partition != AnyPartition || ms[i].IdempotencyKey != "":
 			why = "partition and idempotency_key do not go with an origin"
+		case len(ms[i].Attrs.Remote()) != len(ms[i].Attrs):
+			why = "it has an attribute that does not travel between clusters"
 		case at.Offset < 0 || at.TimeMS < 0 || at.TimeMS >= sourceTimeTo:
 			why = "with an origin it needs source_offset, from 0, and source_time_ms, in Unix milliseconds"
 		case at.Offset <= before.Offset || at.TimeMS < before.TimeMS:

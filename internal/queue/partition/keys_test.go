@@ -14,7 +14,7 @@ import (
 )
 
 func keyed(key, payload string) []model.Record {
-	return []model.Record{{Content: model.Content{Payload: []byte(payload)}, Source: model.KeySource(key, nil, []byte(payload))}}
+	return []model.Record{{Content: model.Content{Payload: []byte(payload)}, Source: model.KeySource(key, &model.Content{Payload: []byte(payload)})}}
 }
 
 // P-26: a key is known for ten minutes, after a restart and a failed commit too, and not longer.

@@ -30,7 +30,7 @@ func (b *batch) encode(recs []*commitlog.Stored, limit int) (n int) {
 		body = append(body, `"topic_id":"`+b.topicID+`",`...)
 	}
 	body = b.appendMessage(append(body, `"messages":[`...), recs[0])
-	for n = 1; n < len(recs) && len(body)+len(recs[n].Payload) < limit; n++ {
+	for n = 1; n < len(recs) && len(body)+recs[n].Size() < limit; n++ {
 		longer := b.appendMessage(append(body, ','), recs[n])
 		if len(longer)+len(end) > limit {
 			break
@@ -47,6 +47,9 @@ func (b *batch) appendMessage(dst []byte, r *commitlog.Stored) []byte {
 		dst = strconv.AppendInt(append(dst, `"source_offset":`...), r.Offset, 10)
 		dst = strconv.AppendInt(append(dst, `,"source_time_ms":`...), r.CommittedAt, 10)
 		dst = append(dst, ',')
+	}
+	if attrs := r.Attrs.Remote(); len(attrs) > 0 { // a target that does not know them rejects the message (FMT-27)
+		dst = append(rawjson.AppendBase64(append(dst, `"attributes":`...), attrs), ',')
 	}
 	switch {
 	case len(r.Key) == 0:

@@ -18,7 +18,7 @@ const (
 	blockBytesMax     = 256 << 10 // a block of several frames stops growing here
 	blockRecordsMax   = 1024
 	writeThroughMax   = 8 << 20 // a larger commit is not cached as it is written
-	storedOverhead    = 88      // bytes of a Stored itself
+	storedOverhead    = 112     // bytes of a Stored itself
 	navPlacesMax      = 64
 	unreadCommitsMax  = 64 // commits cached on after the last read
 )

@@ -2,17 +2,19 @@ package commitlog
 
 import (
 	"encoding/binary"
+	"errors"
 	"math/bits"
 
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Record envelope.
+// Record envelope. A record is written in the oldest version that holds all of it.
 const (
-	envelopeVersion = 2
-	envelopeSourced = 3         // with a source
-	envelopeMin     = 1 + 1 + 8 // version, a one-byte key length, commit time
-	offsetMax       = 1 << 62   // no log gets here; a larger offset on disk is damage
+	envelopePlain      = 2
+	envelopeSourced    = 3         // adds the source
+	envelopeAttributed = 4         // adds attributes; data format 3
+	envelopeMin        = 1 + 1 + 8 // version, a one-byte key length, commit time
+	offsetMax          = 1 << 62   // no log gets here; a larger offset on disk is damage
 )
 
 // Record is one record to commit.
@@ -29,16 +31,29 @@ type Stored struct {
 	model.Content       // Key is nil when there is none
 	CommittedAt   int64 // Unix milliseconds
 	Source        model.Source
-	damaged       bool  // the frame checks out, the envelope does not decode
-	unknown       bool  // the frame checks out, the envelope has another version
+	damaged       bool  // the frame is intact, but the envelope does not decode
+	unknown       bool  // the frame is intact, but the envelope or an attribute is of another release
 	version       uint8 // of an unknown envelope
+}
+
+func (r *Record) envelopeVersion() uint8 {
+	switch {
+	case len(r.Attrs) > 0:
+		return envelopeAttributed
+	case r.Source != model.Source{}:
+		return envelopeSourced
+	}
+	return envelopePlain
 }
 
 // envelopeSize is the bytes of r as stored, without its length prefix.
 func envelopeSize(r *Record) int64 {
-	n := 1 + uvarintSize(uint64(len(r.Key))) + int64(len(r.Key)) + 8 + int64(len(r.Payload))
-	if r.Source != (model.Source{}) {
+	n, version := 1+uvarintSize(uint64(len(r.Key)))+8+int64(r.Size()), r.envelopeVersion()
+	if version >= envelopeSourced {
 		n += 8 + uvarintSize(r.Source.Seq)
+	}
+	if version >= envelopeAttributed {
+		n += uvarintSize(uint64(len(r.Attrs)))
 	}
 	return n
 }
@@ -47,59 +62,62 @@ func uvarintSize(v uint64) int64 { return int64(bits.Len64(v|1)+6) / 7 }
 
 // appendRecord appends the length prefix and the envelope of r.
 func appendRecord(dst []byte, r *Record) []byte {
-	dst = binary.BigEndian.AppendUint32(dst, uint32(envelopeSize(r)))
-	sourced := r.Source != (model.Source{})
-	if sourced {
-		dst = append(dst, envelopeSourced)
-	} else {
-		dst = append(dst, envelopeVersion)
-	}
-	dst = binary.AppendUvarint(dst, uint64(len(r.Key)))
-	dst = append(dst, r.Key...)
+	version := r.envelopeVersion()
+	dst = append(binary.BigEndian.AppendUint32(dst, uint32(envelopeSize(r))), version)
+	dst = append(binary.AppendUvarint(dst, uint64(len(r.Key))), r.Key...)
 	dst = binary.BigEndian.AppendUint64(dst, uint64(r.CommittedAt))
-	if sourced {
-		dst = binary.BigEndian.AppendUint64(dst, r.Source.Origin)
-		dst = binary.AppendUvarint(dst, r.Source.Seq)
+	if version >= envelopeSourced {
+		dst = binary.AppendUvarint(binary.BigEndian.AppendUint64(dst, r.Source.Origin), r.Source.Seq)
+	}
+	if version >= envelopeAttributed {
+		dst = append(binary.AppendUvarint(dst, uint64(len(r.Attrs))), r.Attrs...)
 	}
 	return append(dst, r.Payload...)
 }
 
-// decodeEnvelope decodes one record; the result aliases b. One that does not
-// decode is marked damaged: it reads as a damaged record and hides no neighbour.
-// One of another version is marked unknown: readers stop there.
+// decodeEnvelope decodes one record; the result aliases b. A record that does not decode is marked
+// damaged, which does not affect its neighbours. A record of another release is marked unknown, and
+// readers stop there.
 func decodeEnvelope(offset int64, b []byte) Stored {
 	bad := Stored{Offset: offset, damaged: true}
-	if len(b) > 0 && b[0] != envelopeVersion && b[0] != envelopeSourced {
+	if len(b) > 0 && (b[0] < envelopePlain || b[0] > envelopeAttributed) {
 		return Stored{Offset: offset, unknown: true, version: b[0]}
 	}
 	if len(b) < envelopeMin {
 		return bad
 	}
-	keyLen, n := binary.Uvarint(b[1:])
-	if n <= 0 {
+	key, rest := cutSized(b[1:])
+	if len(rest) < 8 {
 		return bad
 	}
-	rest := b[1+n:]
-	if len(rest) < 8 || keyLen > uint64(len(rest)-8) {
-		return bad
+	rec := Stored{Offset: offset, Content: model.Content{Key: key}, CommittedAt: int64(binary.BigEndian.Uint64(rest))}
+	if rest = rest[8:]; b[0] >= envelopeSourced {
+		seq, n := binary.Uvarint(rest[min(8, len(rest)):])
+		if n <= 0 {
+			return bad
+		}
+		rec.Source, rest = model.Source{Origin: binary.BigEndian.Uint64(rest), Seq: seq}, rest[8+n:]
 	}
-	rec := Stored{Offset: offset}
-	if keyLen > 0 {
-		rec.Key = rest[:keyLen:keyLen]
+	if b[0] >= envelopeAttributed {
+		rec.Attrs, rest = cutSized(rest)
+		_, err := model.ParseAttributes(rec.Attrs)
+		if rec.unknown = errors.Is(err, model.ErrFormatVersion); rec.Attrs == nil || err != nil && !rec.unknown {
+			return bad
+		}
 	}
-	rec.CommittedAt = int64(binary.BigEndian.Uint64(rest[keyLen:]))
-	rec.Payload = rest[keyLen+8:]
-	if b[0] == envelopeVersion {
-		return rec
-	}
-	if len(rec.Payload) < 8 {
-		return bad
-	}
-	rec.Source.Origin = binary.BigEndian.Uint64(rec.Payload)
-	rec.Source.Seq, n = binary.Uvarint(rec.Payload[8:])
-	if n <= 0 {
-		return bad
-	}
-	rec.Payload = rec.Payload[8+n:]
+	rec.Payload = rest
 	return rec
+}
+
+// cutSized splits b after a field with a uvarint length. An empty field is nil. Both results are nil if
+// b is too short.
+func cutSized(b []byte) (field, rest []byte) {
+	size, n := binary.Uvarint(b)
+	switch {
+	case n <= 0 || size > uint64(len(b)-n):
+		return nil, nil
+	case size == 0:
+		return nil, b[n:]
+	}
+	return b[n:][:size:size], b[n:][size:]
 }

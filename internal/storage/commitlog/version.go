@@ -50,12 +50,15 @@ func (h frameHeader) formatError() error {
 	return &model.FormatError{Kind: "frame codec", Found: int(h.codec), Reads: codecZstd}
 }
 
-// formatError returns a *model.FormatError for a record with an unknown envelope, else nil.
+// formatError returns a *model.FormatError for a record with an unknown envelope or attribute, else nil.
 func (s *Stored) formatError() error {
 	if !s.unknown {
 		return nil
 	}
-	return &model.FormatError{Kind: "record version", Found: int(s.version), Reads: envelopeSourced}
+	if _, err := model.ParseAttributes(s.Attrs); err != nil {
+		return err
+	}
+	return &model.FormatError{Kind: "record version", Found: int(s.version), Reads: envelopeAttributed}
 }
 
 // inSegment names the segment of offset in a format error. It returns nil for other errors.

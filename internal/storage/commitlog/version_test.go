@@ -2,13 +2,41 @@ package commitlog
 
 import (
 	"bytes"
+	"encoding/hex"
 	"errors"
 	"path"
+	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
+
+func attributedRecord(attrs string) *Record {
+	return &Record{Content: model.Content{Key: []byte("k"), Payload: []byte("p"), Attrs: model.Attributes(attrs)}, CommittedAt: 5}
+}
+
+func TestEnvelopeWithAttributesVector(t *testing.T) {
+	r := attributedRecord("\x02\x02hi")
+	b := appendRecord(nil, r)
+	const want = "0000001a" + "04" + "016b" + "0000000000000005" + "0000000000000000" + "00" + "04" + "02026869" + "70"
+	if got := hex.EncodeToString(b); got != want {
+		t.Fatalf("got %s\nwant %s", got, want)
+	}
+	b = b[recordLenSize:]
+	if got := decodeEnvelope(7, b); !reflect.DeepEqual(got, Stored{Offset: 7, Content: r.Content, CommittedAt: 5}) {
+		t.Errorf("got %+v", got)
+	}
+	for n := range len(b) - len(r.Payload) {
+		if got := decodeEnvelope(7, b[:n]); !got.damaged {
+			t.Errorf("the first %d bytes decode to %+v", n, got)
+		}
+	}
+	if got := decodeEnvelope(7, appendRecord(nil, attributedRecord("\x02\x02h"))[recordLenSize:]); !got.damaged {
+		t.Errorf("an attribute that is cut short decodes to %+v", got)
+	}
+}
 
 // No reader passes over data of another version, and neither recovery nor a commit removes it.
 func TestFMT3ReadersStopAtAnotherVersion(t *testing.T) {
@@ -28,6 +56,7 @@ func TestFMT3ReadersStopAtAnotherVersion(t *testing.T) {
 		stop    int64
 	}{
 		{"record", withFrame(func(f []byte, _ *frameHeader) { f[frameHeaderSize+recordLenSize] = 99 }), false, 2},
+		{"attribute", appendFrame(bytes.Clone(first), id, frameHeader{base: 2}, slices.Repeat([]Record{*attributedRecord("\xf9\x00")}, 2)), false, 2},
 		{"codec", withFrame(func(_ []byte, h *frameHeader) { h.codec = 9 }), false, 2},
 		{"sealed newer segment", []byte("NSG2 and anything"), true, 0},
 		{"sealed format 1 segment", []byte("\xca\xfe\x00\x00\x00\x00\x04\x00\x00\x00\x00\x00\x00\x00\x00 and a payload"), true, 0},

@@ -25,7 +25,7 @@ func topicCommand(r *remote) *cobra.Command {
 	return c
 }
 
-// foreverWord is how the command line spells a retention without end.
+// foreverWord is how the command line spells unlimited retention.
 const foreverWord = "forever"
 
 // parseRetention reads a --retention text; 0 = not given.
@@ -70,7 +70,7 @@ func topicCreate(r *remote) *cobra.Command {
 	f := c.Flags()
 	bindSettings(c, &in)
 	f.StringVar(&retention, "retention", "", "how long messages are kept, such as 48h or 7d, or forever (default: the server's)")
-	f.StringVar(&schema, "schema", "", "JSON Schema that every payload must meet: the document, @file, or - for standard input")
+	f.StringVar(&schema, "schema", "", "JSON Schema that every payload must match: the document, @file, or - for standard input")
 	return c
 }
 
@@ -104,7 +104,7 @@ func topicAlter(r *remote) *cobra.Command {
 	var base int
 	var retention, schema string
 	c := &cobra.Command{
-		Use: "alter <name>", Aliases: []string{"edit"}, Short: "Change a topic's retention, visibility timeout, partitions, copies, caps or schema",
+		Use: "alter <name>", Aliases: []string{"edit"}, Short: "Change a topic's settings, partitions or schema",
 		Example: "  narad topic alter orders --partitions 12 --retention forever\n  narad topic alter orders --schema @order.schema.json",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -150,13 +150,13 @@ func topicAlter(r *remote) *cobra.Command {
 	f := c.Flags()
 	bindSettings(c, &in)
 	f.StringVar(&schema, "schema", "", "next version of the JSON Schema: the document, @file, or - for standard input; null removes the schema")
-	f.IntVar(&base, "schema-base-version", 0, "refuse unless this is the current schema version (0 = there is none yet)")
+	f.IntVar(&base, "schema-base-version", 0, "fail unless this is the current schema version (0 = no schema yet)")
 	f.StringVar(&retention, "retention", "", "how long messages are kept, such as 48h or 7d, or forever")
 	return c
 }
 
-// printAltered asks for the version of a new schema, which the answer to a change does not have.
-// The change stands if that fails.
+// printAltered prints a changed topic. It fetches the version of a new schema, which the response to
+// an alter lacks, and omits it if that fails.
 func printAltered(ctx context.Context, r *remote, cl *client.Client, t client.Topic, newSchema bool) error {
 	return r.show(t, func(w io.Writer) {
 		printTopic(w, t)
@@ -169,7 +169,7 @@ func printAltered(ctx context.Context, r *remote, cl *client.Client, t client.To
 	})
 }
 
-// schemaBytesMax bounds a schema document that is read; the server's own limit.
+// schemaBytesMax bounds a schema document. It equals the server's limit.
 const schemaBytesMax = 256 << 10
 
 // schemaText reads a --schema value: the document itself, @file, or - for standard
@@ -239,8 +239,8 @@ func topicDelete(r *remote) *cobra.Command {
 	return c
 }
 
-// confirm asks on a terminal; any other input is a refusal, so that a script has to
-// say --force.
+// confirm asks a yes-or-no question. It fails if standard input is not a terminal, so a script must
+// pass --force.
 func confirm(io stdio, question string) error {
 	if !interactive(io.in) {
 		return errors.New("refusing without a terminal to ask on: pass --force")

@@ -167,8 +167,7 @@ func (m *Manager) alterPartitions(ctx context.Context, v *model.TopicView, n int
 	})
 }
 
-// parentOwners are the owners of the parent's partitions past the ones a child has, nil
-// for a topic without parent.
+// parentOwners returns the leaders of the parent's partitions past the child's last one, or nil without a parent.
 func (m *Manager) parentOwners(v *model.TopicView) []string {
 	if v.Parent == "" {
 		return nil
@@ -180,8 +179,8 @@ func (m *Manager) parentOwners(v *model.TopicView) []string {
 	return parent.Owners[v.Partitions:]
 }
 
-// alterSchema registers the next version (SC-1 to SC-7). What says the same as the
-// current one is no new version (TA-6).
+// alterSchema registers the next version (SC-1 to SC-7). A schema that is equivalent to the current one adds no
+// version (TA-6).
 func (m *Manager) alterSchema(ctx context.Context, v *model.TopicView, r AlterRequest) error {
 	if v.Parent != "" {
 		return fmt.Errorf("%w: the schema of %q is that of its parent %q", model.ErrConflict, v.Name, v.Parent)

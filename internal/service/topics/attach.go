@@ -15,9 +15,8 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 )
 
-// Tails tells where the partitions of a parent end now: what an attach records, so that
-// the child's copy begins there. The owner is asked, whichever node it is; an error means
-// that it cannot be.
+// Tails asks a partition's leader, on any node, for its high watermark. An attach records it as the offset at
+// which the child starts. An error means that the leader could not be asked.
 type Tails interface {
 	HighWatermark(ctx context.Context, parent *model.TopicView, partition int) (int64, error)
 }
@@ -25,17 +24,17 @@ type Tails interface {
 // Bounds of a link (AC-7, LIM-13). Milliseconds.
 const (
 	delayMSMax    int64 = 31_536_000_000 // one year
-	tailsInFlight       = 16             // owners asked at once
+	tailsInFlight       = 16             // leaders asked at once
 )
 
 // AttachRequest links an existing child under an existing parent (AC-1 to AC-12).
 type AttachRequest struct {
 	Parent, Child string
-	DelayMS       int64 // fixed for the life of the link; 0 = immediate
+	DelayMS       int64 // fixed while the link exists; 0 = immediate
 	Caller        access.Identity
 }
 
-// CheckAttach applies the rules a request breaks or keeps by itself (AC-2).
+// CheckAttach rejects a request that is invalid whatever topics exist and whoever calls (AC-2).
 func (m *Manager) CheckAttach(r AttachRequest) error {
 	switch {
 	case r.Child == "":
@@ -48,7 +47,7 @@ func (m *Manager) CheckAttach(r AttachRequest) error {
 
 func checkDelay(field string, ms int64) error { return checkRange(field, ms, 0, delayMSMax) }
 
-// checkParent is the part of a create that is about its parent.
+// checkParent checks the parent and the delay of a create.
 func checkParent(r CreateRequest) error {
 	switch {
 	case r.Parent == "" && r.DelayMS != 0:
@@ -59,8 +58,8 @@ func checkParent(r CreateRequest) error {
 	return checkDelay("fanout_delay_ms", r.DelayMS)
 }
 
-// Attach links a child and returns the parent. What is committed to the parent from here
-// on is copied; nothing before is, also not after a detach (AC-11, AC-12).
+// Attach links a child and returns the parent. The child receives what the parent commits from now on and nothing
+// earlier, even if it was attached before (AC-11, AC-12).
 func (m *Manager) Attach(ctx context.Context, r AttachRequest) (*model.TopicView, error) {
 	if err := m.CheckAttach(r); err != nil {
 		return nil, err
@@ -87,8 +86,8 @@ func (m *Manager) Attach(ctx context.Context, r AttachRequest) (*model.TopicView
 	return m.current(r.Parent)
 }
 
-// Detach unlinks a child, which keeps its messages, schemas and consumers (DC-1). A remote one is
-// deleted, if its target has everything (RC-12).
+// Detach unlinks a child, which keeps its messages, schemas and consumers (DC-1). A remote child is deleted
+// instead, provided that its target has every message (RC-12).
 func (m *Manager) Detach(ctx context.Context, parent, child string, caller access.Identity) error {
 	return m.detach(ctx, parent, child, caller, false)
 }
@@ -108,8 +107,7 @@ func (m *Manager) detach(ctx context.Context, parent, child string, caller acces
 	})
 }
 
-// changeLink runs a change against both ends as they stand, and once more when one
-// changed under it.
+// changeLink runs a change against the current parent and child. It retries once if either changed meanwhile.
 func (m *Manager) changeLink(ctx context.Context, caller access.Identity, parent, child string, change func(by *access.Caller, p, c *model.TopicView) error) error {
 	unlock, err := m.locks.lockBoth(ctx, foldName(parent), foldName(child))
 	if err != nil {
@@ -117,7 +115,7 @@ func (m *Manager) changeLink(ctx context.Context, caller access.Identity, parent
 	}
 	defer unlock()
 	for try := 0; ; try++ {
-		by, err := m.admit(caller)
+		by, err := m.authenticate(caller)
 		if err != nil {
 			return err
 		}
@@ -135,8 +133,8 @@ func (m *Manager) changeLink(ctx context.Context, caller access.Identity, parent
 	}
 }
 
-// attachPoint asks every parent partition's owner for its end, in parallel. One that
-// cannot be asked fails the attach: a guessed offset would skip records or backfill.
+// attachPoint asks the leaders of the parent's partitions for their high watermarks, in parallel. If one does not
+// respond the attach fails, because a guessed offset would skip records or copy old ones.
 func (m *Manager) attachPoint(ctx context.Context, parent *model.TopicView) ([]int64, error) {
 	offsets := make([]int64, parent.Partitions)
 	g, asking := errgroup.WithContext(ctx)
@@ -148,8 +146,8 @@ func (m *Manager) attachPoint(ctx context.Context, parent *model.TopicView) ([]i
 		})
 	}
 	if err := g.Wait(); err != nil {
-		// The owner's refusal is about this question, not about the client's.
-		m.Logger.Warn("attach refused: an owner did not say where a partition of the parent ends", "parent", parent.Name, "err", err)
+		// The leader's error describes this internal request, so the client does not get it.
+		m.Logger.Warn("attach rejected: a leader of the parent's partitions did not report its high watermark", "parent", parent.Name, "err", err)
 		return nil, errors.Join(fmt.Errorf("%w: attach point of %q", model.ErrUnavailable, parent.Name), ctx.Err())
 	}
 	return offsets, nil

@@ -8,8 +8,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// nameLocks serialises the changes of each name. A name takes room only while
-// somebody holds or awaits its lock.
+// nameLocks serialises the changes of each name. A name uses memory only while its lock is held or awaited.
 type nameLocks struct {
 	mu   sync.Mutex // guards held
 	held map[string]*nameLock
@@ -41,8 +40,7 @@ func (l *nameLocks) lock(ctx context.Context, name string) (unlock func(), err e
 	}
 }
 
-// lockBoth takes the locks of two names, in one order for everybody; the second may be
-// "", or the first.
+// lockBoth locks two names in a fixed order, which prevents deadlocks. b may be "" or equal to a.
 func (l *nameLocks) lockBoth(ctx context.Context, a, b string) (unlock func(), err error) {
 	if b == "" || a == b {
 		return l.lock(ctx, a)

@@ -1,7 +1,6 @@
-// Package topics is the topic manager: it checks a change of topics against the
-// rules of the API, proposes it to the metastore, and retries once when the topic
-// changed in between. It runs on the Raft leader, whose replica holds every change
-// that was ever answered.
+// Package topics creates, alters, links and deletes topics. The Manager checks a change against the API's rules,
+// proposes it to the metastore, and retries once if the topic changed in between. It runs on the Raft leader,
+// whose metadata has every acknowledged change. The rules of each setting are in model/topic.go.
 package topics
 
 import (
@@ -21,10 +20,9 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 )
 
-// Store is what the manager needs of the metastore. Propose commits an entry on this
-// node or not at all: what was checked here is never handed to a leader that came
-// later. It returns once the local replica shows the change, so what a manager answers
-// can be used at once.
+// Store is the part of the metastore that the manager uses. Propose commits an entry on this node or not at all,
+// so a change that was checked here never goes to a later leader. It returns once this node's metadata shows the
+// change, so the manager's result can be used at once.
 type Store interface {
 	Topic(name string) (*model.TopicView, bool)
 	NameTaken(name string) (existing string, ok bool)
@@ -35,12 +33,12 @@ type Store interface {
 	Propose(ctx context.Context, c catalog.Command) error
 }
 
-// Placer chooses the members that new partitions go to: the controller.
+// Placer chooses the members for new partitions. The controller implements it.
 type Placer interface {
-	// Place chooses members for the copies of n partitions, the owner first, which is kept off
-	// the parent's owner of the same index as far as it goes. done is called once they are
-	// applied or given up. Fewer members than copies are model.ErrConflict, also where n is 0;
-	// model.ErrNoMember, of one copy, leaves the partitions unassigned (TC-17).
+	// Place chooses members for the replicas of n partitions, the leader first. Where possible, a leader differs from
+	// the leader of the parent's partition of the same index. Call done once the placement is applied or abandoned.
+	// Fewer members than replicas is model.ErrConflict, even if n is 0. model.ErrNoMember, only returned for one
+	// replica, leaves the partitions unassigned (TC-17).
 	Place(ctx context.Context, n, copies int, parentOwners []string) (placed [][]string, done func(), err error)
 }
 
@@ -49,17 +47,15 @@ type Options struct {
 	Store    Store
 	Placer   Placer
 	Defaults config.Topic
-	// Users are asked who a caller is, for the second check of a change (AZ-20); nil =
-	// security is off.
+	// Users looks up the caller for the second check of a change (AZ-20); nil = security is off.
 	Users access.Reader
-	// Tails are asked where a child's copy begins.
+	// Tails finds the offsets at which a new child starts.
 	Tails  Tails
 	Remote RemoteOptions
 	Node   string // this node's member id, for log lines
 	Clock  clock.Clock
 	Logger *slog.Logger
-	// OnDeleted is told of every deleted incarnation, so that its data can be
-	// purged. It must not block.
+	// OnDeleted is called for each deleted incarnation, so that its data can be removed. It must not block.
 	OnDeleted func(name string, id model.Incarnation)
 }
 
@@ -84,9 +80,8 @@ type CreateRequest struct {
 	Caller  access.Identity `json:"-"`                         // becomes the owner
 }
 
-// Create makes a topic, places its partitions and registers its schema in one entry;
-// the topic can be produced to and consumed from the moment it returns. The view has no role, as the
-// answer to a create has none (TC-1).
+// Create creates a topic, places its partitions and registers its schema in one entry. The topic is usable when
+// Create returns. Without a parent the view has no role, like the response to a create (TC-1).
 func (m *Manager) Create(ctx context.Context, r CreateRequest) (*model.TopicView, error) {
 	rec, err := m.newTopic(r)
 	if err != nil {
@@ -111,15 +106,15 @@ func (m *Manager) Create(ctx context.Context, r CreateRequest) (*model.TopicView
 	}
 }
 
-// CheckCreate applies the rules a request breaks or keeps by itself, whatever exists
-// and whoever asks (TC-3): they come before rights (PIPE-9, PIPE-10).
+// CheckCreate rejects a request that is invalid whatever topics exist and whoever calls (TC-3). These checks come
+// before those of grants (PIPE-9, PIPE-10).
 func (m *Manager) CheckCreate(r CreateRequest) error {
 	_, err := m.newTopic(r)
 	return err
 }
 
 func (m *Manager) tryCreate(ctx context.Context, r CreateRequest, rec model.Topic) (*model.TopicView, error) {
-	by, err := m.admit(r.Caller)
+	by, err := m.authenticate(r.Caller)
 	if err != nil {
 		return nil, err
 	}
@@ -187,7 +182,7 @@ func (m *Manager) lookup(name string) *model.Topic {
 	return nil
 }
 
-// checkNameFree refuses a name that a topic has, in whatever letter case.
+// checkNameFree rejects a name that is in use, ignoring letter case.
 func (m *Manager) checkNameFree(name string) error {
 	switch existing, taken := m.Store.NameTaken(name); {
 	case !taken:
@@ -199,11 +194,11 @@ func (m *Manager) checkNameFree(name string) error {
 	}
 }
 
-// compareAndSet runs a change against the topic as it stands, if the caller may
-// manage that one, and once more when the topic changed under it (RT-8).
+// compareAndSet runs a change against the current topic, if the caller may manage it. It retries once if the topic
+// changed meanwhile (RT-8).
 func (m *Manager) compareAndSet(name string, caller access.Identity, change func(v *model.TopicView) error) error {
 	for try := 0; ; try++ {
-		by, err := m.admit(caller)
+		by, err := m.authenticate(caller)
 		if err != nil {
 			return err
 		}
@@ -214,21 +209,21 @@ func (m *Manager) compareAndSet(name string, caller access.Identity, change func
 		if err = by.MayManageStill(&Managed(m.Store, v).Topic); err == nil {
 			err = change(v)
 		}
-		if try == 0 && changedUnder(err) {
+		if try == 0 && isStale(err) {
 			continue
 		}
 		return err
 	}
 }
 
-// Warnings of changes that went through while no member was alive (TC-17).
+// Warnings for changes that were made while no member was alive (TC-17).
 const (
 	createdUnplaced = "topic created without immediate partition assignment"
 	grownUnplaced   = "topic partitions increased without immediate assignment"
 )
 
-// place has members chosen for n new partitions of a topic. Without any live member those of
-// one copy stay unassigned, with a warning (TC-17).
+// place chooses members for n new partitions of a topic. If no member is alive, unreplicated partitions stay
+// unassigned, with a warning (TC-17).
 func (m *Manager) place(ctx context.Context, t *model.Topic, n int, parentOwners []string, warning string) (placed [][]string, done func(), err error) {
 	placed, done, err = m.Placer.Place(ctx, n, t.Copies(), parentOwners)
 	if errors.Is(err, model.ErrNoMember) {
@@ -238,8 +233,8 @@ func (m *Manager) place(ctx context.Context, t *model.Topic, n int, parentOwners
 	return placed, done, err
 }
 
-// propose commits a change that has no older form: while a member's release does not know it,
-// the client is told which.
+// propose commits a change that has no fallback for older releases. If a member's release does not know it, the
+// error is a conflict that names the member.
 func (m *Manager) propose(ctx context.Context, c catalog.Command) error {
 	err := m.Store.Propose(ctx, c)
 	if errors.Is(err, model.ErrHeldBack) {
@@ -272,7 +267,7 @@ func (m *Manager) requireFormat(ctx context.Context, f model.DataFormat) error {
 	return m.Store.Propose(ctx, catalog.RaiseFormat{Format: f})
 }
 
-// owners are the first members of each partition; nil for no partition.
+// owners returns the leader of each placed partition.
 func owners(placed [][]string) (ids []string) {
 	for _, members := range placed {
 		ids = append(ids, members[0])
@@ -280,8 +275,8 @@ func owners(placed [][]string) (ids []string) {
 	return ids
 }
 
-// changedUnder reports whether a change was refused for what it was checked against.
-func changedUnder(err error) bool {
+// isStale reports whether a change was rejected because the state it was checked against has changed.
+func isStale(err error) bool {
 	return errors.Is(err, model.ErrTopicChanged) || errors.Is(err, model.ErrMemberRemoved) || errors.Is(err, model.ErrVersionExists)
 }
 

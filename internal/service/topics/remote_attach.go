@@ -22,20 +22,20 @@ type RemoteOptions struct {
 	Nodes    Nodes
 }
 
-// RemoteStore is what remote children need of the metastore beside Store.
+// RemoteStore is the part of the metastore that remote children use in addition to Store.
 type RemoteStore interface {
 	Remote(name string) (r model.Remote, ok bool, err error)
 	Range(f func(*model.TopicView) bool)
 	Members() []model.Member
 }
 
-// Nodes answers what only other nodes may know.
+// Nodes collects state from other nodes.
 type Nodes interface {
 	// Stats describes every partition of a topic, or fails.
 	Stats(ctx context.Context, topic string) ([]model.PartitionStats, error)
-	// Cursors are those of a parent, by child and partition; nil where the owner did not report.
+	// Cursors returns a parent's cursors by child and partition; nil where the leader did not report.
 	Cursors(ctx context.Context, parent *model.TopicView) map[string][]*peer.CursorLag
-	// Backlog is how many records of a topic a member has accepted that may not be committed yet.
+	// Backlog returns how many of a topic's records a member has accepted and perhaps not committed yet.
 	Backlog(ctx context.Context, m model.Member, topic string) (int64, error)
 }
 
@@ -46,13 +46,13 @@ const (
 	fromEarliest   = "earliest"
 )
 
-// checkBudget is for the checks of a target: the node that forwarded the request waits 10 s for its answer.
+// checkBudget bounds the checks of a target. A node that forwarded the request waits 10 s for the response.
 const checkBudget = 8 * time.Second
 
-// retentionAdvised lets the parent of a remote child sit out an outage over a weekend.
+// retentionAdvised is enough for the parent of a remote child to survive an outage over a weekend.
 const retentionAdvised = 72 * time.Hour
 
-// RemoteTarget is what the attach of a remote child says beside an AttachRequest. Zero fields take their
+// RemoteTarget has the fields that the attach of a remote child adds to an AttachRequest. Zero fields take their
 // defaults.
 type RemoteTarget struct {
 	Remote string `json:"remote"`
@@ -62,7 +62,7 @@ type RemoteTarget struct {
 	DryRun bool   `json:"dry_run"`
 }
 
-// check applies the rules that the fields break or keep by themselves (RC-2).
+// check rejects fields that are invalid whatever exists (RC-2).
 func (t RemoteTarget) check(child string) error {
 	switch {
 	case t.Remote == "":
@@ -79,13 +79,13 @@ func (t RemoteTarget) check(child string) error {
 	return checkRange("lanes", cmp.Or(t.Lanes, 1), 1, model.RemoteLanesMax)
 }
 
-// Attached is the outcome of AttachRemote, as it is answered with and without a dry run.
+// Attached is the result of AttachRemote. It has the response for a real attach or for a dry run.
 type Attached struct {
 	Created CreatedStub
 	DryRun  DryRun
 }
 
-// CreatedStub is a remote child that was made.
+// CreatedStub is a newly created remote child.
 type CreatedStub struct {
 	model.Topic
 	Warnings []string `json:"warnings,omitempty"`
@@ -100,14 +100,13 @@ type DryRun struct {
 	Capabilities *remote.Capabilities `json:"capabilities,omitempty"`
 }
 
-// AttachRemote makes a remote child, once its target has passed the checks from every member (RC-1 to
-// RC-6).
+// AttachRemote creates a remote child, once its target has passed the checks from every member (RC-1 to RC-6).
 func (m *Manager) AttachRemote(ctx context.Context, r AttachRequest, t RemoteTarget) (Attached, error) {
 	if err := cmp.Or(m.CheckAttach(r), t.check(r.Child)); err != nil {
 		return Attached{}, err
 	}
 	t.Topic = cmp.Or(t.Topic, r.Parent)
-	// No topic has such a name: it keeps two parents from getting the same target.
+	// This lock keeps two parents from getting the same target. No topic name contains a slash.
 	unlockTarget, err := m.locks.lock(ctx, "/"+t.Topic)
 	if err != nil {
 		return Attached{}, err
@@ -152,9 +151,9 @@ func (m *Manager) AttachRemote(ctx context.Context, r AttachRequest, t RemoteTar
 	return Attached{Created: CreatedStub{stub, verdict.Warnings}}, err
 }
 
-// remoteParent is a topic whose remote children the caller may manage.
+// remoteParent returns a topic, if the caller may manage remote children.
 func (m *Manager) remoteParent(caller access.Identity, name string) (*model.TopicView, error) {
-	by, err := m.admit(caller)
+	by, err := m.authenticate(caller)
 	if err != nil {
 		return nil, err
 	}
@@ -168,8 +167,8 @@ func (m *Manager) remoteParent(caller access.Identity, name string) (*model.Topi
 	return parent, nil
 }
 
-// checkFits refuses what the entry would be refused for, before the target is troubled, and a second link
-// to its topic through another remote of the same address.
+// checkFits makes the entry's own checks before the target is contacted. It also rejects a second link to the
+// target topic through another remote with the same address.
 func (m *Manager) checkFits(parent *model.TopicView, entry catalog.AttachRemote) error {
 	to, ok, err := m.Remote.Store.Remote(entry.Remote.Name)
 	if err != nil || !ok {
@@ -208,8 +207,8 @@ func targetTaken(by *model.Topic) error {
 	return fmt.Errorf("%w: remote child %q sends to topic %q of that cluster already, through remote %q", model.ErrConflict, by.Name, by.Remote.Topic, by.Remote.Name)
 }
 
-// checkTarget runs the checks of a target, and refuses one that does not pass them (RC-6), or that turns
-// out to be that of another child, under whichever address (RC-5).
+// checkTarget rejects a target that fails its checks (RC-6), or that turns out to be another child's target under
+// a different address (RC-5).
 func (m *Manager) checkTarget(ctx context.Context, parent, child string, to *model.RemoteChild, everywhere bool) (remote.Verdict, error) {
 	ctx, cancel := context.WithTimeout(ctx, checkBudget)
 	defer cancel()
@@ -237,7 +236,7 @@ func checkFailed(to *model.RemoteChild, class remote.Class, checks []remote.Repo
 	}
 }
 
-// startPoint is the first offset that a remote child gets of each partition.
+// startPoint returns, by partition, the first offset that a remote child receives.
 func (m *Manager) startPoint(ctx context.Context, parent *model.TopicView, from string) ([]int64, error) {
 	if from == fromAttach {
 		return m.attachPoint(ctx, parent)

@@ -18,14 +18,14 @@ const pauseReasonMax = 256
 
 // RemoteChange is a Pause, a Resume or a Skip, as its client sent it.
 type RemoteChange interface {
-	// Audit is what its audit line says of it.
+	// Audit returns the change's attributes for its audit line.
 	Audit() []slog.Attr
-	// entry checks the change and says what it is, but not of which link.
+	// entry checks the change and builds its Raft entry, without the fields that name the link.
 	entry(ctx context.Context, m *Manager, parent *model.TopicView, stub model.Topic, by string) (catalog.ChangeRemoteChild, error)
 }
 
-// ChangeRemote changes a remote child and returns its stub. It takes no lock, so that a pause never waits
-// for a target's checks: the entry holds for the epoch that was checked, and no other.
+// ChangeRemote changes a remote child and returns its stub. It takes no lock, so that a pause never waits for the
+// checks of a target. The entry applies only to the attach epoch that was checked.
 func (m *Manager) ChangeRemote(ctx context.Context, parent, child string, caller access.Identity, change RemoteChange) (model.Topic, error) {
 	p, err := m.remoteParent(caller, parent)
 	if err != nil {
@@ -46,23 +46,23 @@ func (m *Manager) ChangeRemote(ctx context.Context, parent, child string, caller
 	return m.stub(parent, child)
 }
 
-// stub is the record of a remote child, as admins are answered it.
+// stub returns the record of a remote child as admins see it.
 func (m *Manager) stub(parent, child string) (model.Topic, error) {
 	v, ok := m.Store.Topic(child)
 	if !ok || v.Remote == nil || v.Parent != parent {
-		return model.Topic{}, fmt.Errorf("%w: %q is no remote child of %q", model.ErrNotLinked, child, parent)
+		return model.Topic{}, fmt.Errorf("%w: %q is not a remote child of %q", model.ErrNotLinked, child, parent)
 	}
 	stub := v.Topic
 	stub.Role = stub.LinkRole()
 	return stub, nil
 }
 
-// Pause stops the sending; positions stay (RC-9).
+// Pause stops sending and keeps the cursors' positions (RC-9).
 type Pause struct {
 	Reason string `json:"reason"`
 }
 
-// Audit implements RemoteChange. The reason is not checked yet, and stays in the stub.
+// Audit implements RemoteChange. It omits the reason, which is not validated yet and is stored in the stub.
 func (Pause) Audit() []slog.Attr { return nil }
 
 func (p Pause) entry(_ context.Context, m *Manager, _ *model.TopicView, _ model.Topic, by string) (c catalog.ChangeRemoteChild, err error) {
@@ -73,9 +73,9 @@ func (p Pause) entry(_ context.Context, m *Manager, _ *model.TopicView, _ model.
 	return c, nil
 }
 
-// Resume checks the target as an attach does, and has the sending go on at once (RC-10).
+// Resume checks the target as an attach does, and restarts sending at once (RC-10).
 type Resume struct {
-	AcceptTarget bool `json:"accept_target"` // also if the topic there was made again
+	AcceptTarget bool `json:"accept_target"` // even if the target topic was recreated
 }
 
 // Audit implements RemoteChange.
@@ -93,7 +93,7 @@ func (r Resume) entry(ctx context.Context, m *Manager, parent *model.TopicView, 
 	return c, nil
 }
 
-// Skip gives up the record that a partition is blocked on (RC-11).
+// Skip drops the record that blocks a partition (RC-11).
 type Skip struct {
 	Partition *int   `json:"partition"`
 	Offset    *int64 `json:"offset"`
@@ -117,7 +117,7 @@ func (s Skip) entry(ctx context.Context, m *Manager, parent *model.TopicView, st
 	}
 	cursors := m.Remote.Nodes.Cursors(ctx, parent)[stub.Name]
 	if cursors == nil || cursors[p] == nil || cursors[p].Remote == nil {
-		return c, fmt.Errorf("%w: the owner of %s/%d did not report", model.ErrUnavailable, parent.Name, p)
+		return c, fmt.Errorf("%w: the leader of %s/%d did not report", model.ErrUnavailable, parent.Name, p)
 	}
 	at := cursors[p].Remote.BlockedAt
 	if at == nil || at.Offset != offset {

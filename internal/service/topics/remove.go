@@ -17,17 +17,17 @@ import (
 	"github.com/narad-mq/narad/internal/remote/remote"
 )
 
-// identifyBudget is for asking targets before a delete: what the counts leave of the 10 s that the node waits
-// which forwarded the request.
+// identifyBudget bounds asking the targets before a delete. A node that forwarded the request waits 10 s, and
+// counting the backlogs may take the rest.
 const identifyBudget = 2 * time.Second
 
-// Delete removes a topic from the metadata and hands its incarnation to OnDeleted
-// (TD-1). Children become standalone (TD-2); remote ones go with it, if they have all (RC-12).
+// Delete removes a topic from the metadata and passes its incarnation to OnDeleted (TD-1). Its children become
+// standalone (TD-2). Remote children are deleted too, provided that they have sent everything (RC-12).
 func (m *Manager) Delete(ctx context.Context, name string, caller access.Identity) error {
 	return m.delete(ctx, name, caller, false)
 }
 
-// Abandon is Detach, or Delete where child is "", whatever remote children have not sent yet (RC-13).
+// Abandon is Detach, or Delete if child is "", even if remote children have unsent messages (RC-13).
 func (m *Manager) Abandon(ctx context.Context, topic, child string, caller access.Identity) error {
 	if child == "" {
 		return m.delete(ctx, topic, caller, true)
@@ -69,12 +69,12 @@ func (m *Manager) remove(ctx context.Context, v *model.TopicView, caller access.
 	return nil
 }
 
-// Directory is a replica's view of the topics.
+// Directory is a node's view of the topics.
 type Directory interface {
 	Topic(name string) (*model.TopicView, bool)
 }
 
-// Managed is the topic whose owner manages v: the parent of a remote child, else v itself.
+// Managed returns the topic whose owner manages v: the parent of a remote child, otherwise v itself.
 func Managed(d Directory, v *model.TopicView) *model.TopicView {
 	if parent, ok := d.Topic(v.Parent); ok && v.Remote != nil {
 		return parent
@@ -82,7 +82,7 @@ func Managed(d Directory, v *model.TopicView) *model.TopicView {
 	return v
 }
 
-// Stubs names the remote children that a delete of v ends.
+// Stubs returns the names of the remote children that are deleted together with v.
 func Stubs(d Directory, v *model.TopicView) (names []string) {
 	if v.Remote != nil {
 		return []string{v.Name}
@@ -95,16 +95,16 @@ func Stubs(d Directory, v *model.TopicView) (names []string) {
 	return names
 }
 
-// unshipped is what was accepted for a parent and may not be at the targets of its remote children.
+// unshipped counts the messages that a parent has accepted and that its remote children's targets may lack.
 type unshipped struct {
 	Lag          int64            `json:"lag_messages"`
 	LagComplete  bool             `json:"lag_complete"`
-	Backlog      map[string]int64 `json:"dispatch_backlog"` // by member that has one
+	Backlog      map[string]int64 `json:"dispatch_backlog"` // by member, if not 0
 	NotAnswering []string         `json:"not_answering,omitempty"`
 }
 
-// unshipped asks every member for its backlog, and then the owners for the lag. In this order no record is
-// missed: it leaves a backlog only once it counts as lag.
+// unshipped asks every member for its backlog, and then the partition leaders for the lag. This order misses no
+// record, because a record leaves a backlog only once it counts as lag.
 func (m *Manager) unshipped(ctx context.Context, parent *model.TopicView, stubs []string) unshipped {
 	u := unshipped{Backlog: map[string]int64{}}
 	rounds := model.BacklogRoundsOf(m.Remote.Store.Members())
@@ -133,7 +133,7 @@ func (m *Manager) countBacklogs(ctx context.Context, members []model.Member, par
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
-				m.Logger.Warn("a member did not tell its backlog of a topic", "member", member.ID, "topic", parent.Name, "err", err)
+				m.Logger.Warn("a member did not report its backlog for a topic", "member", member.ID, "topic", parent.Name, "err", err)
 				u.NotAnswering = append(u.NotAnswering, member.ID)
 			} else if n > 0 {
 				u.Backlog[member.ID] = n
@@ -157,16 +157,16 @@ func (u unshipped) refusal(stubs []string) error {
 	case len(u.NotAnswering) > 0:
 		count += " and those of " + strings.Join(u.NotAnswering, ", ") + ", which did not answer"
 	case !u.LagComplete:
-		count += " and those of a partition that did not report, or of a member that came or went meanwhile"
+		count += " and those of a partition that did not report, or of a member that joined or left meanwhile"
 	}
 	return &model.Refusal{Status: 409, Code: "unshipped_records", Details: u, Text: fmt.Sprintf(
 		"remote child %q has unshipped records (%s): stop the producers and wait for a lag of 0, or detach it with force to abandon them",
 		strings.Join(stubs, ", "), count)}
 }
 
-// checkTargetsRemain refuses if a target says that it is gone: a lag of 0 then says nothing of what it has.
-// Where messages are destroyed it has to say that it is not. A detach destroys none, and a remote that is down
-// for good must not keep a link that has sent everything.
+// checkTargetsRemain rejects a delete or detach if a target reports that its topic is gone, because a lag of 0
+// then proves nothing. If the change destroys messages, the target must also confirm that the topic exists. A
+// detach destroys none, and must stay possible when a remote is down for good.
 func (m *Manager) checkTargetsRemain(ctx context.Context, stubs []string, destroys bool) error {
 	ctx, cancel := context.WithTimeout(ctx, identifyBudget)
 	defer cancel()

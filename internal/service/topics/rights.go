@@ -7,22 +7,21 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// A change is authorized twice: by the node that was called, against its replica, and
-// here, under the topic's lock, against the topic as it stands and the caller as the
-// leader knows it (AZ-20, AZ-21).
+// A change is authorized twice. The node that was called checks it against its own metadata. The Raft leader
+// checks it again here, under the topic's lock, against the current topic and user (AZ-20, AZ-21).
 
-// admit returns the caller as the leader knows it, once this node may decide changes. Who
-// is not let in learns nothing of the topics there are.
-func (m *Manager) admit(who access.Identity) (*access.Caller, error) {
+// authenticate returns the caller with its current grants, provided that this node may decide changes. It runs
+// first, so that a rejected caller does not learn which topics exist.
+func (m *Manager) authenticate(who access.Identity) (*access.Caller, error) {
 	if err := m.Store.Writable(); err != nil {
 		return nil, err
 	}
 	return access.LeaderCaller(m.Users, who)
 }
 
-// mayLink gives a refusal to link or unlink two topics the leader's text.
-func mayLink(refused error, parent, child *model.TopicView) error {
-	if refused == nil {
+// mayLink replaces the error for a forbidden attach or detach with the Raft leader's text.
+func mayLink(denied error, parent, child *model.TopicView) error {
+	if denied == nil {
 		return nil
 	}
 	return model.Forbidden(fmt.Sprintf("only the owner of topic %q and topic %q or an admin may change their fan-out link", parent.Name, child.Name))

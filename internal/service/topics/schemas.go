@@ -10,28 +10,26 @@ import (
 	"github.com/narad-mq/narad/internal/base/schema"
 )
 
-// loadedBytesMax bounds the documents whose compiled form a node keeps, each counted
-// with loadedEach on top. Past it any other one is forgotten for a new one, which costs
-// that topic one reload.
+// loadedBytesMax bounds the cache of compiled schemas. Each counts as its document's size plus loadedEach. Past
+// the bound, arbitrary other entries are evicted, which costs each of their topics one reload.
 const (
 	loadedBytesMax = 32 << 20
 	loadedEach     = 4 << 10
 )
 
-// errUnfinished is what those who wait are told when a load panicked.
+// errUnfinished is the error that waiters get if a load panicked.
 var errUnfinished = errors.New("the load did not finish")
 
-// SchemaSource is where schemas are loaded from: the local replica.
+// SchemaSource is this node's metadata, from which schemas are loaded.
 type SchemaSource interface {
 	Topic(name string) (*model.TopicView, bool)
 	// LatestSchema is the newest version of a topic's schema; version 0 = none.
 	LatestSchema(topic string) (doc []byte, version int, err error)
 }
 
-// Schemas holds payloads against the schema of their topic, compiled once for each
-// version. A loaded schema is good while the schema counter of the topic's view
-// stands: a version registered anywhere, a topic recreated under the name and a
-// history adopted from a parent all move it. Safe for concurrent use.
+// Schemas validates payloads against their topic's schema, which it compiles once per version. A cached schema is
+// valid until the schema counter of the topic's view changes. A new version, a recreated topic and a history
+// adopted from a parent all change it. Safe for concurrent use.
 type Schemas struct {
 	source    SchemaSource
 	validator *schema.Validator
@@ -50,14 +48,13 @@ type loadedSchema struct {
 	err     error
 }
 
-// NewSchemas returns a checker over the local replica.
+// NewSchemas returns a validator with an empty cache.
 func NewSchemas(s SchemaSource, v *schema.Validator) *Schemas {
 	return &Schemas{source: s, validator: v, known: map[string]*loadedSchema{}}
 }
 
-// Check holds a payload against the newest schema of a topic that this node knows,
-// or a newer one than the view's. A refusal is model.ErrInvalid with the report
-// (SV-8), model.ErrSchemaBusy, or the error of ctx.
+// Check validates a payload against the view's schema or a newer one that this node knows. The error is
+// model.ErrInvalid with the report (SV-8), model.ErrSchemaBusy, or the error of ctx.
 func (c *Schemas) Check(ctx context.Context, view *model.TopicView, payload []byte) error {
 	s, err := c.load(ctx, view)
 	if err != nil {
@@ -66,8 +63,8 @@ func (c *Schemas) Check(ctx context.Context, view *model.TopicView, payload []by
 	return c.validator.Check(ctx, s, payload)
 }
 
-// load returns the compiled schema, nil for none. A load that raced with a newer
-// version is of no use to whoever saw that one: it loads again.
+// load returns the compiled schema, or nil if there is none. A caller that has seen a newer version than the
+// cached or running load starts a new load.
 func (c *Schemas) load(ctx context.Context, view *model.TopicView) (*schema.Schema, error) {
 	c.mu.Lock()
 	l := c.known[view.Name]
@@ -91,8 +88,8 @@ func (c *Schemas) load(ctx context.Context, view *model.TopicView) (*schema.Sche
 	}
 }
 
-// begin enters a load in place of an older one; caller holds mu. The counter is read
-// before the document, so that the document is at least as new as it.
+// begin registers a load in place of an older one. The caller holds mu. The counter is read before the document,
+// so the document is at least as new as the counter.
 func (c *Schemas) begin(view *model.TopicView) *loadedSchema {
 	l := &loadedSchema{counter: view.Versions.Schema, done: make(chan struct{})}
 	if now, ok := c.source.Topic(view.Name); ok {
@@ -103,12 +100,12 @@ func (c *Schemas) begin(view *model.TopicView) *loadedSchema {
 	return l
 }
 
-// finish loads, on the goroutine of the first who asked. It is not that one's request
-// that the others wait for, so its context plays no part.
+// finish runs the load on the first caller's goroutine. It ignores that caller's context, because other requests
+// wait for the result too.
 func (c *Schemas) finish(topic string, l *loadedSchema) {
 	size := loadedEach
 	l.err = fmt.Errorf("schema of %q: %w", topic, errUnfinished)
-	defer func() { c.settle(topic, l, size) }()
+	defer func() { c.publish(topic, l, size) }()
 	doc, version, err := c.source.LatestSchema(topic)
 	size += len(doc)
 	if err == nil && version > 0 && string(doc) != schema.Removed {
@@ -117,9 +114,9 @@ func (c *Schemas) finish(topic string, l *loadedSchema) {
 	l.err = err
 }
 
-// settle lets those who wait go on, and makes room for what was loaded. A failed load
-// is forgotten: the next request tries again.
-func (c *Schemas) settle(topic string, l *loadedSchema, size int) {
+// publish releases the waiters and evicts entries to make room for the result. A failed load is not cached, so the
+// next request tries again.
+func (c *Schemas) publish(topic string, l *loadedSchema, size int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	defer close(l.done)
@@ -142,7 +139,7 @@ func (c *Schemas) settle(topic string, l *loadedSchema, size int) {
 	}
 }
 
-// remove forgets a topic; caller holds mu.
+// remove evicts a topic's schema. The caller holds mu.
 func (c *Schemas) remove(topic string) {
 	if l := c.known[topic]; l != nil {
 		c.bytes -= l.size
@@ -150,7 +147,7 @@ func (c *Schemas) remove(topic string) {
 	}
 }
 
-// TopicChanged forgets the schema of a topic that is gone (v nil) or has none; see
+// TopicChanged evicts the schema of a topic that was deleted (v is nil) or has none; see
 // metastore.Store.Subscribe.
 func (c *Schemas) TopicChanged(name string, v *model.TopicView) {
 	if v != nil && v.SchemaVersion != 0 {

@@ -21,6 +21,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
 	"github.com/narad-mq/narad/internal/queue/broker"
+	"github.com/narad-mq/narad/internal/queue/commit"
 	"github.com/narad-mq/narad/internal/queue/fanout"
 	"github.com/narad-mq/narad/internal/queue/ingress"
 	"github.com/narad-mq/narad/internal/queue/reclaim"
@@ -55,9 +56,9 @@ func (c *trio) stage() {
 	c.create("doomed", idDoomed, nodeID(subject))
 	old := c.saved()
 	b := c.open()
-	commit(c.t, b, "doomed", idDoomed, "over")
+	commitTo(c.t, b, "doomed", idDoomed, "over")
 	c.create("late", idLate, nodeID(subject))
-	commit(c.t, b, "late", idLate, "a", "b")
+	commitTo(c.t, b, "late", idLate, "a", "b")
 	must(c.t, b.Close())
 	c.stop(subject)
 	c.do(catalog.RemoveTopic{Name: "doomed", ID: idDoomed}) // the purge is missed
@@ -116,17 +117,17 @@ type owned struct {
 	b *broker.Broker
 }
 
-func (o owned) Owner(topic string, partition int) (ingress.Owner, string, bool, error) {
+func (o owned) Leader(topic string, partition int) (commit.Leader, string, bool, error) {
 	a, err := o.s.Assignment(topic, partition)
 	if err == nil && a.Owner != nodeID(subject) {
 		err = model.ErrUnavailable
 	}
-	return o.b, a.Owner, true, err
+	return commit.Local(o.b), a.Owner, true, err
 }
 
 type nowhere struct{}
 
-func (nowhere) Owner(string, int) (ingress.Owner, string, bool, error) {
+func (nowhere) Leader(string, int) (commit.Leader, string, bool, error) {
 	return nil, "", false, model.ErrUnavailable
 }
 
@@ -134,7 +135,7 @@ type anything struct{}
 
 func (anything) Check(context.Context, *model.TopicView, []byte) error { return nil }
 
-func (c *trio) ingress(where ingress.Placement, confirm ingress.Confirmer) *ingress.Ingress {
+func (c *trio) ingress(where commit.Placement, confirm ingress.Confirmer) *ingress.Ingress {
 	c.t.Helper()
 	in, err := ingress.Open(ingress.Options{
 		FS: disk.OS{}, Dir: filepath.ToSlash(filepath.Join(c.dirs[subject], "ingress", "produce")), Node: nodeID(subject), Clock: clock.Real(),
@@ -223,14 +224,14 @@ func TestStagedCursorsOnAStaleReplica(t *testing.T) {
 	c.do(catalog.DetachChild{Parent: "p", Child: "c"})
 	c.do(catalog.AttachChild{Parent: "p", Child: "c", Epoch: live})
 	b := c.open()
-	commit(t, b, "p", idEarly, "before the attach")
+	commitTo(t, b, "p", idEarly, "before the attach")
 	e, _ := c.engine(b)
 	file := filepath.Join(c.dirs[subject], "topics", "p", "p00000", "fanout-c.offset")
 	testutil.Eventually(t, settleMax, func() bool { return strings.Contains(read(file), live) }, "the cursor to anchor")
-	commit(t, b, "p", idEarly, "a", "b")
+	commitTo(t, b, "p", idEarly, "a", "b")
 	testutil.Eventually(t, settleMax, func() bool { return strings.Contains(read(file), `"next_offset":3`) }, "the child to have two records")
 	must(t, e.Close())
-	commit(t, b, "p", idEarly, "pending 1", "pending 2") // not copied yet
+	commitTo(t, b, "p", idEarly, "pending 1", "pending 2") // not copied yet
 	must(t, b.Close())
 	c.stop(subject)
 	c.restore(old)
@@ -292,7 +293,7 @@ func TestFiftyLivesWithThePurgeMissed(t *testing.T) {
 		c.create("orders", id, nodeID(subject))
 		if i%3 != 0 { // else nothing opens what the life before left
 			payload := fmt.Sprint("life ", i)
-			commit(t, b, "orders", id, payload)
+			commitTo(t, b, "orders", id, payload)
 			if got := held(t, b, "orders", id); !slices.Equal(got, []string{payload}) {
 				t.Fatalf("life %d serves %v", i, got)
 			}

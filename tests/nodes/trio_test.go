@@ -227,8 +227,8 @@ func (c *trio) open() *broker.Broker {
 	return b
 }
 
-// commit stores records in partition 0.
-func commit(t *testing.T, b *broker.Broker, topic string, id model.Incarnation, payloads ...string) {
+// commitTo stores records in partition 0.
+func commitTo(t *testing.T, b *broker.Broker, topic string, id model.Incarnation, payloads ...string) {
 	t.Helper()
 	var recs []model.Record
 	for _, p := range payloads {

@@ -72,7 +72,7 @@ func TestOverTheWire(t *testing.T) {
 		})
 	}, "the cursors of p to have copied both records")
 
-	commit(t, b, "doomed", idDoomed, "over")
+	commitTo(t, b, "doomed", idDoomed, "over")
 	if err := client.Purge(ctx, server.Addr(), "doomed", idDoomed); !errors.Is(err, model.ErrPurgeDeferred) {
 		t.Errorf("a purge of what this replica shows: %v", err)
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/metastore"
 	"github.com/narad-mq/narad/internal/cluster/peer"
 	"github.com/narad-mq/narad/internal/queue/broker"
+	"github.com/narad-mq/narad/internal/queue/commit"
 	"github.com/narad-mq/narad/internal/queue/fanout"
 	"github.com/narad-mq/narad/internal/queue/ingress"
 	"github.com/narad-mq/narad/internal/queue/replica"
@@ -316,7 +317,7 @@ func (w *world) ConfirmLink(_ context.Context, parent, child, epoch string) (met
 // placement is who owns a partition, as a node of a cluster sees it.
 type placement struct{ n *node }
 
-func (p placement) Owner(topic string, partition int) (ingress.Owner, string, bool, error) {
+func (p placement) Leader(topic string, partition int) (commit.Leader, string, bool, error) {
 	v, ok := p.n.w.Topic(topic)
 	if !ok {
 		return nil, "", false, model.ErrTopicNotFound
@@ -326,9 +327,9 @@ func (p placement) Owner(topic string, partition int) (ingress.Owner, string, bo
 	case id == "":
 		return nil, "", false, model.ErrUnavailable
 	case id == p.n.id:
-		return local(p), id, true, nil
+		return commit.Local(local(p)), id, true, nil
 	}
-	return remote{wire{p.n}, id}, id, !p.n.w.isDead(id), nil
+	return remote{wire{p.n}, id}.commit, id, !p.n.w.isDead(id), nil
 }
 
 // local commits to this node's broker, whichever runs.
@@ -358,8 +359,8 @@ type remote struct {
 
 var errLost = errors.New("the connection was lost")
 
-func (r remote) Commit(ctx context.Context, topic string, partition int, recs []model.Record) (first int64, err error) {
-	size := 0
+func (r remote) commit(ctx context.Context, b model.Batch) (receipt model.Receipt, err error) {
+	size, recs := 0, b.Records
 	copies := make([]model.Record, len(recs)) // what the wire carries is not the sender's
 	for i, rec := range recs {
 		copies[i] = rec
@@ -371,18 +372,10 @@ func (r remote) Commit(ctx context.Context, topic string, partition int, recs []
 	}
 	err = r.send(ctx, r.to, func(n *node) error {
 		n.calls.Add(1)
-		first, err = local{n}.Commit(ctx, topic, partition, copies)
+		receipt, err = commit.Local(local{n})(ctx, model.Batch{PartitionKey: b.PartitionKey, Records: copies, Since: b.Since})
 		return err
 	})
-	return first, err
-}
-
-func (r remote) Find(ctx context.Context, topic string, partition int, sources []model.Source, since int64) (offsets []int64, err error) {
-	err = r.send(ctx, r.to, func(n *node) error {
-		offsets, err = local{n}.Find(ctx, topic, partition, sources, since)
-		return err
-	})
-	return offsets, err
+	return receipt, err
 }
 
 // wire is a node's way to the others.

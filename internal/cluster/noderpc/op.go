@@ -61,10 +61,11 @@ const (
 	OpUnreachable         Op = 60
 	OpPending             Op = 61
 	OpRaiseFormat         Op = 62
+	OpCommitOnce          Op = 63
 )
 
 // opCount is one past the highest operation.
-const opCount = 63
+const opCount = 64
 
 // opNames are the metric labels, by operation.
 var opNames = [opCount]string{
@@ -72,8 +73,8 @@ var opNames = [opCount]string{
 	OpCreateTopic: "create_topic", OpAlterTopic: "alter_topic", OpDeleteTopic: "delete_topic",
 	OpPurgeTopic: "purge_topic", OpTopicPartitionStats: "topic_partition_stats",
 	OpRegisterMember: "register_member", OpCommitProduce: "commit_produce",
-	OpCommitProduceBatch: "commit_produce_batch",
-	OpCreateUser:         "create_user", OpUpdateUser: "update_user", OpDeleteUser: "delete_user",
+	OpCommitProduceBatch: "commit_produce_batch", OpCommitOnce: "commit_once",
+	OpCreateUser: "create_user", OpUpdateUser: "update_user", OpDeleteUser: "delete_user",
 	OpAttachChild: "attach_child", OpDetachChild: "detach_child", OpFanoutCursors: "fanout_cursors",
 	OpPauseChild: "pause_child", OpResumeChild: "resume_child", OpSkipRecord: "skip_record", OpCountBacklog: "count_backlog",
 	OpExtendAck: "extend_ack", OpNack: "nack", OpGetTopic: "get_topic", OpJoinCluster: "join_cluster",
@@ -126,7 +127,7 @@ var laneStreams = [laneCount]int{laneProduce: 16, laneConsume: 16, laneAck: 16, 
 
 func laneOf(o Op) lane {
 	switch o {
-	case OpCommitProduce, OpCommitProduceBatch, OpCopy, OpReadBacklog, OpReadFrames, OpReadCopy:
+	case OpCommitProduce, OpCommitProduceBatch, OpCommitOnce, OpCopy, OpReadBacklog, OpReadFrames, OpReadCopy:
 		return laneProduce
 	case OpConsume:
 		return laneConsume

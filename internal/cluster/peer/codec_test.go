@@ -29,7 +29,7 @@ type message struct {
 func str(s string) string { return fmt.Sprintf("%08x%x", len(s), s) }
 
 func messages() []message {
-	return slices.Concat(dataMessages(), sourceMessages(), controlMessages(), copyMessages())
+	return slices.Concat(dataMessages(), sourceMessages(), commitOnceMessages(), controlMessages(), copyMessages())
 }
 
 func dataMessages() []message {
@@ -431,8 +431,8 @@ func TestBounds(t *testing.T) {
 		{"no topic", commitMessage("", commitRequest{"", 0, rec}, ""), true},
 		{"no records", commitMessage("", commitRequest{"t", 0, nil}, ""), true},
 		{"any partition", commitMessage("", commitRequest{"t", -1, rec}, ""), true},
-		{"65536 records", commitMessage("", commitRequest{"t", 0, make([]model.Record, commitRecordsMax)}, ""), false},
-		{"65537 records", commitMessage("", commitRequest{"t", 0, make([]model.Record, commitRecordsMax+1)}, ""), true},
+		{"65536 records", commitMessage("", commitRequest{"t", 0, make([]model.Record, CommitRecordsMax)}, ""), false},
+		{"65537 records", commitMessage("", commitRequest{"t", 0, make([]model.Record, CommitRecordsMax+1)}, ""), true},
 		{"100 messages", consumeMessageOf("", consumeMessage{ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Max: 100}}, -1}, ""), false},
 		{"101 messages", consumeMessageOf("", consumeMessage{ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Max: 101}}, -1}, ""), true},
 		{"longest wait", consumeMessageOf("", consumeMessage{ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: "t", Max: 1, Wait: MaxWait}}, -1}, ""), false},

@@ -119,8 +119,8 @@ func appendRuns(e *noderpc.Encoder, recs []model.Record) {
 func decodeCommit(d *noderpc.Decoder, level model.ReleaseLevel) (r commitRequest, err error) {
 	r.topic, r.partition = d.Str(), int(d.I32())
 	n := d.Count(recordBytesMin)
-	if n > commitRecordsMax {
-		return r, fmt.Errorf("%w: commit of %d records, at most %d", model.ErrInvalid, n, commitRecordsMax)
+	if n > CommitRecordsMax {
+		return r, fmt.Errorf("%w: commit of %d records, at most %d", model.ErrInvalid, n, CommitRecordsMax)
 	}
 	r.recs = make([]model.Record, n)
 	for i := range r.recs {
@@ -195,15 +195,15 @@ func parseIncarnation(s string) (model.Incarnation, error) {
 	return id, nil
 }
 
-// commitRecordsMax limits the records in one commit, because each uses memory beyond its encoded
+// CommitRecordsMax limits the records in one commit, because each uses memory beyond its encoded
 // size.
-const commitRecordsMax = 65_536
+const CommitRecordsMax = 65_536
 
 func (r *commitRequest) check() error {
 	if err := topicName(r.topic); err != nil {
 		return err
 	}
-	if r.partition < 0 || len(r.recs) == 0 || len(r.recs) > commitRecordsMax {
+	if r.partition < 0 || len(r.recs) == 0 || len(r.recs) > CommitRecordsMax {
 		return fmt.Errorf("%w: commit of %d records to partition %d", model.ErrInvalid, len(r.recs), r.partition)
 	}
 	return nil
@@ -215,31 +215,36 @@ func (r *commitRequest) check() error {
 // records without them and commits by topic name (NET-3). The errors are those of Committer. After
 // an error that is neither a *StatusError nor ErrUnreached, the records may have been stored.
 func (c *Client) Commit(ctx context.Context, addr, topic string, partition int, recs []model.Record) (first int64, err error) {
-	if n := commitSize(recs); n > CommitBytesMax && len(recs) > 1 {
-		return 0, fmt.Errorf("%w: commit of %d records, %d bytes, at most %d", model.ErrTooLarge, len(recs), n, CommitBytesMax)
-	}
 	r := commitRequest{topic: topic, partition: partition, recs: recs}
 	if err := r.check(); err != nil {
 		return 0, err
 	}
-	e := c.encoder()
-	defer c.recycle(e)
-	fits, err := r.encode(e)
+	d, err := c.sendCommit(ctx, addr, noderpc.OpCommitProduceBatch, recs, r.encode)
 	if err != nil {
 		return 0, err
+	}
+	first = d.I64()
+	if err := d.Err(); err != nil {
+		return 0, fmt.Errorf("%s at %s: response: %w", noderpc.OpCommitProduceBatch, addr, err)
+	}
+	return first, nil
+}
+
+// sendCommit sends the request that encode makes of recs, and returns the response's body.
+func (c *Client) sendCommit(ctx context.Context, addr string, op noderpc.Op, recs []model.Record, encode func(*noderpc.Encoder) ([]shape, error)) (*noderpc.Decoder, error) {
+	if n := commitSize(recs); n > CommitBytesMax && len(recs) > 1 {
+		return nil, fmt.Errorf("%w: commit of %d records, %d bytes, at most %d", model.ErrTooLarge, len(recs), n, CommitBytesMax)
+	}
+	e := c.encoder()
+	defer c.recycle(e)
+	fits, err := encode(e)
+	if err != nil {
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, commitBudget)
 	defer cancel()
-	res, err := accepted(c.sendCompatible(ctx, addr, noderpc.OpCommitProduceBatch, *e, fits))
-	if err != nil {
-		return 0, err
-	}
-	d := noderpc.NewDecoder(res.Body)
-	first = d.I64()
-	if err := d.Err(); err != nil {
-		return 0, fmt.Errorf("%s at %s: answer: %w", noderpc.OpCommitProduceBatch, addr, err)
-	}
-	return first, nil
+	res, err := accepted(c.sendCompatible(ctx, addr, op, *e, fits))
+	return noderpc.NewDecoder(res.Body), err
 }
 
 // ServeCommits serves ops 10, 11 and 42.

@@ -38,6 +38,7 @@ const (
 	featureSources                             // the dedup ids in a commit, and Find
 	featureStepOrder                           // the sequence numbers of replication requests
 	featureSecured                             // whether the sender of a heartbeat has security enabled
+	featureCommitOnce                          // CommitOnce
 )
 
 // featureSince is the release that added each feature.
@@ -47,7 +48,7 @@ var featureSince = [...]model.ReleaseLevel{
 	featureStatus: model.Level31, featureForget: model.Level31, featureTail: model.Level32,
 	featurePurgeIncarnation: model.Level30,
 	featureIdentity:         math.MaxUint8, featureRelease: math.MaxUint8, featureZone: math.MaxUint8, featureSources: math.MaxUint8, // in none of the older releases
-	featureStepOrder: math.MaxUint8, featureSecured: math.MaxUint8,
+	featureStepOrder: math.MaxUint8, featureSecured: math.MaxUint8, featureCommitOnce: math.MaxUint8,
 }
 
 // featureOf returns the feature that an operation requires, or 0 if it requires none.
@@ -63,6 +64,8 @@ func featureOf(op noderpc.Op) feature {
 		return featureRelease
 	case noderpc.OpFind:
 		return featureSources
+	case noderpc.OpCommitOnce:
+		return featureCommitOnce
 	}
 	return 0
 }

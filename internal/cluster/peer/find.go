@@ -34,8 +34,8 @@ func (r *findRequest) encode(e *noderpc.Encoder) error {
 func decodeFind(d *noderpc.Decoder) (r findRequest, err error) {
 	r.topic, r.partition, r.since = d.Str(), int(d.I32()), d.I64()
 	n := d.Count(sourceBytes)
-	if n > commitRecordsMax {
-		return r, fmt.Errorf("%w: search for %d records, at most %d", model.ErrInvalid, n, commitRecordsMax)
+	if n > CommitRecordsMax {
+		return r, fmt.Errorf("%w: search for %d records, at most %d", model.ErrInvalid, n, CommitRecordsMax)
 	}
 	r.sources = make([]model.Source, n)
 	for i := range r.sources {

@@ -37,6 +37,10 @@ func requestDecoders(level model.ReleaseLevel) []func(b []byte) (v any, again []
 			return r, encoded(func(e *noderpc.Encoder) { _ = r.encode(e) }), err
 		},
 		func(b []byte) (any, []byte, error) {
+			r, err := decodeCommitOnce(noderpc.NewDecoder(b), level)
+			return r, encoded(func(e *noderpc.Encoder) { _, _ = encodeCommitOnce(e, r) }), err
+		},
+		func(b []byte) (any, []byte, error) {
 			r, err := decodeCommitOne(noderpc.NewDecoder(b), level)
 			return r, nil, err
 		},
@@ -179,6 +183,9 @@ func FuzzAnswers(f *testing.F) {
 			t.Fatalf("frames %+v", f)
 		}
 		for want := range 3 {
+			if r, err := decodeReceipt(noderpc.NewDecoder(b), want); err == nil && r.Results != nil && len(r.Results) != want {
+				t.Fatalf("receipt %+v for %d records", r, want)
+			}
 			if errs, err := decodeResults(noderpc.NewDecoder(b), want); err == nil && len(errs) != want {
 				t.Fatalf("%d results for %d", len(errs), want)
 			}

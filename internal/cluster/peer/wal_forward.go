@@ -22,8 +22,8 @@ func encodeRecords(e *noderpc.Encoder, records [][]byte) {
 
 func decodeRecords(d *noderpc.Decoder) ([][]byte, error) {
 	n := d.Count(lengthBytes)
-	if n > commitRecordsMax {
-		return nil, fmt.Errorf("%w: %d records, at most %d", model.ErrInvalid, n, commitRecordsMax)
+	if n > CommitRecordsMax {
+		return nil, fmt.Errorf("%w: %d records, at most %d", model.ErrInvalid, n, CommitRecordsMax)
 	}
 	records := make([][]byte, n)
 	for i := range records {
@@ -37,7 +37,7 @@ func decodeRecords(d *noderpc.Decoder) ([][]byte, error) {
 func (c *Client) TakeOn(ctx context.Context, addr string, records [][]byte) error {
 	for len(records) > 0 {
 		n, size := 0, 0
-		for n < len(records) && n < commitRecordsMax && (n == 0 || size+len(records[n]) <= CommitBytesMax) {
+		for n < len(records) && n < CommitRecordsMax && (n == 0 || size+len(records[n]) <= CommitBytesMax) {
 			size += len(records[n])
 			n++
 		}

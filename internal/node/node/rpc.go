@@ -11,6 +11,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/metastore"
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/queue/commit"
 	"github.com/narad-mq/narad/internal/storage/datadir"
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
@@ -126,6 +127,7 @@ func (n *Node) newClient(name string, metrics *noderpc.Metrics) (*noderpc.Client
 func (n *Node) servePeers() {
 	s, queue := peer.Server{RPC: n.rpcServer, Leader: n.members.Hint}, n.router.Inbound()
 	s.ServeCommits(n.broker)
+	s.ServeCommitOnce(commit.Local(n.broker))
 	s.ServeCopies(n.broker)
 	s.ServeBackups(backupSource{n.broker, n})
 	s.ServeHeir(n.ingress)

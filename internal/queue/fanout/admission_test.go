@@ -12,7 +12,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/memory"
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/queue/ingress"
+	"github.com/narad-mq/narad/internal/queue/commit"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
@@ -25,7 +25,9 @@ type heldOwner struct {
 	hold func(topic string, recs []model.Record)
 }
 
-func (o heldOwner) Owner(string, int) (ingress.Owner, string, bool, error) { return o, node, true, nil }
+func (o heldOwner) Leader(string, int) (commit.Leader, string, bool, error) {
+	return commit.Local(o), node, true, nil
+}
 
 func (o heldOwner) Commit(ctx context.Context, topic string, p int, recs []model.Record) (int64, error) {
 	o.hold(topic, recs)

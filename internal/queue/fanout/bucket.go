@@ -49,21 +49,9 @@ func (b *buckets) filled() (partitions []int) {
 	return partitions
 }
 
-// committed removes all but the last left records from a partition's bucket. It may be called concurrently for
+// committed removes the first n records from a partition's bucket. It may be called concurrently for
 // different partitions.
-func (b *buckets) committed(p, left int) { b.starts[p] = b.ends[p] - left }
-
-// drop removes the records for which in returns true from a partition's bucket. The others keep their order.
-func (b *buckets) drop(p int, in func(i int) bool) {
-	to := b.ends[p]
-	for from := to - 1; from >= b.starts[p]; from-- {
-		if !in(from - b.starts[p]) {
-			to--
-			b.sorted[to], b.offsets[to] = b.sorted[from], b.offsets[from]
-		}
-	}
-	b.starts[p] = to
-}
+func (b *buckets) committed(p, n int) { b.starts[p] += n }
 
 // clear drops the references to records, so that they can be garbage collected.
 func (b *buckets) clear() { clear(b.sorted[:cap(b.sorted)]) }

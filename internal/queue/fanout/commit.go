@@ -8,8 +8,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/cluster/peer"
-	"github.com/narad-mq/narad/internal/queue/ingress"
+	"github.com/narad-mq/narad/internal/queue/commit"
 )
 
 // retry is what a cursor remembers of a batch that the child accepted only in part or not at all. It keeps no records.
@@ -20,10 +19,10 @@ type retry struct {
 	partial  bool  // cursor.copied has offsets that the file lacks; they are saved when the cursor ends
 }
 
-// backoff is the wait before the next try.
+// backoff is the wait before the next attempt (FO-19).
 func (r *retry) backoff() time.Duration {
 	if r.failures < quickTries {
-		return quickRetryFirst << (r.failures - 1)
+		return time.Duration(r.failures) * quickRetryFirst
 	}
 	return retryBackoff
 }
@@ -74,10 +73,13 @@ func (c *cursor) commitBatch(b *batch) (committed bool, err error) {
 			c.e.metrics.batchBytes.Observe(float64(size))
 		}
 		buf.buckets.sort(buf.recs, buf.offsets, rule.count, rule.of)
-		t := commitAttempt{stored[0].CommittedAt + c.link.delayMS, again || c.duplicates.covers(next, stored, c.e.opts.Clock.Now())}
+		var since int64
+		if again || c.duplicates.covers(next, stored, c.e.opts.Clock.Now()) {
+			since = max(stored[0].CommittedAt+c.link.delayMS, 1) // no record of the batch was copied before it was due
+		}
 		filled := buf.buckets.filled()
 		b.grant.limitCommits(len(filled))
-		if failed, err := c.commitAll(&buf.buckets, filled, t); len(failed) > 0 {
+		if failed, err := c.commitAll(&buf.buckets, filled, since); len(failed) > 0 {
 			c.noteFailure(&buf.buckets, failed, b.slab.Next, err)
 			return false, nil
 		}
@@ -103,18 +105,12 @@ func (c *cursor) target() (*placement, error) {
 	}, nil
 }
 
-// commitAttempt describes one attempt to commit a batch.
-type commitAttempt struct {
-	since int64 // no record of the batch reached the child before this time (Unix ms)
-	again bool  // an earlier attempt may have committed part of the batch
-}
-
 // commitAll commits the non-empty buckets, commitsInFlight at a time. It returns the partitions that failed, in
-// ascending order, and one of their errors.
-func (c *cursor) commitAll(b *buckets, filled []int, t commitAttempt) (failed []int, why error) {
+// ascending order, and one of their errors. since is model.Batch.Since.
+func (c *cursor) commitAll(b *buckets, filled []int, since int64) (failed []int, why error) {
 	var mu sync.Mutex // guards failed and why
 	one := func(p int) {
-		if err := c.commit(b, p, t); err != nil {
+		if err := c.commit(b, p, since); err != nil {
 			mu.Lock()
 			defer mu.Unlock()
 			failed, why = append(failed, p), err
@@ -134,63 +130,24 @@ func (c *cursor) commitAll(b *buckets, filled []int, t commitAttempt) (failed []
 
 // commit commits one bucket, and leaves the uncommitted records in it. Stopping the cursor does not cancel a commit in
 // flight, because its outcome decides whether the records are copied again.
-func (c *cursor) commit(b *buckets, p int, t commitAttempt) error {
-	owner, err := c.owner(p)
-	if err == nil && t.again {
-		err = c.dropStored(owner, b, p, t.since)
-	}
-	if err == nil {
-		recs := b.of(p)
-		var left []model.Record
-		left, err = c.commitRuns(owner, p, recs)
-		b.committed(p, len(left))
-		c.link.counts.committed.Add(float64(len(recs) - len(left)))
-	}
-	if err != nil {
-		return fmt.Errorf("commit to %s/%d: %w", c.at.child, p, err)
-	}
-	return nil
-}
-
-// owner returns the leader of a child partition.
-func (c *cursor) owner(p int) (ingress.Owner, error) {
-	owner, node, alive, err := c.e.opts.Placement.Owner(c.at.child, p)
-	if err == nil && !alive {
-		err = fmt.Errorf("%w: %q", model.ErrOwnerDown, node)
-	}
-	return owner, err
-}
-
-// commitRuns commits records in runs that each fit in one request to another node. After a failure, it returns the
-// uncommitted records.
-func (c *cursor) commitRuns(owner ingress.Owner, p int, recs []model.Record) (left []model.Record, err error) {
-	for len(recs) > 0 {
-		n := runLength(recs)
-		if err := c.commitOnce(owner, p, recs[:n]); err != nil {
-			return recs, err
-		}
-		recs = recs[n:]
-	}
-	return nil, nil
-}
-
-// runLength is how many of the records fit into one commit; at least one.
-func runLength(recs []model.Record) int {
-	size := 0
-	for i := range recs {
-		size += peer.CommitSize(&recs[i])
-		if i > 0 && (size > peer.CommitBytesMax || i == commitRecordsMax) {
-			return i
-		}
-	}
-	return len(recs)
-}
-
-func (c *cursor) commitOnce(owner ingress.Owner, p int, recs []model.Record) error {
+func (c *cursor) commit(b *buckets, p int, since int64) error {
 	ctx, cancel := context.WithTimeout(c.e.hard, commitTimeout)
 	defer cancel()
-	_, err := owner.Commit(ctx, c.at.child, p, recs)
-	return err
+	key := model.PartitionKey{Topic: c.at.child, Partition: p}
+	receipt, err := commit.Client{Placement: c.e.opts.Placement}.Try(ctx, model.Batch{PartitionKey: key, Records: b.of(p), Since: since})
+	stored := receipt.Count
+	for _, r := range receipt.Results {
+		if r.Outcome == model.Duplicate {
+			stored--
+			c.duplicates.found.Store(true)
+		}
+	}
+	b.committed(p, receipt.Count)
+	c.link.counts.committed.Add(float64(stored))
+	if err != nil {
+		return fmt.Errorf("commit to %s: %w", key, err)
+	}
+	return nil
 }
 
 // noteFailure records which part of a batch ending at end is in the child: everything except the records left in the

@@ -1,12 +1,9 @@
 package fanout
 
 import (
-	"context"
 	"sync/atomic"
 	"time"
 
-	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/queue/ingress"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
@@ -35,24 +32,4 @@ func (u *duplicateWindow) copied(next int64) {
 	if u.found.Swap(false) {
 		u.below = next + batchRecordsMax
 	}
-}
-
-// dropStored removes from a bucket the records that its child partition already has.
-func (c *cursor) dropStored(owner ingress.Owner, b *buckets, p int, since int64) error {
-	ctx, cancel := context.WithTimeout(c.e.hard, commitTimeout)
-	defer cancel()
-	recs := b.of(p)
-	sources := make([]model.Source, len(recs))
-	for i := range recs {
-		sources[i] = recs[i].Source
-	}
-	offsets, err := owner.Find(ctx, c.at.child, p, sources, since)
-	if err != nil {
-		return err
-	}
-	b.drop(p, func(i int) bool { return offsets[i] >= 0 })
-	if len(b.of(p)) < len(recs) {
-		c.duplicates.found.Store(true)
-	}
-	return nil
 }

@@ -16,7 +16,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
-	"github.com/narad-mq/narad/internal/queue/ingress"
+	"github.com/narad-mq/narad/internal/queue/commit"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
@@ -53,9 +53,9 @@ type Options struct {
 	Replica   Replica
 	Leader    Leader
 	Parents   Parents
-	Placement ingress.Placement // finds the leaders of child partitions
-	Peers     Peers             // nil = there are no other nodes
-	Remote    Remote            // may be zero while there is no remote child
+	Placement commit.Placement // finds the leaders of child partitions
+	Peers     Peers            // nil = there are no other nodes
+	Remote    Remote           // may be zero while there is no remote child
 	Clock     clock.Clock
 	Logger    *slog.Logger
 	Registry  prometheus.Registerer // nil = unregistered

@@ -7,20 +7,19 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/queue/ingress"
+	"github.com/narad-mq/narad/internal/queue/commit"
 )
 
 // hungChild is this node's broker with one child partition whose fsync hangs: a commit that
 // a cycle has taken waits for its outcome, whatever becomes of its context.
 type hungChild struct {
-	ingress.Owner
 	began, letGo chan struct{}
 }
 
 type hungPlacement struct{ h hungChild }
 
-func (p hungPlacement) Owner(string, int) (ingress.Owner, string, bool, error) {
-	return p.h, node, true, nil
+func (p hungPlacement) Leader(string, int) (commit.Leader, string, bool, error) {
+	return commit.Local(p.h), node, true, nil
 }
 
 func (hungChild) Find(_ context.Context, _ string, _ int, sources []model.Source, _ int64) ([]int64, error) {

@@ -14,7 +14,6 @@ const (
 	retryBackoff      = time.Second      // between later attempts
 	persistRetry      = time.Second      // between attempts to write a position
 	dueWakeMax        = 30 * time.Second // longest sleep of a delay cursor, because the wall clock can jump
-	commitRecordsMax  = 65_536           // records per commit; peer.CommitBytesMax limits its bytes
 	commitTimeout     = 30 * time.Second // for one commit to a child partition's leader
 	confirmTimeout    = 5 * time.Second  // for one request to the Raft leader
 	stopGrace         = 5 * time.Second  // for the batches in flight when the engine closes

@@ -21,7 +21,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
 	"github.com/narad-mq/narad/internal/queue/broker"
-	"github.com/narad-mq/narad/internal/queue/ingress"
+	"github.com/narad-mq/narad/internal/queue/commit"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 	"github.com/narad-mq/narad/internal/storage/disk"
 	"github.com/narad-mq/narad/internal/testing/disktest"
@@ -155,7 +155,9 @@ type owners struct {
 	after int // commits to a failing partition that succeed first; set before the first
 }
 
-func (o *owners) Owner(string, int) (ingress.Owner, string, bool, error) { return o, node, true, nil }
+func (o *owners) Leader(string, int) (commit.Leader, string, bool, error) {
+	return commit.Local(o), node, true, nil
+}
 
 func (o *owners) Commit(ctx context.Context, topic string, p int, recs []model.Record) (int64, error) {
 	k := model.PartitionKey{Topic: topic, Partition: p}

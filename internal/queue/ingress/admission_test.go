@@ -13,6 +13,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/memory"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/queue/commit"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
@@ -228,11 +229,11 @@ func TestDSP12ABacklogLargerThanMemoryIsCommittedInLargeBatches(t *testing.T) {
 // withoutFind places partitions at owners that search nothing: the search of node is quadratic.
 type withoutFind struct{ *world }
 
-type findsNothing struct{ Owner }
+type findsNothing struct{ *node }
 
-func (w withoutFind) Owner(topic string, partition int) (Owner, string, bool, error) {
-	o, node, alive, err := w.world.Owner(topic, partition)
-	return findsNothing{o}, node, alive, err
+func (w withoutFind) Leader(topic string, partition int) (commit.Leader, string, bool, error) {
+	o, node, alive, err := w.world.owner(topic, partition)
+	return commit.Local(findsNothing{o}), node, alive, err
 }
 
 func (findsNothing) Find(_ context.Context, _ string, _ int, sources []model.Source, _ int64) ([]int64, error) {

@@ -14,6 +14,8 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/queue/commit"
 	"github.com/narad-mq/narad/internal/storage/disk"
 	"github.com/narad-mq/narad/internal/storage/wal"
 )
@@ -88,15 +90,15 @@ func (o *fileOwner) close() {
 
 // placed puts every partition on one owner; nowhere = unresolved for ever.
 type placed struct {
-	owner   Owner
+	owner   peer.Committer
 	nowhere bool
 }
 
-func (p placed) Owner(string, int) (Owner, string, bool, error) {
+func (p placed) Leader(string, int) (commit.Leader, string, bool, error) {
 	if p.nowhere {
 		return nil, "", false, model.ErrUnavailable
 	}
-	return p.owner, self, true, nil
+	return commit.Local(p.owner), self, true, nil
 }
 
 func benchOptions(b *testing.B, w *world) Options {

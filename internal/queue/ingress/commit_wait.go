@@ -89,8 +89,8 @@ func (w *commitWaiters) copied(seq uint64, rec *record) wal.Entry {
 	return rec
 }
 
-// committed notifies the waiters that items are in a partition. offset returns the offset of item i.
-func (w *commitWaiters) committed(items []item, partition int32, offset func(i int) int64) {
+// committed notifies the waiters that items are in a partition.
+func (w *commitWaiters) committed(items []item, partition int32, receipt model.Receipt) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if len(w.claims) == 0 {
@@ -102,7 +102,7 @@ func (w *commitWaiters) committed(items []item, partition int32, offset func(i i
 			continue
 		}
 		delete(w.claims, items[i].seq)
-		c.by.places[c.i] = Place{Partition: int(partition), Offset: offset(i)}
+		c.by.places[c.i] = Place{Partition: int(partition), Offset: receipt.At(i).Offset}
 		if c.by.left--; c.by.left == 0 {
 			close(c.by.done)
 		}

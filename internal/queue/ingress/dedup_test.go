@@ -10,6 +10,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/queue/commit"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
@@ -21,17 +22,17 @@ type lossy struct {
 }
 
 type lossyOwner struct {
-	Owner
+	*node
 	losing *atomic.Bool
 }
 
-func (l lossy) Owner(topic string, p int) (Owner, string, bool, error) {
-	o, node, alive, err := l.world.Owner(topic, p)
-	return lossyOwner{o, l.losing}, node, alive, err
+func (l lossy) Leader(topic string, p int) (commit.Leader, string, bool, error) {
+	o, node, alive, err := l.world.owner(topic, p)
+	return commit.Local(lossyOwner{o, l.losing}), node, alive, err
 }
 
 func (l lossyOwner) Commit(ctx context.Context, topic string, p int, recs []model.Record) (int64, error) {
-	first, err := l.Owner.Commit(ctx, topic, p, recs)
+	first, err := l.node.Commit(ctx, topic, p, recs)
 	if l.losing.Load() && topic == "t" && err == nil {
 		return 0, errInjected
 	}
@@ -43,7 +44,7 @@ func (l lossyOwner) Find(ctx context.Context, topic string, p int, sources []mod
 		clock.Sleep(ctx, clock.Real(), 7*time.Millisecond)
 		return nil, errInjected
 	}
-	return l.Owner.Find(ctx, topic, p, sources, since)
+	return l.node.Find(ctx, topic, p, sources, since)
 }
 
 // DSP-9: what a commit stored whose answer was lost is stored once, and who waits for it is told

@@ -4,7 +4,9 @@ import (
 	"container/heap"
 	"time"
 
+	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/queue/commit"
 )
 
 // topicState is what the dispatcher keeps per topic name that has records.
@@ -33,9 +35,9 @@ type destination struct {
 	reroutedCommit *task     // commit of its records, rerouted to another partition
 	reading        bool      // a WAL task holds some of its records
 
-	stuck bool          // nothing can be sent now, so its records are kept only in the WAL
-	again time.Time     // nothing is tried before
-	pause time.Duration // backoff between leader lookups while there is no leader
+	stuck   bool          // nothing can be sent now, so its records are kept only in the WAL
+	again   time.Time     // nothing is tried before
+	backoff clock.Backoff // between leader lookups while there is no leader
 
 	unconfirmed model.Incarnation // the first record's, while the topic is unknown here and the Raft leader was asked
 }
@@ -113,7 +115,7 @@ func (h *dueHeap) Pop() any {
 	return d
 }
 
-// buffers hold a task's records in two forms: items for the scheduler, recs for the Owner.
+// buffers hold a task's records in two forms: items for the scheduler, recs for the leader.
 type buffers struct {
 	items []item
 	recs  []model.Record
@@ -124,7 +126,7 @@ type buffers struct {
 type task struct {
 	from  *destination // whose records these are; nil = not known yet
 	at    *destination // the partition they go to; nil = a WAL task
-	to    Owner
+	to    commit.Leader
 	owner *owner
 	buffers
 	urgent   bool // a producer waits for one of them

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/queue/commit"
 )
 
 // A produce to a replicated topic is acknowledged only after the commit, so it normally needs no WAL. Its
@@ -18,10 +18,9 @@ import (
 
 // Limits of the direct path.
 const (
-	directMax       = time.Second     // timeout of a commit
-	directBackoff   = 3 * time.Second // how long a partition is avoided after a failed commit
-	directLanesMax  = 4096            // partitions remembered
-	directRecordMax = 65_536          // records in one commit
+	directMax      = time.Second     // timeout of a commit
+	directBackoff  = 3 * time.Second // how long a partition is avoided after a failed commit
+	directLanesMax = 4096            // partitions remembered
 )
 
 // direct commits records without writing them to the WAL.
@@ -46,10 +45,12 @@ type lane struct {
 // directBatch is one producer's records for one partition.
 type directBatch struct {
 	recs  []model.Record
-	until time.Time // when the producer falls back to the WAL; no commit of the batch may begin later
-	first int64
-	err   error
-	done  chan struct{} // closed once first and err are set
+	until time.Time     // when the producer falls back to the WAL; no commit of the batch may begin later
+	done  chan struct{} // closed once the fields below are set
+
+	receipt model.Receipt // of the commit that carried the batch
+	at      int           // index of recs[0] in that commit
+	err     error
 }
 
 func newDirect(in *Ingress) *direct {
@@ -95,26 +96,26 @@ func (d *direct) commit(ctx context.Context, view *model.TopicView, records []re
 			timer.Reset(0) // do not wait for the other partitions either
 		case <-ctx.Done():
 		}
-		first, err := d.outcome(ctx, model.PartitionKey{Topic: view.Name, Partition: int(p)}, c)
+		err := d.outcome(ctx, model.PartitionKey{Topic: view.Name, Partition: int(p)}, c)
 		for n, i := range sent[p] {
 			if err != nil {
-				records[i].tried = !errors.Is(err, errNotTried)
+				records[i].tried = err != errNotTried && commit.Classify(err) != commit.NotStored
 				left = append(left, i)
 			} else {
-				places[i] = Place{Partition: int(p), Offset: first + int64(n)}
+				places[i] = Place{Partition: int(p), Offset: c.receipt.At(c.at + n).Offset}
 			}
 		}
 	}
 	return left
 }
 
-// outcome returns the result of a batch without waiting. A batch that has not been sent yet is withdrawn.
-func (d *direct) outcome(ctx context.Context, key model.PartitionKey, c *directBatch) (first int64, err error) {
+// outcome returns the error of a batch without waiting. A batch that has not been sent yet is withdrawn.
+func (d *direct) outcome(ctx context.Context, key model.PartitionKey, c *directBatch) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	select {
 	case <-c.done:
-		return c.first, c.err
+		return c.err
 	default:
 	}
 	l := d.lanes[key]
@@ -123,9 +124,9 @@ func (d *direct) outcome(ctx context.Context, key model.PartitionKey, c *directB
 	}
 	if i := slices.Index(l.waiting, c); i >= 0 {
 		l.waiting = slices.Delete(l.waiting, i, i+1)
-		return 0, errNotTried
+		return errNotTried
 	}
-	return 0, errTooLate
+	return errTooLate
 }
 
 // commitDirectly commits as many of the given records as the direct path allows, and returns the indexes
@@ -149,7 +150,7 @@ func (in *Ingress) commitDirectly(ctx context.Context, view *model.TopicView, re
 	return in.direct.commit(ctx, view, records, which, places), nil
 }
 
-var errNotTried = errors.New("the partition does not take records directly now")
+var errNotTried = errors.New("the direct path to the partition is backing off")
 
 // send queues a batch for the next commit to its partition.
 func (d *direct) send(key model.PartitionKey, c *directBatch) {
@@ -192,15 +193,18 @@ func (d *direct) run(key model.PartitionKey, l *lane) {
 		for _, c := range batch {
 			recs = append(recs, c.recs...)
 		}
-		first, err := d.store(key, recs, batch[0].until)
+		ctx, cancel := context.WithTimeout(context.Background(), batch[0].until.Sub(d.in.clock.Now()))
+		receipt, err := d.in.commits.Try(ctx, model.Batch{PartitionKey: key, Records: recs})
+		cancel()
 		if err != nil {
 			d.mu.Lock()
 			l.backoffUntil = d.in.clock.Now().Add(directBackoff)
 			d.mu.Unlock()
 		}
+		at := 0
 		for _, c := range batch {
-			c.first, c.err = first, err
-			first += int64(len(c.recs))
+			c.receipt, c.at, c.err = receipt, at, err
+			at += len(c.recs)
 			close(c.done)
 		}
 	}
@@ -210,31 +214,14 @@ func (d *direct) run(key model.PartitionKey, l *lane) {
 func (d *direct) take(l *lane) []*directBatch {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	n, records, bytes := 0, 0, 0
-	for _, c := range l.waiting {
-		records += len(c.recs)
-		for i := range c.recs {
-			bytes += peer.CommitSize(&c.recs[i])
-		}
-		if n > 0 && (records > directRecordMax || bytes > peer.CommitBytesMax) {
-			break
-		}
+	n := 0
+	for size := (commit.Size{}); n < len(l.waiting) && size.Add(l.waiting[n].recs); {
 		n++
 	}
 	batch := slices.Clone(l.waiting[:n])
 	l.waiting = slices.Delete(l.waiting, 0, n)
 	l.busy = n > 0
 	return batch
-}
-
-func (d *direct) store(key model.PartitionKey, recs []model.Record, until time.Time) (first int64, err error) {
-	owner, _, alive, err := d.in.placement.Owner(key.Topic, key.Partition)
-	if err != nil || owner == nil || !alive {
-		return 0, errNotTried
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), until.Sub(d.in.clock.Now()))
-	defer cancel()
-	return owner.Commit(ctx, key.Topic, key.Partition, recs)
 }
 
 // begin runs f on a goroutine that Close waits for. It returns false if the direct path is closed.

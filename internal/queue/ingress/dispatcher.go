@@ -9,6 +9,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/memory"
+	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
 	"github.com/narad-mq/narad/internal/storage/wal"
 )
@@ -161,7 +162,8 @@ func (d *dispatcher) start(f *task) {
 		} else {
 			ctx, cancel := context.WithTimeout(d.ctx, f.budget)
 			defer cancel()
-			f.commit(ctx, &r)
+			key := model.PartitionKey{Topic: f.from.topic.name, Partition: int(f.at.partition)}
+			r.receipt, r.err = f.to(ctx, model.Batch{PartitionKey: key, Records: f.recs, Since: f.since})
 			r.ended = d.clock.Now()
 		}
 		select {

@@ -68,8 +68,8 @@
 //
 // Each record has a dedup id (model.Source) that survives re-appending, and its partition stores the id
 // with it. If a commit failed, or an earlier process may have sent one, the record may already be stored,
-// so the dispatcher asks the partition leader (Owner.Find) before it retries. Only retries pay for this
-// lookup, and a partition stores a record once. A record that was rerouted to another partition of its
+// so the retry tells the partition leader to search its log first (package commit). Only retries pay for this
+// search, and a partition stores a record once. A record that was rerouted to another partition of its
 // topic may end up in both.
 //
 // # Record body

@@ -16,36 +16,16 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
+	"github.com/narad-mq/narad/internal/queue/commit"
 	"github.com/narad-mq/narad/internal/storage/disk"
 	"github.com/narad-mq/narad/internal/storage/wal"
 )
-
-// Owner is the leader of a partition: this node's broker, or a peer.
-//
-// If Commit returns nil, every record is durable, verified and visible, at consecutive offsets starting at
-// first. The caller may then reuse the slice recs, but the Owner may retain keys and payloads.
-// model.ErrIncarnation rejects the whole batch because it belongs to another incarnation of the topic, and
-// model.ErrNotEnoughReplicas because too few replicas are in sync. After any other error the outcome is
-// unknown.
-//
-// Find returns the offset of the record with each dedup id in sources, or -1 if the partition does not
-// have it. It searches the records committed since the given time (Unix ms).
-type Owner interface {
-	Commit(ctx context.Context, topic string, partition int, recs []model.Record) (first int64, err error)
-	Find(ctx context.Context, topic string, partition int, sources []model.Source, since int64) (offsets []int64, err error)
-}
 
 // Directory is this node's view of the topic metadata. Both methods are called per message or batch, and
 // cost one map load and one atomic load respectively.
 type Directory interface {
 	Topic(name string) (*model.TopicView, bool)
 	TopicsVersion() uint64
-}
-
-// Placement finds the leader of a partition. alive is membership's view of node. After an error
-// (model.ErrUnavailable before the first catch-up, or no leader) the records wait.
-type Placement interface {
-	Owner(topic string, partition int) (o Owner, node string, alive bool, err error)
 }
 
 // Confirmer asks the Raft leader, after a barrier, whether an incarnation of a topic is deleted. The data
@@ -70,7 +50,7 @@ type Options struct {
 	Registry  prometheus.Registerer // nil = metrics are not registered
 	Directory Directory
 	Schemas   Schemas
-	Placement Placement
+	Placement commit.Placement
 	Confirmer Confirmer
 	Memory    *memory.Pool // for records on their way from the WAL to their partitions; nil = unlimited
 
@@ -108,7 +88,7 @@ type Ingress struct {
 	waits     *commitWaiters
 	disp      *dispatcher
 	dedupIDs  *dedupIDs
-	placement Placement
+	commits   commit.Client
 	direct    *direct
 	admission *admission
 
@@ -140,10 +120,11 @@ func Open(o Options) (*Ingress, error) {
 	adm.start(log.Checkpoint(), log.Next())
 	in := &Ingress{
 		clock: o.Clock, dir: o.Directory, schemas: o.Schemas, draining: o.Draining, caughtUp: o.CaughtUp, log: log,
-		metrics: newMetrics(), turns: newRotations(), waits: waits, dedupIDs: newDedupIDs(), placement: o.Placement, admission: adm,
+		metrics: newMetrics(), turns: newRotations(), waits: waits, dedupIDs: newDedupIDs(), admission: adm,
 		requireFormat: o.RequireFormat,
 	}
 	in.direct = newDirect(in)
+	in.commits = commit.Client{Placement: o.Placement, Clock: o.Clock, Go: in.direct.begin}
 	sched := newScheduler(o.Directory, o.Placement, o.Node, log.Checkpoint(), newReporter(in.metrics, o.Logger, o.Clock), waits)
 	sched.origin, sched.draining, sched.bounds, sched.ownFrom = in.dedupIDs.origin, o.Draining, bounds, log.Next()
 	if o.SegmentBytes > 0 {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/queue/commit"
 )
 
 // launch returns the next task to start, or nil if none is due or no slot is free.
@@ -86,7 +86,7 @@ func (s *scheduler) read(d *destination, limit uint64, now time.Time) *task {
 // of another topic incarnation is discarded if the Raft leader has confirmed the deletion, and is skipped
 // otherwise. waits reports whether any record was skipped.
 func (s *scheduler) fill(f *task, limit uint64, now time.Time) (waits bool) {
-	d, bytes := f.from, 0
+	d, size := f.from, commit.Size{}
 	if n := len(s.load.free); n > 0 {
 		f.buffers, s.load.free = s.load.free[n-1], s.load.free[:n-1]
 	}
@@ -99,17 +99,15 @@ func (s *scheduler) fill(f *task, limit uint64, now time.Time) (waits bool) {
 			}
 			continue
 		}
-		if !f.owner.local {
-			bytes += peer.CommitSize(&rec.Record)
-			if len(f.items) > 0 && bytes > peer.CommitBytesMax {
-				break
-			}
+		f.recs = append(f.recs, rec.Record)
+		if last := len(f.items); !f.owner.local && !size.Add(f.recs[last:]) {
+			f.recs = slices.Delete(f.recs, last, last+1)
+			break
 		}
 		if s.mayBeStored(rec) && (f.since == 0 || rec.AcceptedAt < f.since) {
 			f.since = max(rec.AcceptedAt, 1)
 		}
 		f.items = append(f.items, d.queue.pop(1))
-		f.recs = append(f.recs, rec.Record)
 	}
 	if d.view() == nil {
 		d.queue.unshift(later) // no other record could be sent either, so keep the order
@@ -169,8 +167,7 @@ func (s *scheduler) started(f *task, now time.Time) *task {
 type result struct {
 	task      *task
 	err       error
-	first     int64   // offset of the first record that was committed
-	offsets   []int64 // of every record, if some may have been stored before; nil = consecutive from first
+	receipt   model.Receipt
 	got, rest []item
 	damaged   []item
 	ended     time.Time
@@ -210,7 +207,7 @@ func (s *scheduler) finishTask(r *result, now time.Time) {
 	f.owner.failing = o == failed
 	if o == committed {
 		f.owner.measured(r.ended.Sub(f.launched), f.urgent || s.load.throttled || d.queue.runs > 0 || len(f.items) >= queueMin, now)
-		s.waits.committed(f.items, f.at.partition, r.offset)
+		s.waits.committed(f.items, f.at.partition, r.receipt)
 		for _, it := range f.items {
 			s.done(it)
 		}

@@ -19,13 +19,12 @@ func (d *destination) view() *model.TopicView {
 // be sent before f.from.again.
 func (s *scheduler) route(f *task, now time.Time) (limit uint64) {
 	d := f.from
-	to, node, alive, err := s.placement.Owner(d.topic.name, int(d.partition))
+	to, node, alive, err := s.placement.Leader(d.topic.name, int(d.partition))
 	if err != nil || to == nil { // not a failure: there is no leader that could have failed
-		d.pause = min(max(2*d.pause, unownedRetryMin), unownedRetryMax)
-		d.again = now.Add(d.pause)
+		d.again = now.Add(d.backoff.Next(unownedRetryMin, unownedRetryMax))
 		return 0
 	}
-	d.pause = 0
+	d.backoff.Reset()
 	d.owner = s.ownerOf(node)
 	d.noteLiveness(alive, now)
 	f.at, f.to, f.owner = d, to, d.owner
@@ -84,7 +83,7 @@ func (s *scheduler) pickAlternative(f *task, now time.Time, able func(*health) b
 		if d := t.destinations[p]; d != nil && !able(&d.health) {
 			continue
 		}
-		if to, node, alive, err := s.placement.Owner(t.name, int(p)); err == nil && to != nil && alive {
+		if to, node, alive, err := s.placement.Leader(t.name, int(p)); err == nil && to != nil && alive {
 			f.at, f.to, f.owner = s.destination(t, p), to, s.ownerOf(node)
 			return true
 		}

@@ -4,6 +4,8 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"github.com/narad-mq/narad/internal/queue/commit"
 )
 
 // scheduler decides what happens to every record between the checkpoint and the
@@ -12,7 +14,7 @@ import (
 // One goroutine owns it, so it has no locks.
 type scheduler struct {
 	dir       Directory
-	placement Placement
+	placement commit.Placement
 	node      string      // this node
 	origin    uint64      // of the records that this process accepted
 	draining  func() bool // see Options.Draining
@@ -47,7 +49,7 @@ type load struct {
 	ahead     bool      // the records at the frontier are being read
 }
 
-func newScheduler(dir Directory, where Placement, node string, first uint64, report *reporter, waits *commitWaiters) *scheduler {
+func newScheduler(dir Directory, where commit.Placement, node string, first uint64, report *reporter, waits *commitWaiters) *scheduler {
 	return &scheduler{
 		dir: dir, placement: where, node: node, topics: map[string]*topicState{},
 		owners: []*owner{{node: walNode}},
@@ -249,7 +251,7 @@ func (s *scheduler) nextDue(now time.Time) (first *destination) {
 // newlyDead reports whether membership has just declared dead the owner at which d is queued. If so, d
 // must be rerouted without waiting for a slot there.
 func (s *scheduler) newlyDead(o *owner, d *destination) bool {
-	_, node, alive, err := s.placement.Owner(d.topic.name, int(d.partition))
+	_, node, alive, err := s.placement.Leader(d.topic.name, int(d.partition))
 	return err == nil && node == o.node && !alive && !d.dead
 }
 

@@ -20,6 +20,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
+	"github.com/narad-mq/narad/internal/queue/commit"
 	"github.com/narad-mq/narad/internal/storage/disk"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
@@ -128,7 +129,12 @@ func (w *world) Topic(name string) (*model.TopicView, bool) {
 
 func (w *world) TopicsVersion() uint64 { return w.version.Load() }
 
-func (w *world) Owner(topic string, partition int) (Owner, string, bool, error) {
+func (w *world) Leader(topic string, partition int) (commit.Leader, string, bool, error) {
+	n, id, alive, err := w.owner(topic, partition)
+	return commit.Local(n), id, alive, err
+}
+
+func (w *world) owner(topic string, partition int) (*node, string, bool, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	at := fmt.Sprint(topic, "/", partition)

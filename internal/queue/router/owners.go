@@ -6,35 +6,19 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/peer"
-	"github.com/narad-mq/narad/internal/queue/ingress"
+	"github.com/narad-mq/narad/internal/queue/commit"
 )
 
-// Owner implements ingress.Placement: it returns the leader to which a partition's records are committed.
-func (r *Router) Owner(topic string, partition int) (owner ingress.Owner, id string, alive bool, err error) {
+// Leader implements commit.Placement.
+func (r *Router) Leader(topic string, partition int) (leader commit.Leader, id string, alive bool, err error) {
 	t, err := r.Table.Owner(topic, partition)
 	switch {
 	case err != nil:
 		return nil, "", false, err
 	case t.Local:
-		return r.Local, t.ID, true, nil
+		return commit.Local(r.Local), t.ID, true, nil
 	}
-	return otherOwner{r.Peers, t.Addr}, t.ID, t.Alive && t.Addr != "", nil
-}
-
-// otherOwner commits to the partitions of another node.
-type otherOwner struct {
-	peers *peer.Client
-	addr  string
-}
-
-// Commit implements ingress.Owner.
-func (o otherOwner) Commit(ctx context.Context, topic string, partition int, recs []model.Record) (first int64, err error) {
-	return o.peers.Commit(ctx, o.addr, topic, partition, recs)
-}
-
-// Find implements ingress.Owner.
-func (o otherOwner) Find(ctx context.Context, topic string, partition int, sources []model.Source, since int64) ([]int64, error) {
-	return o.peers.Find(ctx, o.addr, topic, partition, sources, since)
+	return commit.Remote(r.Peers, t.Addr), t.ID, t.Alive && t.Addr != "", nil
 }
 
 // HighWatermark asks a partition's leader, local or remote, for its high watermark.

@@ -47,6 +47,7 @@ var floors = map[string]floor{
 	"internal/remote/remote": {level: 4},
 
 	"internal/queue/partition":   {level: 3, also: []string{"internal/queue/replica", "internal/queue/dedup"}},
+	"internal/queue/commit":      {level: 3, also: []string{"internal/cluster/peer"}},
 	"internal/queue/dedup":       {level: 3},
 	"internal/queue/replica":     {level: 3, also: []string{"internal/cluster/peer"}},
 	"internal/cluster/metastore": {level: 3},

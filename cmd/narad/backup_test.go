@@ -56,7 +56,7 @@ func TestBAK1BackupAndRestoreOfASecuredNode(t *testing.T) {
 	}
 	failsWith(t, "overwrites nothing", "", "backup", file)
 	failsWith(t, "overwrites nothing", "", "restore", file, "--data-dir", from.Dir)
-	failsWith(t, "a node runs on this directory", "", "server", "check", "--addr", "127.0.0.1:0", "--node-id", "n1", "--data-dir", from.Dir)
+	failsWith(t, "a node is running on this directory", "", "server", "check", "--addr", "127.0.0.1:0", "--node-id", "n1", "--data-dir", from.Dir)
 	piped, _ := must(t, "", "backup", "-")
 	from.Stop()
 

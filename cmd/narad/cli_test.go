@@ -69,7 +69,7 @@ func TestCommandsAgainstANode(t *testing.T) {
 	for _, verb := range []string{"create", "alter"} {
 		topic := map[string]string{"create": "many", "alter": "orders"}[verb]
 		code, _, errOut := cli(t, "", "topic", verb, topic, "--replicas", "3", "--min-in-sync", "2")
-		want(t, "copies on one node", errOut, `narad: `+verb+` topic "`+topic+`": 409: conflict: replicas 3, want at most 1: so many members are alive and not being decommissioned\n`)
+		want(t, "copies on one node", errOut, `narad: `+verb+` topic "`+topic+`": 409: conflict: replicas 3, want at most 1: the number of members that are alive and not being decommissioned\n`)
 		if code != exitFailure {
 			t.Errorf("topic %s: exit code %d, want %d", verb, code, exitFailure)
 		}
@@ -124,7 +124,7 @@ func TestCommandsAgainstANode(t *testing.T) {
 	out, _ = must(t, "", "cluster", "partitions")
 	want(t, "cluster partitions", out, `TOPIC   PARTITION  LEADER  REPLICAS  IN SYNC\norders  0          n1      n1        n1\n(.*\n){2,}`)
 	for _, flag := range []string{"--dry-run", "--wait", "--accept-loss"} {
-		if code, _, errOut = cli(t, "", "cluster", "decommission", "n1", flag); code != exitFailure || !strings.Contains(errOut, `"n1" cannot leave: 0 members would be left`) {
+		if code, _, errOut = cli(t, "", "cluster", "decommission", "n1", flag); code != exitFailure || !strings.Contains(errOut, `"n1" cannot leave: only 0 live members would remain`) {
 			t.Errorf("decommission of the only member: exit code %d, %s", code, errOut)
 		}
 	}

@@ -32,7 +32,7 @@ func serve(ctx context.Context, cfg config.Config, io stdio) error {
 		log.Warn("a variable has stray characters", "detail", what)
 	}
 	for _, why := range cfg.MisplacedSelf() {
-		log.Warn("other nodes may not find this one", "because", why)
+		log.Warn("other nodes may be unable to reach this node", "because", why)
 	}
 	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE)
 	setMemoryLimit(log)

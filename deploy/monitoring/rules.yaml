@@ -9,7 +9,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} does not answer scrapes."
+          summary: "{{ $labels.instance }} does not respond to scrapes."
           runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradnodedown
 
       - alert: NaradVoterMissing
@@ -17,7 +17,7 @@ groups:
         for: 10m
         labels: {severity: critical}
         annotations:
-          summary: "The cluster has {{ $value }} voters, and fewer nodes report."
+          summary: "The cluster has {{ $value }} voters, but fewer nodes report metrics."
           runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradvotermissing
 
       - alert: NaradAbsent
@@ -25,7 +25,7 @@ groups:
         for: 5m
         labels: {severity: critical}
         annotations:
-          summary: "No node reports at all."
+          summary: "No node reports metrics."
           runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradabsent
 
       - alert: NaradNodeNotReady
@@ -41,7 +41,7 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} knows no leader of the metadata."
+          summary: "{{ $labels.instance }} knows no Raft leader."
           runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradnoraftleader
 
       - alert: NaradHeartbeatsFailing
@@ -57,7 +57,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "{{ $value }} partitions have no leader that answers."
+          summary: "{{ $value }} partitions have no reachable leader."
           runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradpartitionswithoutleader
 
       - alert: NaradUnderReplicated
@@ -65,7 +65,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $value }} partitions have too few copies in sync."
+          summary: "{{ $value }} partitions have too few in-sync replicas."
           runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradunderreplicated
 
       - alert: NaradServerErrors
@@ -82,7 +82,7 @@ groups:
         expr: narad_ingress_wal_failed == 1
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} refuses produces until it is restarted."
+          summary: "{{ $labels.instance }} rejects produces until it is restarted."
           runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradproducelatched
 
       - alert: NaradMetastoreStalled
@@ -101,7 +101,7 @@ groups:
             or sum by (namespace, job, instance) (increase(narad_consumer_read_errors_total[15m])) > 0
         labels: {severity: critical}
         annotations:
-          summary: "The disk of {{ $labels.instance }} refuses or does not answer."
+          summary: "The disk of {{ $labels.instance }} is failing or unresponsive."
           runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naraddiskfailing
 
       - alert: NaradMessagesDamaged
@@ -136,7 +136,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.node }} cannot leave: {{ $labels.reason }}."
+          summary: "{{ $labels.node }} cannot be decommissioned: {{ $labels.reason }}."
           runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naraddecommissionblocked
 
       - alert: NaradNonvotersStay
@@ -144,7 +144,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "A node has joined and does not get its vote."
+          summary: "A node has joined but has not become a voter."
           runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradnonvotersstay
 
       - alert: NaradAuthFlood
@@ -154,7 +154,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} is kept busy with wrong passwords."
+          summary: "{{ $labels.instance }} is receiving many wrong passwords."
           runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradauthflood
 
       - alert: NaradMetricsFrozen
@@ -254,7 +254,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} refuses large batches for lack of memory budget."
+          summary: "{{ $labels.instance }} rejects large batches because its memory budget is used up."
           runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradbatchbodybudget
 
       - alert: NaradMetastoreGrowth
@@ -303,7 +303,7 @@ groups:
         expr: min by (namespace, job, parent, child) (narad_fanout_remote_retention_headroom_seconds) < 4 * 3600
         labels: {severity: critical}
         annotations:
-          summary: "In {{ $value | humanizeDuration }} retention may take messages that the target of {{ $labels.child }} lacks."
+          summary: "In {{ $value | humanizeDuration }} retention may delete messages that the target of {{ $labels.child }} has not received."
           runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradremoteheadroom
 
       - alert: NaradRemoteCredential
@@ -319,5 +319,5 @@ groups:
         for: 30m
         labels: {severity: warning}
         annotations:
-          summary: "The password of {{ $labels.remote }} is still sealed under the previous cluster secret."
+          summary: "The password of {{ $labels.remote }} is still encrypted with the previous cluster secret."
           runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradremoterotationunfinished

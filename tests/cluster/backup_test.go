@@ -140,9 +140,9 @@ func TestBAK2BackupUnderLoadRestoredBesideItsOriginal(t *testing.T) {
 
 	lost.finds(true, "agrees with that of")
 	lost.own = []string{"NARAD_CLUSTER_SECRET=another"}
-	lost.finds(false, "has another NARAD_CLUSTER_SECRET")
+	lost.finds(false, "has a different NARAD_CLUSTER_SECRET")
 	lost.own, lost.Dir = nil, t.TempDir()
-	lost.says(false, "before you start one", "restore", file, "--token", "drill")
+	lost.says(false, "before you start any of them", "restore", file, "--token", "drill")
 	to.start(lost) // it is sent the metadata that no log has
 	if _, err := lost.client().Schemas(t.Context(), "plain"); err != nil {
 		t.Error(err)
@@ -153,7 +153,7 @@ func TestBAK2BackupUnderLoadRestoredBesideItsOriginal(t *testing.T) {
 	mistaken := c.nodes[0]
 	c.kill(mistaken)
 	mistaken.Dir = to.nodes[0].Dir
-	mistaken.finds(false, "is of cluster")
+	mistaken.finds(false, "belongs to cluster")
 	mistaken.Launch()
 	testutil.Eventually(t, patience, func() bool { return mistaken.Logged("another cluster") }, "the restored node to be refused")
 	if mistaken.isReady() {

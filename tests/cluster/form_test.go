@@ -211,7 +211,7 @@ func TestInitialMembersEmptiedBeforeTheRestBeginACluster(t *testing.T) {
 	c.wipe(n2)
 	c.launch(n1, n2)
 	for _, n := range []*node{n1, n2} {
-		testutil.Eventually(t, patience, func() bool { return n.Logged("a peer answers for a cluster; this node joins it") }, n.ID+" to mean to join")
+		testutil.Eventually(t, patience, func() bool { return n.Logged("a peer belongs to an existing cluster; joining it") }, n.ID+" to mean to join")
 	}
 	c.kill(n3)
 	c.wipe(n3)
@@ -233,7 +233,7 @@ func TestForgottenMemberThatHoldsUpANewClusterIsNamed(t *testing.T) {
 	c.initial = []*node{n1, n2, n3}
 	c.launch(c.initial...)
 	for _, n := range []*node{n1, n2} {
-		testutil.Eventually(t, patience, func() bool { return len(n.LogLines("no new cluster begins while", forgotten.addr)) > 0 }, n.ID+" to say who calls it")
+		testutil.Eventually(t, patience, func() bool { return len(n.LogLines("not bootstrapping a new cluster while", forgotten.addr)) > 0 }, n.ID+" to say who calls it")
 	}
 	c.kill(forgotten)
 	c.ready(c.initial...)

@@ -115,7 +115,7 @@ func TestTopicDataWithoutMetadataIsKept(t *testing.T) {
 		c.refused(n2, why)
 	}
 	c.idle(3*time.Second, n3)
-	testutil.Eventually(t, patience, func() bool { return n3.Logged("waiting for those that do not answer", n1.ID, n2.ID) }, "the empty node to say for whom it waits")
+	testutil.Eventually(t, patience, func() bool { return n3.Logged("some have not responded", n1.ID, n2.ID) }, "the empty node to say for whom it waits")
 	if after := len(c.topicFiles(n1)) + len(c.topicFiles(n2)); after != before || before == 0 {
 		t.Errorf("%d files of topics, were %d", after, before)
 	}
@@ -221,7 +221,7 @@ func TestFormerMemberHoldsUpNobody(t *testing.T) {
 	stored := time.Now().Unix()
 	testutil.Eventually(t, patience, func() bool { return time.Now().Unix() > stored }, "the topic to be older than the next start")
 	c.start(n1, n3)
-	const loss = "owns partitions that are older"
+	const loss = "leads partitions that existed before"
 	testutil.Eventually(t, patience, func() bool { return n3.Logged(loss, `"partitions":2`) }, "the emptied node to say what it lost")
 	if n1.Logged(loss) {
 		t.Error("a node that has its volume says that its messages are gone")
@@ -275,7 +275,7 @@ func TestVolumeOfAnotherClusterIsRefused(t *testing.T) {
 	n.Dir = other.Dir
 	before := fileTimes(t, n.Dir)
 	began := time.Now()
-	c.refused(n, "another cluster", "is of cluster", "the peers of its own cluster", "another data directory")
+	c.refused(n, "another cluster", "belongs to cluster", "the peers of its own cluster", "another data directory")
 	if took := time.Since(began); took > 10*time.Second {
 		t.Errorf("refused after %v", took)
 	}
@@ -315,7 +315,7 @@ func TestReadinessSaysWhy(t *testing.T) {
 	c.launch(n1, n2)
 	testutil.Eventually(t, patience, func() bool {
 		why := n1.readiness()
-		return strings.Contains(why, "waiting for those that do not answer") && strings.Contains(why, n3.ID)
+		return strings.Contains(why, "some have not responded") && strings.Contains(why, n3.ID)
 	}, "the first node to name the third")
 	c.start(n3)
 	c.ready(n1, n2)
@@ -324,10 +324,10 @@ func TestReadinessSaysWhy(t *testing.T) {
 	n.own = []string{"NARAD_CLUSTER_SECRET=another"}
 	c.launch(n)
 	testutil.Eventually(t, patience, func() bool {
-		return strings.Contains(n.readiness(), "refuses this node's cluster secret")
+		return strings.Contains(n.readiness(), "rejects this node's cluster secret")
 	}, "/readyz to say that the secret is refused")
 	c.idle(7*time.Second, n)
-	if lines := n.LogLines("refuses this node's cluster secret"); len(lines) != 1 {
+	if lines := n.LogLines("rejects this node's cluster secret"); len(lines) != 1 {
 		t.Errorf("%d lines say that the secret is refused", len(lines))
 	}
 	c.kill(n)

@@ -173,7 +173,7 @@ func TestRS15RecoverFromACopyThatFellBehind(t *testing.T) {
 			t.Errorf("offset %d has %q, want %q", offset, got.Payload, want)
 		}
 	}
-	if behind.Logged("given up and made anew") || !lost.Logged("given up and made anew") {
+	if behind.Logged("discarding and rebuilding the replica") || !lost.Logged("discarding and rebuilding the replica") {
 		t.Errorf("%s alone was to give its copy up", lost.ID)
 	}
 }

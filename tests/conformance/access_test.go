@@ -304,7 +304,7 @@ var accessChecks = map[string]check{
 	"MV-4": func(p *probe) {
 		s := p.secured()
 		p.ask(s, "POST /v1/topics", `{"name":"stays","partitions":3}`).is(201, "…")
-		p.ask(s, "POST /v1/cluster/moves/stays/0/abort", "").is(409, "…nothing is being copied or handed over…")
+		p.ask(s, "POST /v1/cluster/moves/stays/0/abort", "").is(409, "…no move or leadership transfer is in progress…")
 		p.ask(s, "POST /v1/cluster/moves/stays/3/abort", "").is(400, "…has 0 to 2")
 		p.ask(s, "POST /v1/cluster/moves/stays/x/abort", "").is(400, `invalid argument: partition "x" is no number`)
 		p.ask(s, "POST /v1/cluster/moves/none/0/abort", "").is(404, "…")
@@ -331,8 +331,8 @@ var accessChecks = map[string]check{
 		p.oursOnly() // of four voters one would leave
 		s, id := p.tooFewToShrink()
 		path := "POST /v1/cluster/members/" + id + "/decommission"
-		p.ask(s, path, "").says(409, "voters would be left, and 3 are the least", `"code":"conflict","reasons":[{"code":"`)
-		p.ask(s, path+"?accept_loss=true", "").says(409, "voters would be left, and 3 are the least", `"code":"conflict","reasons":[{"code":"`)
+		p.ask(s, path, "").says(409, "voters would remain, but the minimum is 3", `"code":"conflict","reasons":[{"code":"`)
+		p.ask(s, path+"?accept_loss=true", "").says(409, "voters would remain, but the minimum is 3", `"code":"conflict","reasons":[{"code":"`)
 		p.ask(s, path+"?dry_run=true", "").is(200, `…"would_decommission":false,"reasons":[{"code":"…`)
 		p.ask(s, path+"?dry_run=1", "").is(400, "invalid argument: dry_run must be true or false")
 	},

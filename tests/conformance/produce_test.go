@@ -251,14 +251,14 @@ var batchProduceChecks = map[string]check{
 		s := p.server()
 		line := "POST /v1/topics/" + p.newTopic(s) + "/produce"
 		p.ask(s, line, "a", "Idempotency-Key: k").is(202, "")
-		p.ask(s, line, "b", "Idempotency-Key: k").is(409, "the idempotency key is that of another message")
+		p.ask(s, line, "b", "Idempotency-Key: k").is(409, "idempotency key was already used for a different message")
 	},
 	"PB-21": func(p *probe) {
 		s := p.server()
 		line := "POST /v1/topics/" + p.newTopic(s) + "/produce/batch?committed=true"
 		first := p.ask(s, line, batch(`{"payload":1,"idempotency_key":"a"},{"payload":2,"idempotency_key":"b"}`)).is(200, "")
 		p.ask(s, line, batch(`{"payload":1,"idempotency_key":"a"},{"payload":2,"idempotency_key":"b"}`)).is(200, "").equals(strings.TrimSpace(first.body))
-		p.ask(s, line, batch(`{"payload":1,"idempotency_key":"c"},{"payload":3,"idempotency_key":"b"}`)).is(409, "message 1: the idempotency key is that of another message")
+		p.ask(s, line, batch(`{"payload":1,"idempotency_key":"c"},{"payload":3,"idempotency_key":"b"}`)).is(409, "message 1: idempotency key was already used for a different message")
 		p.ask(s, line, batch(`{"payload":1,"idempotency_key":"d"},{"payload":1,"idempotency_key":"d"}`)).is(400, "message 1: invalid argument: …")
 		p.ask(s, line, batch(`{"payload":1,"idempotency_key":""}`)).is(400, "message 0: an idempotency key has 1 to 256 bytes…")
 	},

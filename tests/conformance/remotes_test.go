@@ -77,7 +77,7 @@ var remoteChecks = map[string]check{
 	"REM-7": func(p *probe) {
 		p.oursOnly()
 		s := p.secured() // its secret is none or a phrase
-		p.ask(s, "POST /v1/remotes", remoteBody("weak", s, `,"url":"https://192.0.2.1"`)).is(412, "precondition failed: passwords of remotes are sealed under …")
+		p.ask(s, "POST /v1/remotes", remoteBody("weak", s, `,"url":"https://192.0.2.1"`)).is(412, "precondition failed: passwords of remotes are encrypted with …")
 		p.ask(s, "POST /v1/cluster/reencrypt-remotes", "").is(412, "")
 	},
 	"REM-9": remoteTested,

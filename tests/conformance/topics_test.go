@@ -137,7 +137,7 @@ var topicChecks = map[string]check{
 
 // textTooFew refuses 5 copies on a server of the suite.
 func textTooFew(s *server) string {
-	return fmt.Sprintf("conflict: replicas 5, want at most %d: so many members are alive and not being decommissioned", max(len(s.mates), 1))
+	return fmt.Sprintf("conflict: replicas 5, want at most %d: the number of members that are alive and not being decommissioned", max(len(s.mates), 1))
 }
 
 // createTopic: what is left out gets the default, what is given is kept, and the answer

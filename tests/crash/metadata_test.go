@@ -94,8 +94,8 @@ func TestF27DamagedMetadataRefusesToStart(t *testing.T) {
 		"fsm_cut":         {change("fsm.db", cut(3*pageBytes)), []string{"fsm.db"}},
 		"raft_zeroed":     {change("raft.db", zeroed), []string{"raft.db"}},
 		"raft_cut":        {change("raft.db", cut(3*pageBytes)), []string{"raft.db"}},
-		"raft_emptied":    {change("raft.db", cut(0)), []string{"holds metadata, but there is no raft state beside it"}},
-		"raft_deleted":    {whole("raft.db"), []string{"holds metadata, but there is no raft state beside it"}},
+		"raft_emptied":    {change("raft.db", cut(0)), []string{"holds metadata, but there is no raft state"}},
+		"raft_deleted":    {whole("raft.db"), []string{"holds metadata, but there is no raft state"}},
 		"both_deleted":    {whole("raft.db", "fsm.db"), []string{"holds topic data", "restore the metastore directory"}},
 		"metastore_wiped": {whole(""), []string{"holds topic data", "restore the metastore directory"}},
 	} {

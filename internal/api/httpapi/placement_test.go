@@ -68,7 +68,7 @@ func TestMV3Rebalance(t *testing.T) {
 	if got := fmt.Sprint(d.asked); strings.Count(got, "dry run true") != 2 || strings.Count(got, "dry run false") != 2 {
 		t.Error(got)
 	}
-	d.err = fmt.Errorf("%w: it has not begun its duties", model.ErrNotLeader)
+	d.err = fmt.Errorf("%w: the controller has not started", model.ErrNotLeader)
 	here.do(t, "POST", "/v1/cluster/rebalance", "").expect(t, 503, "control_plane_unavailable")
 }
 

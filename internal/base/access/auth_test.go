@@ -521,7 +521,7 @@ func TestAUTH7TheWaitIsBounded(t *testing.T) {
 			t.Fatalf("at the bound: %v", err)
 		}
 	}
-	if n := r.log.count("too many password checks wait"); n != 1 {
+	if n := r.log.count("too many password checks are waiting"); n != 1 {
 		t.Errorf("%d lines", n)
 	}
 	release()

@@ -83,7 +83,7 @@ func New(o Options) *Authenticator {
 		o.Cost = DefaultCost
 	}
 	queued := telemetry.Register(o.Registry, prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "narad_auth_verify_queued", Help: "Password checks admitted and unfinished, abandoned ones included.",
+		Name: "narad_auth_verify_queued", Help: "Password checks that are queued or running, including those whose client has gone.",
 	}))
 	secret := make([]byte, sha256.BlockSize)
 	rand.Read(secret) // never fails since Go 1.24
@@ -241,7 +241,7 @@ func (a *Authenticator) check(ctx context.Context, acct model.Account, version u
 	case err == nil:
 		return caller, nil
 	case err == model.ErrAuthBusy:
-		a.exhausted.Warn(a.log, "queue", "too many password checks wait")
+		a.exhausted.Warn(a.log, "queue", "too many password checks are waiting")
 		return nil, err
 	case isMismatch(err):
 		return nil, model.CredentialsInvalid

@@ -114,7 +114,7 @@ func (c *Config) validatePeers(p *problems) {
 	p.check(len(cl.InitialMembers) == 0 || len(cl.InitialMembers) >= most,
 		"cluster.initial_members names %d of %d cluster.peers, want %d or more, or none for all", len(cl.InitialMembers), len(cl.Peers), most)
 	p.check(seen[cl.NodeID] || cl.AdvertiseAddr != "",
-		"cluster.node_id %q is not in cluster.peers: set cluster.advertise_addr to the address the others dial", cl.NodeID)
+		"cluster.node_id %q is not in cluster.peers: set cluster.advertise_addr to the address that other nodes dial", cl.NodeID)
 }
 
 // fillAPIPorts gives each peer that was named without an API port this node's own. It
@@ -137,7 +137,7 @@ func (c *Config) fillAPIPorts(p *problems) {
 			continue // reported as the address's problem
 		}
 		if err := peers[i].setAPIPort(port); err != nil {
-			p.check(false, "cluster.peers: %q has no API port, and http.addr (%s) gives none to take over", peers[i].ID, c.HTTP.Addr)
+			p.check(false, "cluster.peers: %q has no API port, and http.addr (%s) has no port to default to", peers[i].ID, c.HTTP.Addr)
 		}
 	}
 	c.Cluster.Peers = peers

@@ -6,7 +6,7 @@ import (
 )
 
 // DowngradeRefusal ends the sentence that tells a node with security off that its cluster is secured.
-const DowngradeRefusal = "and with security off this node would serve anybody: " +
+const DowngradeRefusal = "and with security off this node would serve unauthenticated clients: " +
 	"turn security.enabled on, or set security.allow_downgrade (NARAD_SECURITY_ALLOW_DOWNGRADE=true)"
 
 // CheckPosture refuses settings that are right one by one and unsafe or unusable
@@ -23,7 +23,7 @@ func (c *Config) CheckPosture(secret bool) error {
 		}
 	}
 	p.check(files == 0 || files == 3, "security.cluster_tls_cert_file, security.cluster_tls_key_file and security.cluster_tls_ca_file "+
-		"go together: %d of 3 are set", files)
+		"must be set together: %d of 3 are set", files)
 	if sec.Enabled {
 		fenced := c.RaftTLS() || sec.AllowPlaintextRaft
 		p.check(fenced || several || loopback(cl.Addr),

@@ -104,7 +104,7 @@ func TestRefusalsSayTheWayOut(t *testing.T) {
 		t.Fatal(err)
 	}
 	err := c.Validate()
-	for _, want := range []string{"set both or none", "n2@host:7945/<port of its http.addr>", `"api_port"`} {
+	for _, want := range []string{"set both or neither", "n2@host:7945/<port of its http.addr>", `"api_port"`} {
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%v lacks %q", err, want)
 		}

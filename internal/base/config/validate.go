@@ -65,7 +65,7 @@ func (c *Config) validateHTTP(p *problems) {
 		checkAddr(p, "http.pprof_addr", h.PprofAddr)
 		p.check(distinct(h.PprofAddr, h.Addr), "http.pprof_addr %s must differ from http.addr", h.PprofAddr)
 	}
-	p.check(h.TLS() == (h.TLSKeyFile != ""), "http.tls_cert_file (%q) and http.tls_key_file (%q) go together: set both or none", h.TLSCertFile, h.TLSKeyFile)
+	p.check(h.TLS() == (h.TLSKeyFile != ""), "http.tls_cert_file (%q) and http.tls_key_file (%q) must be set together: set both or neither", h.TLSCertFile, h.TLSKeyFile)
 	p.check(h.ReadTimeout > 0, "http.read_timeout (%v) must be > 0", h.ReadTimeout)
 	p.check(h.WriteTimeout > 0, "http.write_timeout (%v) must be > 0", h.WriteTimeout)
 	p.check(h.IdleTimeout > 0, "http.idle_timeout (%v) must be > 0", h.IdleTimeout)

@@ -63,7 +63,7 @@ var (
 	ErrUnavailable = errors.New("control plane temporarily unavailable")
 	// ErrBehind: other nodes show more than this one, which cannot catch up with them; nothing
 	// was done.
-	ErrBehind = errors.New("this node is behind the others: ask another one, or again")
+	ErrBehind = errors.New("this node's metadata is stale; retry, or use another node")
 	// ErrPurgeDeferred: this node's replica still shows the topic incarnation that is to
 	// be purged (503, code purge_deferred).
 	ErrPurgeDeferred = errors.New("purge deferred: the local metastore still shows the topic incarnation")
@@ -87,24 +87,24 @@ var (
 	// gets the text from the sentinel's on.
 	ErrOverloaded = errors.New("the node is overloaded; nothing was stored; retry")
 	// ErrNodeDraining: the node is being decommissioned; nothing was stored.
-	ErrNodeDraining = errors.New("this node is being decommissioned and takes no messages: produce through another one")
+	ErrNodeDraining = errors.New("this node is being decommissioned and accepts no messages; produce through another node")
 	// ErrTooLarge: a message, key and payload together, does not fit a WAL record.
 	ErrTooLarge = errors.New("message too large")
 	// ErrNotEnoughReplicas: too few copies are in sync for anything to be committed (RS-6);
 	// nothing was stored.
 	ErrNotEnoughReplicas = errors.New("not enough copies are in sync; retry")
 	// ErrRepeated: a partition has some of the records, by their idempotency keys or their sources; it stored none.
-	ErrRepeated = errors.New("some of these records are stored already")
+	ErrRepeated = errors.New("some of these records are duplicates of stored records")
 	// ErrKeyReused: an idempotency key came with another message before.
-	ErrKeyReused = errors.New("the idempotency key is that of another message")
+	ErrKeyReused = errors.New("idempotency key was already used for a different message")
 	// ErrKeyBusy: a partition remembers as many idempotency keys as it may.
 	ErrKeyBusy = errors.New("too many messages with idempotency keys in the last 10 minutes; retry")
 	// ErrKeyUnsettled: whoever knows the idempotency key does not answer.
 	ErrKeyUnsettled = errors.New("it is not known whether this idempotency key was stored; retry with the same key")
 	// ErrStreamUnsettled: a partition did not take its share of a batch with an origin in time.
-	ErrStreamUnsettled = errors.New("a partition takes no commits now, and a part of the batch may be stored; send it again with the same origin")
+	ErrStreamUnsettled = errors.New("a partition did not confirm its commit, so the batch may be partly stored; retry with the same origin")
 	// ErrCommitUnknown: a produce waited for its commit and was not told of one.
-	ErrCommitUnknown = errors.New("no commit was confirmed: what was produced may be stored and delivered; produce it again and expect a duplicate")
+	ErrCommitUnknown = errors.New("the commit was not confirmed; the messages may be stored and delivered, so a retry may duplicate them")
 	// ErrSchemaBusy: no slot to check a payload in came free in time; nothing was
 	// stored.
 	ErrSchemaBusy = errors.New("schema: validation capacity busy, retry")

@@ -14,7 +14,7 @@ var (
 	// ErrMemberRuns: another process of that id answers at the address on record.
 	ErrMemberRuns = errors.New("another process runs under this node id")
 	// ErrVolumeReplaced: the data directory was decommissioned, and its id has come back with another.
-	ErrVolumeReplaced = errors.New("this data directory was decommissioned, and its node id has joined with another")
+	ErrVolumeReplaced = errors.New("this data directory was decommissioned, and its node id has rejoined with a different one")
 	// ErrOtherCluster: a node, or its data directory, belongs to another cluster.
 	ErrOtherCluster = errors.New("another cluster")
 	// ErrAllDraining: placement found live members, all of them draining; nothing

@@ -81,5 +81,5 @@ func (s Source) Name() Source { return Source{Origin: s.Origin, Seq: s.Seq >> 32
 // What a partition answers for a source that it is asked for, if no offset.
 const (
 	NotStored   = -1
-	OtherStored = -2 // the idempotency key is that of another message
+	OtherStored = -2 // idempotency key was already used for a different message
 )

@@ -150,7 +150,7 @@ func (s *Schema) Validate(payload []byte) error {
 		if errors.Is(s.refusal, errPattern) {
 			reason = reasonPattern
 		}
-		return &payloadError{reason, fmt.Sprintf("version %d takes no payload: ", s.version), s.refusal}
+		return &payloadError{reason, fmt.Sprintf("version %d accepts no payload: ", s.version), s.refusal}
 	}
 	d := s.decoders.Get().(*decoder)
 	defer s.release(d)

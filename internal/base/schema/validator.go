@@ -39,16 +39,16 @@ func NewValidator(procs int, clk clock.Clock, reg prometheus.Registerer) *Valida
 	v := &Validator{clk: clk, slots: make(chan struct{}, max(procs, 1)), refused: map[string]prometheus.Counter{}}
 	v.seconds = telemetry.Register(reg, prometheus.NewHistogram(prometheus.HistogramOpts{
 		Name:    "narad_schema_validation_seconds",
-		Help:    "Payload checks under the node's bound, decoding included, the wait for a slot excluded.",
+		Help:    "Duration of payload checks that count against the node's concurrency limit, including decoding but not the wait for a slot.",
 		Buckets: telemetry.BucketsDisk,
 	}))
 	v.inFlight = telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "narad_schema_validations_in_flight",
-		Help: "Payload checks running under the node's bound.",
+		Help: "Running payload checks that count against the node's concurrency limit.",
 	}))
 	vec := telemetry.Register(reg, prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "narad_schema_rejections_total",
-		Help: "Payloads refused on topics with a schema, by reason.",
+		Help: "Payloads rejected on topics with a schema, by reason.",
 	}, []string{"reason"}))
 	for _, r := range []string{reasonDepth, reasonMalformed, reasonInvalid, reasonBusy, reasonCanceled, reasonPaths, reasonPattern} {
 		v.refused[r] = vec.WithLabelValues(r)

@@ -169,7 +169,7 @@ func TestMetricsCountRefusalsByReason(t *testing.T) {
 		t.Errorf("invalid counted %v times", n)
 	}
 	want := `
-# HELP narad_schema_validations_in_flight Payload checks running under the node's bound.
+# HELP narad_schema_validations_in_flight Running payload checks that count against the node's concurrency limit.
 # TYPE narad_schema_validations_in_flight gauge
 narad_schema_validations_in_flight 0
 `

@@ -49,7 +49,7 @@ type polled struct {
 }
 
 // errSourceLate marks a source that did not answer in time.
-var errSourceLate = errors.New("no answer in time")
+var errSourceLate = errors.New("timed out")
 
 // errSourcePanic marks a source that panicked.
 var errSourcePanic = errors.New("panic")
@@ -58,7 +58,7 @@ var errSourcePanic = errors.New("panic")
 func NewPoller(loop string, clk clock.Clock, log *slog.Logger, reg prometheus.Registerer, sources ...Source) *Poller {
 	vec := Register(reg, prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "narad_poller_last_success_timestamp_seconds",
-		Help: "When a metrics loop last read all of its sources; poller start until then.",
+		Help: "Unix time at which a metrics loop last read all of its sources; the poller's start time before the first read.",
 	}, []string{"loop"}))
 	p := &Poller{clk: clk, log: log, errors: Errors(reg), success: vec.WithLabelValues(loop), stop: make(chan struct{})}
 	for _, s := range sources {

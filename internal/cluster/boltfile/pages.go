@@ -76,7 +76,7 @@ func (w *pageWalk) visit(id uint64) error {
 	}
 	run := uint64(binary.NativeEndian.Uint32(h[12:])) + 1
 	if got := binary.NativeEndian.Uint64(h); got != id || run > w.pages-id {
-		return fmt.Errorf("says that it is page %d and %d long", got, run)
+		return fmt.Errorf("header says page %d, length %d", got, run)
 	}
 	for p := id; p < id+run; p++ {
 		if w.seen[p] {
@@ -112,13 +112,13 @@ func (w *pageWalk) elements(b []byte) error {
 		e := b[at : at+pageElementSize]
 		if flags == pageBranch {
 			if !inside(b, at, e[0:], e[4:]) {
-				return fmt.Errorf("element %d lies outside", i)
+				return fmt.Errorf("element %d is out of bounds", i)
 			}
 			w.todo = append(w.todo, binary.NativeEndian.Uint64(e[8:]))
 			continue
 		}
 		if !inside(b, at, e[4:], e[8:], e[12:]) {
-			return fmt.Errorf("element %d lies outside", i)
+			return fmt.Errorf("element %d is out of bounds", i)
 		}
 		if binary.NativeEndian.Uint32(e)&leafBucket != 0 {
 			if err := w.bucket(value(b, at, e)); err != nil {

@@ -18,7 +18,7 @@ func (c *Controller) markDead(ctx context.Context) {
 	defer cancel()
 	if len(c.timedOut(c.store.Members())) > 0 {
 		if err := c.store.Barrier(ctx); err != nil {
-			c.log.Debug("controller: barrier before dead marking", "err", err)
+			c.log.Debug("controller: raft barrier failed before marking members dead", "err", err)
 			return
 		}
 	}
@@ -35,7 +35,7 @@ func (c *Controller) markDead(ctx context.Context) {
 			c.log.Debug("controller: could not mark a member dead", "member", m.ID, "err", err)
 			return
 		default: // a newer heartbeat arrived, or the member was removed
-			c.log.Debug("controller: a dead mark was refused", "member", m.ID, "err", err)
+			c.log.Debug("controller: marking a member dead was rejected", "member", m.ID, "err", err)
 		}
 	}
 }

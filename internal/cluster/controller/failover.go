@@ -122,7 +122,7 @@ func (c *Controller) failOver(ctx context.Context) {
 		}
 		if err := c.store.Propose(ctx, entry); err != nil {
 			w.again = true // also after a conflict, so that the records are read again
-			c.log.Debug("controller: takeovers were refused", "partitions", len(batch), "err", err)
+			c.log.Debug("controller: failovers were rejected", "partitions", len(batch), "err", err)
 			if errors.Is(err, model.ErrUnavailable) {
 				break
 			}
@@ -322,19 +322,19 @@ func (c *Controller) reportFailovers(done []failover, waiting map[string]int) {
 	}
 	for _, t := range done {
 		if t.empty {
-			c.log.Error("controller: every copy of a partition is gone with its volume; it goes on with what its member has now",
+			c.log.Error("controller: every replica of a partition was lost with its data directory; continuing with the data that its leader has now",
 				"component", "audit", "topic", t.change.Topic, "partition", t.change.Partition, "member", t.change.Set.Leader)
 		}
 	}
 	told := c.term.failover.logged
 	for _, id := range slices.Sorted(maps.Keys(silent)) {
 		if !told[id] {
-			c.log.Warn("controller: a member fell silent, and others lead its partitions", "member", id, "partitions", silent[id], "waiting", waiting[id],
+			c.log.Warn("controller: member is unreachable; its partitions failed over", "member", id, "partitions", silent[id], "waiting", waiting[id],
 				"metadata_stands_still", c.term.failover.heard[id].stalled)
 		}
 		told[id] = true
 	}
 	for _, id := range slices.Sorted(maps.Keys(short)) {
-		c.log.Warn("controller: a member had too few copies in sync, and others lead its partitions", "member", id, "partitions", short[id])
+		c.log.Warn("controller: member had too few in-sync replicas; its partitions failed over", "member", id, "partitions", short[id])
 	}
 }

@@ -95,8 +95,8 @@ func TestRS7SilentLeaderIsReplaced(t *testing.T) {
 	if a, b, c := testutil.ToFloat64(m.leaderless), testutil.ToFloat64(m.underReplicated), testutil.ToFloat64(m.moving); a != 3 || b != 5 || c != 5 {
 		t.Errorf("%v partitions without leader, %v with too few copies, %v on their way; want 3, 5, 5", a, b, c)
 	}
-	r.wantLines(1, fmt.Sprintf("a member fell silent, and others lead its partitions\" member=%s partitions=5", quiet))
-	r.wantLines(1, "fell silent")
+	r.wantLines(1, fmt.Sprintf("member is unreachable; its partitions failed over\" member=%s partitions=5", quiet))
+	r.wantLines(1, "member is unreachable")
 }
 
 // A leader of the metadata that has led for less than 3 s replaces nobody, whatever it never heard.
@@ -317,7 +317,7 @@ func TestRS3bPartitionOutlivesItsVolumes(t *testing.T) {
 	if got := r.set("u", 0); got.Leader != b || !reflect.DeepEqual(got.InSync, volumes(b)) {
 		t.Errorf("the other copy does not lead: %+v", got)
 	}
-	r.wantLines(1, "every copy of a partition is gone with its volume")
+	r.wantLines(1, "every replica of a partition was lost with its data directory")
 }
 
 // A member that is marked dead leads nothing that another may, though it answers Raft.

@@ -47,19 +47,19 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		})),
 		leaderless: telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "narad_partitions_without_leader",
-			Help: "On the leader, partitions whose own leader does not answer; 0 elsewhere.",
+			Help: "On the leader, partitions whose partition leader is unreachable; 0 elsewhere.",
 		})),
 		underReplicated: telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "narad_partitions_under_replicated",
-			Help: "On the leader, partitions with fewer copies in sync than their topic wants; 0 elsewhere.",
+			Help: "On the leader, partitions with fewer in-sync replicas than their topic's replicas setting; 0 elsewhere.",
 		})),
 		moving: telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "narad_moves_in_flight",
-			Help: "On the leader, partitions whose copies are not yet where they are meant to be; 0 elsewhere.",
+			Help: "On the leader, partitions whose replicas are being moved or repaired; 0 elsewhere.",
 		})),
 		failovers: telemetry.Register(reg, prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "narad_failovers_total",
-			Help: "Partitions that this node, as the leader, gave another leader, since their own fell silent.",
+			Help: "Partition failovers that this node performed as the Raft leader.",
 		})),
 	}
 }

@@ -25,7 +25,7 @@ func (c *Controller) Recover(ctx context.Context, key model.PartitionKey, from s
 		return recovered(s, from, now)
 	})
 	if err == nil {
-		c.log.Warn("controller: a partition goes on from a copy that was not in sync", "topic", key.Topic, "partition", key.Partition, "member", from)
+		c.log.Warn("controller: partition recovered from an out-of-sync replica", "topic", key.Topic, "partition", key.Partition, "member", from)
 	}
 	return err
 }
@@ -34,15 +34,15 @@ func (c *Controller) Recover(ctx context.Context, key model.PartitionKey, from s
 func recovered(s model.ReplicaSet, from string, now reachable) (model.ReplicaSet, error) {
 	for _, v := range slices.Concat(s.InSync, s.Eligible) {
 		if now.answers(v) {
-			return s, fmt.Errorf("%q has every committed message and answers, so nothing has to be given up", v.Node)
+			return s, fmt.Errorf("%q has every committed message and is reachable, so no data loss is necessary", v.Node)
 		}
 	}
 	if _, ok := now[from]; !ok {
-		return s, fmt.Errorf("%q is no member that answers; copies were meant to be on %q", from, s.Replicas)
+		return s, fmt.Errorf("%q is not a reachable member; the partition's replicas are assigned to %q", from, s.Replicas)
 	}
 	if !slices.Contains(s.Replicas, from) {
 		if now.count(s.Replicas) > 0 && s.Reason == "" { // otherwise from may have been replaced by a member with less data
-			return s, fmt.Errorf("%q has no copy: choose one of %q that answers", from, s.Replicas)
+			return s, fmt.Errorf("%q has no replica: choose a reachable member from %q", from, s.Replicas)
 		}
 		s.Replicas = slices.Concat([]string{from}, s.Replicas[1:])
 	}
@@ -57,16 +57,16 @@ func (c *Controller) AbortMove(ctx context.Context, key model.PartitionKey) erro
 
 // abortedBy tells the operator how to end the kinds of move that the planner would restart immediately.
 var abortedBy = map[model.MoveReason]string{
-	model.MoveDrain:    "it moves off a member that leaves: abort the decommission instead",
-	model.MoveReplicas: "it gets the number of copies that its topic has: alter the topic's replicas instead",
-	model.MoveRepair:   "it gets back a copy that is missing: lower the topic's replicas to do without",
+	model.MoveDrain:    "it is moving off a member that is being decommissioned: abort the decommission instead",
+	model.MoveReplicas: "the move applies the topic's replica count: alter the topic's replicas instead",
+	model.MoveRepair:   "the move replaces a missing replica: lower the topic's replicas instead",
 }
 
 // aborted returns the replica set with its target reset to the replicas it currently has.
 func aborted(s model.ReplicaSet) (model.ReplicaSet, error) {
 	moves := MovesOf("", 0, &s)
 	if len(moves) == 0 || moves[0].To == "" {
-		return s, fmt.Errorf("nothing is being copied or handed over; it is on %q", s.Replicas)
+		return s, fmt.Errorf("no move or leadership transfer is in progress; its replicas are on %q", s.Replicas)
 	}
 	if why, ok := abortedBy[moves[0].Reason]; ok {
 		return s, errors.New(why)
@@ -78,7 +78,7 @@ func aborted(s model.ReplicaSet) (model.ReplicaSet, error) {
 		}
 	}
 	if len(wish) < len(s.Replicas) {
-		return s, fmt.Errorf("only %q have every message, and it is to have %d copies: the move makes one that is missing", wish, len(s.Replicas))
+		return s, fmt.Errorf("only %q have every message, and the partition needs %d replicas: the move creates a missing one", wish, len(s.Replicas))
 	}
 	s.Replicas, s.Pinned = wish[:len(s.Replicas)], true
 	return s, nil
@@ -97,7 +97,7 @@ func (c *Controller) override(ctx context.Context, key model.PartitionKey, decid
 		return fmt.Errorf("%w: %q", model.ErrTopicNotFound, key.Topic)
 	}
 	if key.Partition < 0 || v.OwnerOf(key.Partition) == "" {
-		return fmt.Errorf("%w: partition %d is on no member; topic %q has 0 to %d", model.ErrInvalid, key.Partition, key.Topic, v.Partitions-1)
+		return fmt.Errorf("%w: partition %d is not assigned; topic %q has 0 to %d", model.ErrInvalid, key.Partition, key.Topic, v.Partitions-1)
 	}
 	set, err := decide(c.setOf(v, key.Partition))
 	if err == nil {

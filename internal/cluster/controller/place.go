@@ -53,7 +53,7 @@ func (c *Controller) choose(n, copies int, avoid []string) ([][]string, error) {
 	}
 	ids, err := receivers(members)
 	if copies > 1 && len(ids) < copies && !errors.Is(err, model.ErrAllDraining) {
-		return nil, fmt.Errorf("%w: replicas %d, want at most %d: so many members are alive and not being decommissioned", model.ErrConflict, copies, len(ids))
+		return nil, fmt.Errorf("%w: replicas %d, want at most %d: the number of members that are alive and not being decommissioned", model.ErrConflict, copies, len(ids))
 	}
 	if err != nil {
 		return nil, err

@@ -334,7 +334,7 @@ func TestSweepWhileEveryLiveMemberDrains(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, 1, 1)
 	leader := r.leader()
-	const line = "every live member is being decommissioned, so new partitions have no owner"
+	const line = "every live member is being decommissioned, so new partitions have no leader"
 	r.propose(catalog.CreateTopic{Topic: topicOf("t", 3)}, catalog.MarkDraining{ID: leader.id})
 	r.govern()
 	r.pass(30 * time.Second)
@@ -441,7 +441,7 @@ func TestTC22PlaceRefusesMoreCopiesThanMembers(t *testing.T) {
 	defer duties.Close()
 	for _, n := range []int{0, 3} {
 		_, _, err := duties.Place(context.Background(), n, 3, nil)
-		want := "conflict: replicas 3, want at most 2: so many members are alive and not being decommissioned"
+		want := "conflict: replicas 3, want at most 2: the number of members that are alive and not being decommissioned"
 		if !errors.Is(err, model.ErrConflict) || err.Error() != want {
 			t.Errorf("%d partitions: %v, want %s", n, err, want)
 		}

@@ -100,11 +100,11 @@ func (c *Controller) proposeMoves(ctx context.Context, hosts []host, balance boo
 		})
 	}
 	if err := c.store.Propose(ctx, entry); err != nil {
-		return nil, fmt.Errorf("%d partitions on their way: %w", len(wishes), err)
+		return nil, fmt.Errorf("start moves of %d partitions: %w", len(wishes), err)
 	}
 	c.term.failover.restartStallTimers(wishes, c.term.elapsed)
 	for _, m := range moves {
-		c.log.Info("controller: a partition sets out", "topic", m.Topic, "partition", m.Partition, "from", m.From, "to", m.To, "reason", m.Reason)
+		c.log.Info("controller: partition move started", "topic", m.Topic, "partition", m.Partition, "from", m.From, "to", m.To, "reason", m.Reason)
 	}
 	return moves, nil
 }
@@ -167,11 +167,11 @@ func (c *Controller) Rebalance(ctx context.Context, dryRun bool) ([]Move, error)
 // lockTerm gives a caller outside the loop exclusive use of the term, after a barrier. release is idempotent.
 func (c *Controller) lockTerm(ctx context.Context) (release func(), err error) {
 	if err := c.termLock.Acquire(ctx, 1); err != nil {
-		return nil, fmt.Errorf("%w: waiting for the leader's duties: %w", model.ErrUnavailable, err)
+		return nil, fmt.Errorf("%w: waiting for the controller: %w", model.ErrUnavailable, err)
 	}
 	release = sync.OnceFunc(func() { c.termLock.Release(1) })
 	if c.term == nil || c.store.LeaderTerm() != c.term.term {
-		err = fmt.Errorf("%w: it has not begun its duties", model.ErrNotLeader)
+		err = fmt.Errorf("%w: the controller has not started", model.ErrNotLeader)
 	} else {
 		err = c.store.Barrier(ctx)
 	}

@@ -47,13 +47,13 @@ func TestNewcomerGetsItsShare(t *testing.T) {
 	if r.set("t", 1) == nil || r.set("t", 2) != nil || r.set("t", 3) != nil {
 		t.Errorf("more or fewer than two of four partitions move")
 	}
-	r.wantLines(2, "controller: a partition sets out")
+	r.wantLines(2, "controller: partition move started")
 	r.arrive("t")
 	r.pass(2 * time.Second)
 	if got := r.set("t", 0); got.Leader != "narad-8" || got.Epoch != 2 || got.Reason != "" || got.Since != 0 {
 		t.Errorf("%+v, want it settled, without a reason", got)
 	}
-	r.wantLines(2, "controller: a partition sets out")
+	r.wantLines(2, "controller: partition move started")
 }
 
 func TestRS14aManualBalanceWaitsToBeAsked(t *testing.T) {
@@ -65,7 +65,7 @@ func TestRS14aManualBalanceWaitsToBeAsked(t *testing.T) {
 	r.propose(catalog.CreateTopic{Topic: topicOf("t", 4), Owners: []string{leader.id, leader.id, leader.id, leader.id}})
 	r.govern()
 	r.pass(5 * time.Second)
-	r.wantLines(0, "controller: a partition sets out")
+	r.wantLines(0, "controller: partition move started")
 	if moves, err := leader.duties.Rebalance(t.Context(), false); err != nil || len(moves) != 2 {
 		t.Fatalf("asked to: %+v, %v; want two of four partitions to move", moves, err)
 	}

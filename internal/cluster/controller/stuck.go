@@ -60,7 +60,7 @@ func (c *Controller) findStuck(ctx context.Context) {
 				continue
 			}
 			if !s.recentlyStuck(id, r.elapsed) {
-				c.log.Warn("controller: a member takes no copy; others get it, if there are any", "member", id, "topic", w.key.Topic, "partition", w.key.Partition)
+				c.log.Warn("controller: replica on a member is not catching up; placing it on another member if possible", "member", id, "topic", w.key.Topic, "partition", w.key.Partition)
 			}
 			if s.of[id] == nil {
 				s.of[id] = map[model.PartitionKey]bool{}

@@ -101,10 +101,10 @@ func TestRS13aStuckCopyIsReplacedAndNoOther(t *testing.T) {
 	r.pass(2*tickEvery, others...)
 	r.wake()
 	r.pass(stalledAfter-5*time.Second, others...)
-	r.wantLines(0, "a member takes no copy")
+	r.wantLines(0, "replica on a member is not catching up")
 	r.pass(3*tickEvery, others...)
-	r.wantLines(1, "a member takes no copy")
-	r.wantLines(1, "a partition sets out")
+	r.wantLines(1, "replica on a member is not catching up")
+	r.wantLines(1, "partition move started")
 	if s := r.set("t", stuckQueriesMax); s.Replicas[2] != "narad-7" || s.Reason != model.MoveRepair {
 		t.Errorf("%+v", s)
 	}
@@ -128,7 +128,7 @@ func TestRS13aLeaderThatNeverSaysHoldsUpNothing(t *testing.T) {
 	}
 	r.stuck.Store(model.PartitionKey{Topic: "stuck"}, []string{"narad-9"})
 	r.pass(stalledAfter+3*tickEvery, others...)
-	r.wantLines(1, "a member takes no copy")
+	r.wantLines(1, "replica on a member is not catching up")
 	if n := r.hung.Load(); n != stuckQueriesMax {
 		t.Errorf("%d questions hang, want %d", n, stuckQueriesMax)
 	}

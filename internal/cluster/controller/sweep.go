@@ -51,7 +51,7 @@ func (c *Controller) sweep(ctx context.Context) {
 func (c *Controller) unplaced(topics int, why error) {
 	if errors.Is(why, model.ErrAllDraining) && !c.term.drained {
 		c.term.drained = true
-		c.log.Error("every live member is being decommissioned, so new partitions have no owner until a member is back, "+
+		c.log.Error("every live member is being decommissioned, so new partitions have no leader until a member is back, "+
 			"a decommission is canceled or a node is added", "topics", topics)
 	}
 }
@@ -167,7 +167,7 @@ func placementEntry(v *model.TopicView, receivers []string, owned func(id string
 func (c *Controller) insert(ctx context.Context, entry catalog.InsertPlacement) error {
 	err := c.store.Propose(ctx, entry)
 	if err != nil && !errors.Is(err, model.ErrUnavailable) {
-		c.log.Debug("controller: a placement was refused", "topic", entry.Topic, "err", err)
+		c.log.Debug("controller: a placement was rejected", "topic", entry.Topic, "err", err)
 		return nil
 	}
 	return err

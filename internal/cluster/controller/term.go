@@ -85,7 +85,7 @@ func (c *Controller) poll(ctx context.Context) bool {
 // beginTerm starts a term after a Raft barrier. It returns false if the barrier failed.
 func (c *Controller) beginTerm(ctx context.Context, term uint64) bool {
 	if err := c.store.Barrier(ctx); err != nil {
-		c.log.Debug("controller: barrier of a new term", "term", term, "err", err)
+		c.log.Debug("controller: raft barrier of a new term failed", "term", term, "err", err)
 		return false
 	}
 	c.term = &leaderTerm{

@@ -48,10 +48,10 @@ func (m *Membership) Join(ctx context.Context, r peer.JoinRequest) peer.JoinAnsw
 	case err != nil || m.self.Topics && m.store.Unfounded():
 		return peer.JoinAnswer{Status: http.StatusServiceUnavailable, Reason: model.ErrUnavailable.Error()}
 	case m.store.Unfounded():
-		return peer.JoinAnswer{Status: http.StatusPreconditionFailed, Reason: "this node holds nothing of a cluster"}
+		return peer.JoinAnswer{Status: http.StatusPreconditionFailed, Reason: "this node has no cluster state"}
 	case !same:
 		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeOtherCluster, Reason: fmt.Sprintf(
-			"%v: the data directory of node %q is of cluster %s, this is cluster %s; start the node with the peers of its own cluster, or with another data directory",
+			"%v: the data directory of node %q belongs to cluster %s, but this is cluster %s; start the node with the peers of its own cluster, or with another data directory",
 			model.ErrOtherCluster, r.ID, r.Cluster, m.store.Cluster())}
 	case m.store.Writable() != nil:
 		return m.redirect()
@@ -107,7 +107,7 @@ func refuseVolume(id string, err error) (a peer.JoinAnswer, refused bool) {
 
 func refuseRemoved(id string) peer.JoinAnswer {
 	return peer.JoinAnswer{Status: http.StatusConflict, Code: codeRemoved, Reason: fmt.Sprintf(
-		"node %q was decommissioned and removed; it may come back with an empty data directory", id)}
+		"node %q was decommissioned and removed; it can rejoin with an empty data directory", id)}
 }
 
 func admitted(admission, reason string) peer.JoinAnswer {
@@ -143,9 +143,9 @@ func (m *Membership) admit(ctx context.Context, r peer.JoinRequest) (peer.JoinAn
 		}
 		if m.inTouch(s.ID) || m.store.AnswersAt(r.ID, r.RaftAddr) != nil {
 			return peer.JoinAnswer{Status: http.StatusBadRequest, Reason: fmt.Sprintf(
-				"raft address %q of node %q is that of node %q", r.RaftAddr, r.ID, s.ID)}, nil
+				"raft address %q of node %q is already used by node %q", r.RaftAddr, r.ID, s.ID)}, nil
 		}
-		m.log.Warn("join cluster: a raft server's address is another's now; it has none until it comes back", "id", s.ID, "addr", s.Addr, "now_of", r.ID)
+		m.log.Warn("join cluster: another node now uses a raft server's address; that server has no address until it rejoins", "id", s.ID, "addr", s.Addr, "now_of", r.ID)
 		if err := m.store.Displace(ctx, s); err != nil {
 			return peer.JoinAnswer{}, err
 		}
@@ -175,7 +175,7 @@ func (m *Membership) readmit(ctx context.Context, r peer.JoinRequest) error {
 		m.log.Error("join cluster: readmit member", "id", r.ID, "err", err)
 		return err
 	}
-	m.log.Info("join cluster: a decommissioned id comes back with an empty volume", "id", r.ID)
+	m.log.Info("join cluster: a decommissioned id is rejoining with an empty data directory", "id", r.ID)
 	return nil
 }
 
@@ -184,7 +184,7 @@ func (m *Membership) updateAddress(ctx context.Context, r peer.JoinRequest, s me
 	if s.Addr == r.RaftAddr {
 		return nil
 	}
-	m.log.Info("join cluster: raft server moves", "id", r.ID, "from", s.Addr, "to", r.RaftAddr)
+	m.log.Info("join cluster: raft server address changed", "id", r.ID, "from", s.Addr, "to", r.RaftAddr)
 	return m.store.AddNonvoter(ctx, r.ID, r.RaftAddr, r.EntryTypes) // a voter keeps its vote
 }
 
@@ -194,7 +194,7 @@ func (m *Membership) promote(ctx context.Context, r peer.JoinRequest, s metastor
 	case s.Addr != r.RaftAddr:
 		return admitted(admissionDeferred, "its raft address has just changed"), m.updateAddress(ctx, r, s)
 	case r.Empty:
-		return admitted(admissionDeferred, "its volume is empty"), nil
+		return admitted(admissionDeferred, "its data directory is empty"), nil
 	}
 	c := candidate{led: m.store.LedFor(), ledMin: m.pace.led, failing: m.store.HeartbeatFailing(r.ID), record: record}
 	if why := c.deferral(); why != "" {
@@ -202,7 +202,7 @@ func (m *Membership) promote(ctx context.Context, r peer.JoinRequest, s metastor
 	}
 	if _, ok := m.awaitAnswers(ctx, func(answered answeredFunc) bool { return answered(s) }); !ok {
 		// The server was just staged, moved or lost, so its heartbeats have not failed yet.
-		return admitted(admissionDeferred, "it does not answer the leader's heartbeats"), nil
+		return admitted(admissionDeferred, "it does not respond to the leader's heartbeats"), nil
 	}
 	if err := m.store.AddVoter(ctx, r.ID, r.RaftAddr); err != nil {
 		return peer.JoinAnswer{}, err

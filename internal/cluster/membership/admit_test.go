@@ -34,7 +34,7 @@ func TestJoinRefusesWhatMakesNoSense(t *testing.T) {
 		{func(r *peer.JoinRequest) { r.RaftAddr = "n3.test" }, "cannot be dialled"},
 		{func(r *peer.JoinRequest) { r.RaftAddr = "n3.test:0" }, "cannot be dialled"},
 		{func(r *peer.JoinRequest) { r.ID = w.nodes[lead].id }, "is the id of the node that was asked"},
-		{func(r *peer.JoinRequest) { r.RaftAddr = w.nodes[(lead+1)%3].raft }, `is that of node "` + w.nodes[(lead+1)%3].id},
+		{func(r *peer.JoinRequest) { r.RaftAddr = w.nodes[(lead+1)%3].raft }, `is already used by node "` + w.nodes[(lead+1)%3].id},
 	} {
 		r := w.request(3)
 		c.edit(&r)
@@ -98,7 +98,7 @@ func TestNewClusterWaitsForEveryInitialMember(t *testing.T) {
 	w.start(0)
 	w.start(1)
 	w.leaderless(0, 1)
-	if n := w.logged(0, "waiting for those that do not answer"); n > 2 || w.logged(0, "members=[n2]") != 1 {
+	if n := w.logged(0, "some have not responded"); n > 2 || w.logged(0, "members=[n2]") != 1 {
 		t.Errorf("it says %d times for whom it waits", n)
 	}
 	w.mu.Lock()

@@ -29,17 +29,17 @@ func (j *joining) beginCluster(ctx context.Context) {
 		j.ask(ctx, outside)
 	case len(missing) > 0:
 		j.logOnce("missing "+strings.Join(missing, ","),
-			"a new cluster begins once every initial member says that its volume is empty; waiting for those that do not answer", "members", missing)
+			"waiting to bootstrap a new cluster until every initial member reports an empty data directory; some have not responded", "members", missing)
 	case ago < j.m.pace.foundSilence && caller != nil:
-		j.logOnce("called by "+caller.ID+" "+caller.Addr, "no new cluster begins while a member of another one takes this node for its own: "+
-			"if that cluster is given up, stop that member for good", "member", caller.ID, "addr", caller.Addr, "cluster", caller.Cluster)
+		j.logOnce("called by "+caller.ID+" "+caller.Addr, "not bootstrapping a new cluster while a member of another cluster treats this node as its peer: "+
+			"if that cluster is abandoned, stop that member permanently", "member", caller.ID, "addr", caller.Addr, "cluster", caller.Cluster)
 	case ago < j.m.pace.foundSilence:
 	default:
 		if err := j.m.store.Found(); err != nil {
-			j.m.log.Error("cannot begin a cluster", "err", err)
+			j.m.log.Error("cannot bootstrap a cluster", "err", err)
 			return
 		}
-		j.logOnce("founded", "every initial member has an empty volume; they begin a new cluster", "members", j.m.founders)
+		j.logOnce("founded", "every initial member has an empty data directory; bootstrapping a new cluster", "members", j.m.founders)
 	}
 }
 
@@ -79,7 +79,7 @@ func (j *joining) reportLostQuorum(ctx context.Context) {
 		}
 	}
 	if slices.Sort(without); ctx.Err() == nil && 2*len(without) >= len(voters) && j.client.lines.Allow("lost") {
-		j.m.log.Error("most voters do not answer or have lost their metadata, so nobody can be elected: start them with the volumes that have it; "+
-			"only if those are lost for good, stop this node and run 'narad cluster recover'", "without", without, "voters", len(voters))
+		j.m.log.Error("a majority of voters are unreachable or have lost their metadata, so no leader can be elected: start them with their original data directories; "+
+			"only if those are permanently lost, stop this node and run 'narad cluster recover'", "without", without, "voters", len(voters))
 	}
 }

@@ -12,7 +12,7 @@ import (
 )
 
 // errNoMajority means that too few nodes respond to learn the cluster's current state.
-var errNoMajority = errors.New("no majority answers")
+var errNoMajority = errors.New("no majority responds")
 
 // Current returns nil once this node may act on its local metadata. It returns immediately while the node is in
 // contact with the others and has applied what the leader sent. After a gap in contact, such as a paused process or a
@@ -47,7 +47,7 @@ func (m *Membership) Current(ctx context.Context) error {
 	case err == nil:
 		contact.CaughtUp(silence, at)
 	case errors.Is(err, errNoMajority) && ctx.Err() == nil:
-		m.log.Warn("no majority of the cluster answers: this node goes on with the metadata it has")
+		m.log.Warn("no majority of the cluster responds; continuing with this node's local metadata")
 		isolation := contact.CutOff()
 		m.workers.Go(func() { m.retryWhileIsolated(isolation) })
 		return nil

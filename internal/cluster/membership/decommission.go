@@ -58,10 +58,10 @@ func (m *Membership) Decommission(ctx context.Context, caller access.Identity, i
 		}
 		switch {
 		case lost && r.Status == model.MemberAlive:
-			return refusef(model.ErrConflict, "%q is not marked dead yet, which takes 30 s of silence: if it is gone, ask again then; "+
-				"while it is alive, nothing of it has to be lost", id)
+			return refusef(model.ErrConflict, "%q is not marked dead yet, which takes 30 s without a heartbeat: if it is gone, retry after that; "+
+				"while it is alive, no data loss is necessary", id)
 		case lost && d.Led+d.Copies > 0:
-			return refusef(model.ErrConflict, "%q leads %d partitions and has %d other copies: they are made elsewhere first, decommission it without that word", id, d.Led, d.Copies)
+			return refusef(model.ErrConflict, "%q leads %d partitions and follows %d: they must move to other members first, so decommission it without --accept-loss", id, d.Led, d.Copies)
 		}
 		if !r.Draining {
 			if err := m.store.Propose(ctx, catalog.MarkDraining{ID: id}); err != nil {
@@ -140,15 +140,15 @@ func (m *Membership) Departure(id string) (d Departure) {
 		return true
 	})
 	if n := receivers(members, id); n < most {
-		d.block(blockedReceivers, "%d members would be left that are alive and stay, and each partition of topic %q has %d copies", n, topic, most)
+		d.block(blockedReceivers, "only %d live members would remain, but topic %q has %d replicas", n, topic, most)
 	}
 	if r := m.record(id); r != nil && r.Status != model.MemberAlive && d.Led > 0 {
-		d.block(blockedOwner, "it is dead, and has the only copy of %d partitions, which 'narad cluster partitions' shows: bring it back, "+
-			"or give up the messages of each with 'narad cluster partitions recover TOPIC PARTITION --from NODE --accept-loss'", d.Led)
+		d.block(blockedOwner, "it is dead and has the only replica of %d partitions, which 'narad cluster partitions' shows: bring it back, "+
+			"or accept the loss of each one's messages with 'narad cluster partitions recover TOPIC PARTITION --from NODE --accept-loss'", d.Led)
 	} else if r != nil && r.Draining && len(waiting) > 0 { // does not reject a decommission: the rest can move meanwhile
 		first := slices.MinFunc(waiting, func(a, b model.PartitionKey) int { return strings.Compare(a.String(), b.String()) })
-		d.block(blockedOwner, "%d of its partitions, first %s, cannot move, for each copy that may lead is dead or gone with its volume: bring one back, "+
-			"or give up what only they had with 'narad cluster partitions recover %s %d --from NODE --accept-loss'", len(waiting), first, first.Topic, first.Partition)
+		d.block(blockedOwner, "%d of its partitions, first %s, cannot move, because every replica that could lead is dead or has lost its data directory: bring one back, "+
+			"or accept the loss of the messages that only they had with 'narad cluster partitions recover %s %d --from NODE --accept-loss'", len(waiting), first, first.Topic, first.Partition)
 	}
 	if r := m.record(id); r != nil && r.Draining && !d.removable() && d.Blocked == nil {
 		d.checkStalledMembers(members, id, leaders, max(most, 1), m.store.Stands)
@@ -169,7 +169,7 @@ func (d *Departure) checkStalledMembers(members []model.Member, id string, leade
 	able := slices.DeleteFunc(slices.Clone(members), func(r model.Member) bool { return stands(r.ID) })
 	for _, r := range members {
 		if stands(r.ID) && (leaders[r.ID] || r.ID != id && r.Receives() && receivers(able, id) < copies) {
-			d.block(blockedStatus, "partitions wait for member %q, whose metadata stands still: see its log, and mend its disk", r.ID)
+			d.block(blockedStatus, "partitions are waiting for member %q, whose metadata replica is stalled: check its log and its disk", r.ID)
 			return
 		}
 	}
@@ -220,10 +220,10 @@ func (d *Departure) checkVoters(servers []metastore.Server, members []model.Memb
 		}
 	}
 	if left < votersMin {
-		d.block(blockedVoters, "%d voters would be left, and %d are the least: have another node join, and wait until it votes", left, votersMin)
+		d.block(blockedVoters, "%d voters would remain, but the minimum is %d: add a node and wait until it is a voter", left, votersMin)
 	}
 	if 2*alive <= left {
-		d.block(blockedMajority, "%d of the %d voters that would be left are alive, which is no majority", alive, left)
+		d.block(blockedMajority, "%d of the %d remaining voters would be alive, which is not a majority", alive, left)
 	}
 }
 
@@ -261,14 +261,14 @@ func (m *Membership) checkDrained(ctx context.Context, r *model.Member) *Blocker
 	s, err := m.nodes.NodeStatus(ctx, r.Addr)
 	switch {
 	case err == nil && s.Node != r.ID:
-		return &Blocker{blockedStatus, fmt.Sprintf("%q answers at its address", s.Node)}
+		return &Blocker{blockedStatus, fmt.Sprintf("node %q responds at its address", s.Node)}
 	case err != nil:
 		return &Blocker{blockedStatus, fmt.Sprintf(
-			"it does not answer, and may have messages that nobody else has (%v): bring it back, or give them up with --accept-loss", err)}
+			"it is unreachable and may hold messages that no other node has (%v): bring it back, or discard them with --accept-loss", err)}
 	case !s.Draining && m.store.Stands(r.ID):
-		return &Blocker{blockedStatus, "it has not heard that it leaves, for its metadata stands still: see its log, and mend its disk"}
+		return &Blocker{blockedStatus, "it has not learned of its decommission, because its metadata replica is stalled: check its log and its disk"}
 	case !s.Draining || s.ProduceInFlight > 0 || s.DispatchBacklog > 0:
-		return &Blocker{waitsBacklog, fmt.Sprintf("it hands on %d messages and takes %d", s.DispatchBacklog, s.ProduceInFlight)}
+		return &Blocker{waitsBacklog, fmt.Sprintf("it has %d messages left to forward and %d produces in flight", s.DispatchBacklog, s.ProduceInFlight)}
 	}
 	return nil
 }
@@ -285,7 +285,7 @@ func (m *Membership) remove(ctx context.Context, id string) error {
 			}
 		}
 		if d := m.Departure(id); !d.removable() { // check again after the waits; Raft checks none of this
-			return refusef(model.ErrConflict, "%q is needed again: it has %d copies of partitions, and is blocked by %v", id, d.Led+d.Copies, d.Blocked)
+			return refusef(model.ErrConflict, "%q is needed again: it has %d partition replicas and is blocked by %v", id, d.Led+d.Copies, d.Blocked)
 		}
 		if err := m.store.Remove(ctx, id); err != nil && !errors.Is(err, metastore.ErrServerNotFound) {
 			return err
@@ -294,6 +294,6 @@ func (m *Membership) remove(ctx context.Context, id string) error {
 	if err := m.store.Propose(ctx, catalog.RemoveMember{ID: id}); err != nil {
 		return err
 	}
-	m.log.Warn("a member was decommissioned: its id may come back with an empty data directory", "component", "audit", "node", id)
+	m.log.Warn("a member was decommissioned: its id can rejoin with an empty data directory", "component", "audit", "node", id)
 	return nil
 }

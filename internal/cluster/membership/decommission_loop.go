@@ -22,7 +22,7 @@ func newDepartures(reg prometheus.Registerer) *departures {
 		blocked: map[departure]string{},
 		metric: telemetry.Register(reg, prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "narad_decommission_blocked",
-			Help: "1 on the leader for what keeps a member from leaving the cluster.",
+			Help: "On the Raft leader, 1 for each reason that blocks a member's decommission.",
 		}, []string{"node", "reason"})),
 	}
 }

@@ -117,8 +117,8 @@ func TestDM2DecommissionIsRefused(t *testing.T) {
 	of, _ := topicOn("t", nil, id)
 	c.Topic, c.Topic.Replicas = of.Topic, 3
 	w.propose(c)
-	wantConflict(t, w.decommission(id, false), "2 voters would be left, and 3 are the least",
-		`2 members would be left that are alive and stay, and each partition of topic "t" has 3 copies`)
+	wantConflict(t, w.decommission(id, false), "2 voters would remain, but the minimum is 3",
+		`only 2 live members would remain, but topic "t" has 3 replicas`)
 	if err := w.decommission("nobody", false); !errors.Is(err, model.ErrMemberNotFound) {
 		t.Errorf("%v", err)
 	}

@@ -35,7 +35,7 @@ func newHeartbeats(member string, c clock.Clock, log *slog.Logger, reg prometheu
 	return &heartbeats{
 		member: member, clock: c, log: log,
 		failures: telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "narad_member_heartbeat_failures", Help: "Heartbeats of this node that failed in a row; 0 after a success.",
+			Name: "narad_member_heartbeat_failures", Help: "Consecutive failed heartbeats of this node; 0 after a success.",
 		})),
 		lastSuccess: telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "narad_member_heartbeat_last_success_timestamp_seconds", Help: "When this node's last heartbeat was stored; 0 until the first.",
@@ -71,7 +71,7 @@ func (p *heartbeats) note(err error) {
 	case errors.Is(err, noderpc.ErrProof): // persists until an operator fixes the secrets
 		if !p.refused {
 			p.refused = true
-			p.log.Error("the leader refuses this node's cluster secret: NARAD_CLUSTER_SECRET must be the same on every node", "member", p.member, "err", err)
+			p.log.Error("the leader rejects this node's cluster secret: NARAD_CLUSTER_SECRET must be the same on every node", "member", p.member, "err", err)
 		}
 	case p.failed >= failingBeats && lasted >= failingFor && (p.lineAt.IsZero() || now.Sub(p.lineAt) >= failingEvery):
 		p.lineAt = now

@@ -89,7 +89,7 @@ func TestHeartbeatMetrics(t *testing.T) {
 	w := newPulseWorld(reg)
 	expect := func(failures int, at string) {
 		t.Helper()
-		want := fmt.Sprintf(`# HELP narad_member_heartbeat_failures Heartbeats of this node that failed in a row; 0 after a success.
+		want := fmt.Sprintf(`# HELP narad_member_heartbeat_failures Consecutive failed heartbeats of this node; 0 after a success.
 # TYPE narad_member_heartbeat_failures gauge
 narad_member_heartbeat_failures %d
 # HELP narad_member_heartbeat_last_success_timestamp_seconds When this node's last heartbeat was stored; 0 until the first.

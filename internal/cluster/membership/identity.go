@@ -78,7 +78,7 @@ func checkCluster(ctx context.Context, o ProbeOptions) error {
 		}
 		differ++
 		if slices.Contains(answers[i].FormerClusters, own) || 2*differ > others {
-			return fmt.Errorf("%w: the data directory of node %q is of cluster %s, and its peer %q at %s is of cluster %s: "+
+			return fmt.Errorf("%w: the data directory of node %q belongs to cluster %s, but its peer %q at %s belongs to cluster %s: "+
 				"start the node with the peers of its own cluster, or with another data directory",
 				model.ErrOtherCluster, self.ID, own, p.ID, p.APIAddr, theirs)
 		}
@@ -98,7 +98,7 @@ func checkProcess(id, addr, own string, runs, asks peer.Identity) error {
 	if addr == own {
 		how += " and the same advertised address"
 	}
-	return fmt.Errorf("%w: %q answers at %s (instance %s), and the process at %s (instance %s) is a second one, %s: "+
+	return fmt.Errorf("%w: %q is running at %s (instance %s), and a second process is at %s (instance %s), %s: "+
 		"stop one of them, or give the second another node id and an empty data directory",
 		model.ErrMemberRuns, id, addr, runs.Instance, own, asks.Instance, how)
 }
@@ -145,7 +145,7 @@ func (m *Membership) checkVolume(id string, instance model.ID) error {
 	case err != nil:
 		return err
 	case !tombstone && find(m.store.Servers(), id) != nil:
-		return fmt.Errorf("%w (node %q, instance %s): it ends once it has handed on what it accepted; do not start it again", model.ErrVolumeReplaced, id, instance)
+		return fmt.Errorf("%w (node %q, instance %s): it exits once it has forwarded the messages it accepted; do not start it again", model.ErrVolumeReplaced, id, instance)
 	}
 	return fmt.Errorf("%w: %q cannot register with the data directory that was removed", model.ErrMemberRemoved, id)
 }

@@ -186,6 +186,6 @@ func (j *joining) logDecision(d decision, s raftState, entryTypes int) {
 	case d.Admission == admissionDeferred && s == promotable:
 		log.Info("cluster join: caught up as a raft non-voter; the leader defers promotion", "via", d.via, "reason", d.Reason)
 	default:
-		log.Info("cluster join: the leader has this node", "via", d.via, "status", d.Admission, "reason", d.Reason)
+		log.Info("cluster join: admitted by the leader", "via", d.via, "status", d.Admission, "reason", d.Reason)
 	}
 }

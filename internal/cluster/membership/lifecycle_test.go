@@ -70,7 +70,7 @@ func TestJoinerIsStagedThenPromoted(t *testing.T) {
 	<-staged
 	w.eventually(func() bool { return w.store(3).Ready() == nil && w.marked(3, "before") }, "the joiner to be ready")
 	w.settled(4)
-	w.eventually(func() bool { return w.logged(3, "cluster join: the leader has this node") > 0 }, "a line about its admission, which follows the answer")
+	w.eventually(func() bool { return w.logged(3, "cluster join: admitted by the leader") > 0 }, "a line about its admission, which follows the answer")
 }
 
 // A joiner whose Raft nobody reaches, admitted while one of three voters is down, never

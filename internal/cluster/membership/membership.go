@@ -202,7 +202,7 @@ func (m *Membership) Register(ctx context.Context, r peer.MemberReport) error {
 	case !peer.Dialable(r.APIAddr):
 		return fmt.Errorf("%w: API address %q of member %q cannot be dialled", model.ErrInvalid, r.APIAddr, r.ID)
 	case r.ID == m.self.ID && m.store.IsLeader() && r.Process.IsZero():
-		return fmt.Errorf("%w: %q is the id of the node that leads, at %s", model.ErrConflict, r.ID, m.self.APIAddr)
+		return fmt.Errorf("%w: %q is the id of the raft leader at %s", model.ErrConflict, r.ID, m.self.APIAddr)
 	}
 	if err := m.checkVolume(r.ID, r.Instance); err != nil {
 		return err
@@ -214,7 +214,7 @@ func (m *Membership) Register(ctx context.Context, r peer.MemberReport) error {
 		return err
 	}
 	if old := m.record(r.ID); old != nil && old.Instance.Differs(r.Instance) {
-		m.log.Warn("member comes back with another data directory", "component", "audit", "member", r.ID, "addr", r.APIAddr,
+		m.log.Warn("member rejoined with a different data directory", "component", "audit", "member", r.ID, "addr", r.APIAddr,
 			"instance", r.Instance, "before", old.Instance)
 	}
 	err := m.store.Propose(ctx, catalog.RegisterMember{

@@ -57,7 +57,7 @@ func Probe(ctx context.Context, o ProbeOptions) (join bool, err error) {
 	case c.refusal != nil:
 		return false, c.refusal
 	case c.configured != "":
-		o.Logger.Info("cluster join: a peer answers for a cluster; this node joins it", "via", c.configured)
+		o.Logger.Info("cluster join: a peer belongs to an existing cluster; joining it", "via", c.configured)
 	}
 	return c.configured != "", ctx.Err()
 }

@@ -58,7 +58,7 @@ func (m *Membership) askAll(ctx context.Context) {
 			if err == nil || errors.Is(ctx.Err(), context.Canceled) {
 				return
 			}
-			m.log.Debug("member did not show a change in time", "member", id, "err", err)
+			m.log.Debug("member did not apply a metadata change in time", "member", id, "err", err)
 			m.propagation.lagging.Store(id, true)
 			m.workers.Go(func() { m.retryLagging(id) })
 		})

@@ -97,20 +97,20 @@ func (m *Membership) noteRemoved() {
 	}
 	if !r.counted && r.backlog != nil {
 		if n := r.backlog(); n > 0 {
-			m.log.Error("this node was removed from its cluster, and holds accepted messages: it hands them to a member; "+
+			m.log.Error("this node was removed from its cluster and is forwarding the messages it accepted to a member; "+
 				"keep it running until narad_ingress_dispatch_backlog_records is 0", "messages", n)
 		}
 	}
 	if n := m.store.OwnedPartitions(m.self.ID); !r.counted && n > 0 {
-		m.log.Error("this node was removed from its cluster while it led partitions: of those without copies, all that it "+
-			"stored, also while it was cut off, is only on this volume and is not handed on", "partitions", n)
+		m.log.Error("this node was removed from its cluster while it led partitions: for those without other replicas, everything it "+
+			"stored, even while it was cut off, exists only in this data directory and is not forwarded", "partitions", n)
 	}
 	err := m.store.ForfeitVote()
 	if r.file != "" {
 		err = errors.Join(err, disk.WriteFileAtomic(r.fs, r.file, nil))
 	}
 	if err != nil && !r.counted {
-		m.log.Error("cannot note that this node was removed: after a restart it takes messages until it is told again", "err", err)
+		m.log.Error("cannot write the marker that this node was removed: after a restart it accepts messages until it learns of the removal again", "err", err)
 	}
 	r.counted, r.persisted = true, err == nil
 }
@@ -128,6 +128,6 @@ func (m *Membership) clearRemoval() {
 		err = r.fs.Remove(r.file) // not synced: if the file reappears, the first heartbeat removes it again
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		m.log.Warn("cannot remove the note that this node was removed", "err", err)
+		m.log.Warn("cannot delete the marker that this node was removed", "err", err)
 	}
 }

@@ -176,7 +176,7 @@ func TestMEM12RemovedNodeNamesWhatItLed(t *testing.T) {
 	store, self := w.running(i)
 	w.eventually(func() bool { return store.OwnedPartitions(w.nodes[i].id) == 1 }, "it to lead")
 	self.noteRemoved()
-	if w.logged(i, "is only on this volume and is not handed on") != 1 {
+	if w.logged(i, "exists only in this data directory and is not forwarded") != 1 {
 		t.Error("nothing is said of its partition")
 	}
 }

@@ -210,7 +210,7 @@ func (s *Store) cedeLeadership() {
 		ctx, cancel := context.WithTimeout(context.Background(), cedeTimeout)
 		defer cancel()
 		if err := s.TransferLeadership(ctx); err != nil {
-			s.log.Warn("metastore: this node's disk is full, and no other takes over as leader yet", "err", err)
+			s.log.Warn("metastore: this node's disk is full, and raft leadership could not be transferred yet", "err", err)
 		}
 	})
 }

@@ -106,7 +106,7 @@ func (s *Store) checkApplied(index uint64) error {
 	}
 	for i := from; i <= index; i++ {
 		if i-from >= quietScanMax {
-			return fmt.Errorf("%w: at index %d of %d, still looking", ErrNotCurrent, i, index)
+			return fmt.Errorf("%w: still scanning, at index %d of %d", ErrNotCurrent, i, index)
 		}
 		var l raft.Log
 		if err := s.logs.GetLog(i, &l); err != nil {
@@ -219,7 +219,7 @@ func (s *Store) confirm(ctx context.Context, name string, same func(now model.To
 		}
 	}
 	if !s.CaughtUp() { // until then the metadata may belong to another cluster
-		return Unknown, fmt.Errorf("%w: not since the start", ErrNotCurrent)
+		return Unknown, fmt.Errorf("%w: it has not caught up since the node started", ErrNotCurrent)
 	}
 	now, exists, err := s.askLeader(ctx, name)
 	switch {
@@ -241,7 +241,7 @@ func (s *Store) askLeader(ctx context.Context, name string) (t model.Topic, exis
 	case leader == "" || leader == s.self.NodeID:
 		return t, false, ErrNotLeader
 	case s.self.Reader == nil:
-		return t, false, fmt.Errorf("%w: no way to ask the leader", model.ErrUnavailable)
+		return t, false, fmt.Errorf("%w: no client for querying the leader", model.ErrUnavailable)
 	}
 	return s.self.Reader.Topic(ctx, leader, name)
 }

@@ -14,8 +14,8 @@ import (
 )
 
 // errAnotherHistory means that the replica has applied entries that differ from those in its Raft log.
-var errAnotherHistory = errors.New("the replica and the raft log are of two histories: " +
-	"this node holds what its cluster does not; move its metastore directory away and start it, and it joins with what the cluster has")
+var errAnotherHistory = errors.New("the metadata replica and the raft log have diverged: " +
+	"this node has entries that its cluster does not; move its metastore directory away and restart it to rejoin with the cluster's metadata")
 
 // guardedLog wraps Raft's log store and protects committed entries. Raft may replace the end of a log, but never an
 // entry that it has reported as committed. If a leader asks for that, this node's history has diverged from the
@@ -125,8 +125,8 @@ func (s *Store) checkCluster() error {
 	case err != nil:
 		return err
 	case !same:
-		err := fmt.Errorf("%w: the data directory is of cluster %s, the metadata that came of cluster %s: "+
-			"give the node back to its cluster, or start it in this one with an empty data directory", model.ErrOtherCluster, known.Cluster, cluster)
+		err := fmt.Errorf("%w: the data directory belongs to cluster %s, but the received metadata belongs to cluster %s: "+
+			"return the node to its own cluster, or start it in this one with an empty data directory", model.ErrOtherCluster, known.Cluster, cluster)
 		s.machine.Stop("other_cluster", s.machine.Applied(), 0, err)
 		return err
 	case known.Learn == nil || cluster.IsZero() || known.Cluster == cluster:
@@ -134,7 +134,7 @@ func (s *Store) checkCluster() error {
 	}
 	s.logRecovery(cluster)
 	if err = known.Learn(cluster); err != nil && s.gate.lines.Allow("directory") {
-		s.log.Error("metastore: the data directory cannot be told its cluster; this node waits", "err", err)
+		s.log.Error("metastore: cannot record the cluster id in the data directory; waiting", "err", err)
 	}
 	return err
 }

@@ -53,7 +53,7 @@ func (s *Store) campaign() {
 		return
 	}
 	if err := s.transport.StandForElection(); err != nil {
-		s.log.Debug("metastore: could not hurry the election; it takes its ordinary time", "err", err)
+		s.log.Debug("metastore: could not start an early election; waiting for the election timeout", "err", err)
 	}
 }
 
@@ -247,8 +247,8 @@ type contact struct {
 func readiness(c contact) error {
 	switch {
 	case c.full: // first, since a full disk is why a single node has no leader or a follower does not catch up
-		return fmt.Errorf("%w: its disk is full (no space left on device) and takes no changes of metadata: "+
-			"free a few MB on its volume, or grow it, and it goes on by itself", ErrNotReady)
+		return fmt.Errorf("%w: its disk is full (no space left on device) and cannot store metadata changes: "+
+			"free a few MB or grow the volume, and the node recovers without a restart", ErrNotReady)
 	case !c.hasLeader:
 		return fmt.Errorf("%w: no raft leader known", ErrNotReady)
 	case !c.leads && c.last.IsZero():
@@ -258,7 +258,7 @@ func readiness(c contact) error {
 	case !c.caughtUp:
 		return fmt.Errorf("%w: replica has not caught up with the leader since start", ErrNotReady)
 	case c.stalled:
-		return fmt.Errorf("%w: its disk is full, or failing, and takes no changes of metadata: free some space", ErrNotReady)
+		return fmt.Errorf("%w: its disk is full or failing and cannot store metadata changes: free some space", ErrNotReady)
 	case !c.leads && c.behind > contactMax:
 		return fmt.Errorf("%w: replica has been behind the leader for %s", ErrNotReady, c.behind.Round(time.Millisecond))
 	}

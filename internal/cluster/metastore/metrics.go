@@ -41,7 +41,7 @@ func newCollector(s *Store) *collector {
 	add("narad_raft_last_contact_seconds", "Time since contact with the leader; 0 on the leader.", s.contactSeconds)
 	add("narad_raft_voters", "Voters in the latest configuration.", func() float64 { return s.servers(true) })
 	add("narad_raft_nonvoters", "Non-voters in the latest configuration.", func() float64 { return s.servers(false) })
-	add("narad_raft_may_vote", "1 once this node has held all that its cluster holds; until then it elects nobody.", func() float64 { return flag(s.Votes()) })
+	add("narad_raft_may_vote", "1 once this node has caught up with its cluster; until then it does not vote.", func() float64 { return flag(s.Votes()) })
 	return c
 }
 

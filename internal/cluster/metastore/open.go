@@ -255,7 +255,7 @@ func (rd raftDisk) carryOut(o Options, action restartAction, facts catalog.Facts
 		}
 		reason := "its applied index is missing or cannot be trusted"
 		if facts.Trusted {
-			reason = "its raft state is gone or older, and the cluster brings the rest"
+			reason = "its raft state is missing or older; the rest is replicated from the cluster"
 		}
 		o.Logger.Warn("metastore: set aside fsm.db as fsm.db.stale; the log rebuilds it", "stale", stale, "reason", reason)
 	case resumeOnBase:
@@ -325,8 +325,8 @@ func (s *Store) startRaft(o Options, rd raftDisk, action restartAction, logger h
 		return fmt.Errorf("start raft: %w", err)
 	}
 	if back {
-		o.Logger.Warn("metastore: older metadata was put back, and may lack what this node agreed to since: the node elects nobody until it has "+
-			"caught up with a leader; if that was done on most nodes, stop one and run 'narad cluster recover'", "dir", o.Dir)
+		o.Logger.Warn("metastore: metadata was restored from an older snapshot and may lack entries that this node acknowledged: the node does not vote until it has "+
+			"caught up with a leader; if a majority of nodes were restored, stop one and run 'narad cluster recover'", "dir", o.Dir)
 	}
 	s.guarded.raft = s.raft
 	s.transport.Start(s.raft)

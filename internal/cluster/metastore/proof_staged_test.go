@@ -176,7 +176,7 @@ func TestStagedDirectories(t *testing.T) {
 		{"fsm.db behind the newer snapshot", "", []func(*testing.T, string){from("b", catalog.File)}},
 		{"fsm.db not trusted", "", []func(*testing.T, string){distrust}},
 		{"raft.db lost", "older than fsm.db", []func(*testing.T, string){lose(raftName)}},
-		{"raft.db and snapshots lost", "no raft state beside it", []func(*testing.T, string){lose(raftName), lose(snapshotsName)}},
+		{"raft.db and snapshots lost", "but there is no raft state", []func(*testing.T, string){lose(raftName), lose(snapshotsName)}},
 		{"raft.db older", "older than fsm.db", []func(*testing.T, string){from("c", raftName)}},
 		{"raft.db and snapshots older", "older than fsm.db", []func(*testing.T, string){from("a", raftName), lose(snapshotsName)}},
 		{"the older snapshot is torn", "", []func(*testing.T, string){snap(1, "state.bin", half)}},

@@ -25,7 +25,7 @@ func (rd raftDisk) rebase(o Options, index uint64) error {
 	if err := rd.snapshot(o, index, term, conf, confIndex); err != nil {
 		return err
 	}
-	o.Logger.Warn("metastore: the raft log has lost its snapshot; made one of fsm.db", "index", index)
+	o.Logger.Warn("metastore: the raft snapshot is missing; created one from fsm.db", "index", index)
 	return nil
 }
 

@@ -45,7 +45,7 @@ const (
 
 // Reasons to reject a start (RST-1, RST-2). fsm.db is left untouched.
 var (
-	errNoRaftState  = errors.New("holds metadata, but there is no raft state beside it")
+	errNoRaftState  = errors.New("holds metadata, but there is no raft state")
 	errRaftStateOld = errors.New("raft state is older than fsm.db")
 	errLogGap       = errors.New("raft entries are missing before the log")
 )

@@ -191,8 +191,8 @@ func TestRefuseMetadataWithoutRaftState(t *testing.T) {
 	mustPropose(t, s, create("t"))
 	must(t, s.Close())
 	must(t, os.Remove(filepath.Join(dir, raftName)))
-	refuses(t, dir, "holds metadata, but there is no raft state beside it")
-	refuses(t, dir, "holds metadata, but there is no raft state beside it") // the refusal left no state either
+	refuses(t, dir, "holds metadata, but there is no raft state")
+	refuses(t, dir, "holds metadata, but there is no raft state") // the refusal left no state either
 }
 
 func TestRefuseOlderRaftState(t *testing.T) {

@@ -190,7 +190,7 @@ func (s *Store) stopRaft() error {
 		switch {
 		case s.raft != nil:
 			if !clock.Within(s.clock, drainTimeout, s.inflight.Close) {
-				s.log.Error("metastore: raft did not answer what was in flight; shutting it down all the same")
+				s.log.Error("metastore: raft did not finish its pending operations; shutting it down anyway")
 			}
 			stopped := s.raft.Shutdown()
 			s.transport.Disconnect()

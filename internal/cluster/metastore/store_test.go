@@ -56,7 +56,7 @@ func TestReadinessTexts(t *testing.T) {
 		{"H-8", contact{hasLeader: true, last: now.Add(-5001 * time.Millisecond), now: now, caughtUp: true}, "metastore: node is not ready: last raft leader contact 5.001s ago"},
 		{"H-9", contact{hasLeader: true, last: now.Add(-5 * time.Second), now: now}, "metastore: node is not ready: replica has not caught up with the leader since start"},
 		{"H-9 leader", contact{hasLeader: true, leads: true, now: now}, "metastore: node is not ready: replica has not caught up with the leader since start"},
-		{"H-16", contact{hasLeader: true, last: now, now: now, caughtUp: true, stalled: true, behind: time.Minute}, "metastore: node is not ready: its disk is full, or failing, and takes no changes of metadata: free some space"},
+		{"H-16", contact{hasLeader: true, last: now, now: now, caughtUp: true, stalled: true, behind: time.Minute}, "metastore: node is not ready: its disk is full or failing and cannot store metadata changes: free some space"},
 		{"H-15", contact{hasLeader: true, last: now, now: now, caughtUp: true, behind: 5001 * time.Millisecond}, "metastore: node is not ready: replica has been behind the leader for 5.001s"},
 		{"ready follower", contact{hasLeader: true, last: now, now: now, caughtUp: true, behind: 5 * time.Second}, "<nil>"},
 		{"ready leader", contact{hasLeader: true, leads: true, now: now, caughtUp: true}, "<nil>"},

@@ -122,7 +122,7 @@ func (s *Store) allowVote() error {
 		return nil
 	}
 	if err := s.logs.SetUint64(keyVotes, s.self.mark()); err != nil {
-		return fmt.Errorf("metastore: note that this node may vote: %w", err)
+		return fmt.Errorf("metastore: record that this node may vote: %w", err)
 	}
 	s.transport.AllowVotes()
 	conf := s.raft.ReloadableConfig()
@@ -154,7 +154,7 @@ func (s *Store) allowVoteIfComplete() bool {
 		return false
 	}
 	if err := s.allowVote(); err != nil {
-		s.log.Error("metastore: this node is current, but may not vote", "err", err)
+		s.log.Error("metastore: this node has caught up, but failed to enable voting", "err", err)
 		return false
 	}
 	return true

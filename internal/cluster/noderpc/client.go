@@ -29,7 +29,7 @@ var ErrUnreached = errors.New("node not reached")
 
 // ErrTakesNone means that the node said it accepts no requests, because it is stopping or at
 // capacity. The error also matches ErrUnreached.
-var ErrTakesNone = errors.New("the node takes no requests now")
+var ErrTakesNone = errors.New("the node is not accepting requests")
 
 // Errors of a call. The first two are wrapped with ErrUnreached.
 var (

@@ -324,7 +324,7 @@ func TestPingClosesOnlySilence(t *testing.T) {
 	if got := receive(t, waiting, "and who waits on it learns so"); !errors.Is(got.err, errLostConn) || errors.Is(got.err, ErrUnreached) {
 		t.Errorf("got %v", got.err)
 	}
-	if !log.has("cluster connection is silent") {
+	if !log.has("cluster connection timed out") {
 		t.Error("no line about it")
 	}
 }

@@ -92,7 +92,7 @@ func (st *clientStream) call(ctx context.Context, op Op, body []byte) (Response,
 	}
 	st.sendCancel(id)
 	st.probeIfTimedOut(ctx)
-	return Response{}, fmt.Errorf("waiting for the answer: %w", ctx.Err())
+	return Response{}, fmt.Errorf("waiting for the response: %w", ctx.Err())
 }
 
 func (st *clientStream) send(ctx context.Context, id uint64, op Op, body []byte) error {

@@ -194,7 +194,7 @@ func TestDrainIsBounded(t *testing.T) {
 	}
 	clk.Advance(1)
 	receive(t, done, "the drain ends")
-	if !log.has("still ran") {
+	if !log.has("were still running") {
 		t.Error("no line about it")
 	}
 	if err := s.Close(); err != nil {

@@ -237,6 +237,6 @@ func (l *link) ping(st *clientStream) {
 	if st.ping(ctx) == nil || l.peer.client.ctx.Err() != nil || l.received.Load() != before {
 		return
 	}
-	l.peer.client.log.Warn("cluster connection is silent; closing it", "peer", l.peer.addr)
+	l.peer.client.log.Warn("cluster connection timed out; closing it", "peer", l.peer.addr)
 	l.close(closeSilent, "no pong")
 }

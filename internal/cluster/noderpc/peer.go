@@ -27,8 +27,8 @@ const (
 
 // Errors of a dial.
 var (
-	errBackoff  = errors.New("not dialled again yet") // a dial failed recently
-	errNoAnswer = errors.New("no answer to a handshake within 1s")
+	errBackoff  = errors.New("backing off after a failed dial") // a dial failed recently
+	errNoAnswer = errors.New("no response to the handshake within 1s")
 )
 
 // peer is an address and its current connection, if any.

@@ -148,7 +148,7 @@ func rejection(err error) string {
 }
 
 func twoClusters(peer, own model.ID) string {
-	return fmt.Sprintf("%v: the peer is of cluster %s, this node of cluster %s", model.ErrOtherCluster, peer, own)
+	return fmt.Sprintf("%v: the peer belongs to cluster %s, this node to cluster %s", model.ErrOtherCluster, peer, own)
 }
 
 func writeProof(w io.Writer, kind frameType, body []byte) error {

@@ -48,7 +48,7 @@ func KeepResetKey(fsys disk.FS, name string) (ResetKey, error) {
 		failed = errors.Join(failed, f.Close())
 	}
 	if failed != nil {
-		return k, fmt.Errorf("keep the reset key of node RPC: %w", errors.Join(err, failed))
+		return k, fmt.Errorf("persist the node RPC reset key: %w", errors.Join(err, failed))
 	}
 	return k, nil
 }

@@ -29,7 +29,7 @@ const (
 )
 
 // errEvicted means that a connection was evicted before any of its streams was authenticated.
-var errEvicted = errors.New("connection made room for another")
+var errEvicted = errors.New("connection evicted by a newer one")
 
 // Handler serves one operation. body holds the operation's fields and is valid until the handler
 // returns. ctx ends when the requester gives up, the stream ends or the server closes. The handler
@@ -172,7 +172,7 @@ func (s *Server) Drain() {
 	select {
 	case <-s.empty:
 	case <-timer.C():
-		s.log.Warn("requests of other nodes still ran, or their answers were not taken, when the node stopped", "waited", drainMax)
+		s.log.Warn("requests from other nodes were still running, or their responses were unsent, when the node stopped", "waited", drainMax)
 	}
 }
 
@@ -264,12 +264,12 @@ func (s *Server) serveConn(conn *quic.Conn) {
 	}
 	c := &serverConn{Server: s, conn: conn, host: hostOf(conn.RemoteAddr())}
 	if evicted := s.unproven.admit(c); evicted != nil {
-		_ = evicted.conn.CloseWithError(closeBusy, "too many connections without a proof")
+		_ = evicted.conn.CloseWithError(closeBusy, "too many unauthenticated connections")
 	}
 	limit, stop := context.WithTimeout(s.ctx, proofWait)
 	unwatch := context.AfterFunc(limit, func() {
 		if !c.proved.Load() {
-			_ = conn.CloseWithError(closeRejected, "no stream showed a proof in time")
+			_ = conn.CloseWithError(closeRejected, "no stream authenticated in time")
 		}
 	})
 	unhook := context.AfterFunc(s.draining, c.drain)

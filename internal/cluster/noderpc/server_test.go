@@ -406,7 +406,7 @@ func TestReaderThatStopped(t *testing.T) {
 	}
 	var reset *quic.StreamError
 	if !errors.As(err, &reset) || !reset.Remote {
-		t.Fatalf("a million answers wait for a peer that does not read: %v", err)
+		t.Fatalf("a million responses are queued for a peer that is not reading: %v", err)
 	}
 	if conn.Context().Err() != nil {
 		t.Error("the connection ended with the stream")

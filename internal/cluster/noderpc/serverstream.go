@@ -26,7 +26,7 @@ const (
 )
 
 // errReject means that a server without a secret received a proof, or a proof arrived twice.
-var errReject = errors.New("a proof where none is expected")
+var errReject = errors.New("unexpected auth proof")
 
 // serverStream is an authenticated stream. Its read loop never waits for a handler: each request
 // runs on its own goroutine.
@@ -136,7 +136,7 @@ func (st *serverStream) writeAsync(frame []byte) error {
 	case finished: // the end of the stream tells the peer the same
 		return nil
 	case full:
-		return fmt.Errorf("%d answers wait for a peer that does not read", asyncWritesMax)
+		return fmt.Errorf("%d responses are queued for a peer that is not reading", asyncWritesMax)
 	}
 	if done, err := st.writer.try(frame); done || err != nil {
 		st.asyncWriteDone()
@@ -360,7 +360,7 @@ func (st *serverStream) undo(f func()) {
 	defer func() {
 		if p := recover(); p != nil {
 			st.panics.Inc()
-			st.log.Error("node RPC: taking back an answer panicked", "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
+			st.log.Error("node RPC: the handler for an undelivered response panicked", "panic", fmt.Sprint(p), "stack", string(debug.Stack()))
 		}
 	}()
 	f()

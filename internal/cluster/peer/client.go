@@ -105,10 +105,10 @@ func (c *Client) callJSON(ctx context.Context, addr string, op noderpc.Op, budge
 
 func readJSON(op noderpc.Op, addr string, res noderpc.Response, out any) error {
 	if len(res.Body) > jsonBytesMax {
-		return fmt.Errorf("%s at %s: an answer of %d bytes, at most %d", op, addr, len(res.Body), jsonBytesMax)
+		return fmt.Errorf("%s at %s: a response of %d bytes, at most %d", op, addr, len(res.Body), jsonBytesMax)
 	}
 	if err := json.Unmarshal(res.Body, out); err != nil {
-		return fmt.Errorf("%s at %s: answer: %w", op, addr, err)
+		return fmt.Errorf("%s at %s: response: %w", op, addr, err)
 	}
 	return nil
 }

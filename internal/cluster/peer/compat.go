@@ -156,12 +156,12 @@ func (c *Client) sendCompatible(ctx context.Context, addr string, op noderpc.Op,
 			if op != noderpc.OpRegisterMember && op != noderpc.OpJoinCluster {
 				c.unsupported.remember(addr, s.needs)
 			}
-			c.log.Debug("peer of an older release: sending it less", "peer", addr, "op", op.String())
+			c.log.Debug("peer runs an older release; falling back to an older request format", "peer", addr, "op", op.String())
 			continue
 		}
 		return res, err
 	}
-	return noderpc.Response{}, fmt.Errorf("%s: %w: no shape is left to send", op, model.ErrTrailingData)
+	return noderpc.Response{}, fmt.Errorf("%s: %w: no older request format to fall back to", op, model.ErrTrailingData)
 }
 
 // rejectedTrailing reports whether the peer rejected the request for fields that it does not know.

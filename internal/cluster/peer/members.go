@@ -214,7 +214,7 @@ func (c *Client) Join(ctx context.Context, addr string, j JoinRequest) (JoinAnsw
 	if res.Status == http.StatusOK {
 		var ok joinAnswer
 		if err := json.Unmarshal(res.Body, &ok); err != nil {
-			return JoinAnswer{}, fmt.Errorf("%s at %s: answer: %w", noderpc.OpJoinCluster, addr, err)
+			return JoinAnswer{}, fmt.Errorf("%s at %s: response: %w", noderpc.OpJoinCluster, addr, err)
 		}
 		a.Admission, a.Reason = ok.Status, ok.Reason
 		return a, nil

@@ -55,7 +55,7 @@ func (c *Client) Topic(ctx context.Context, addr, name string) (t model.Topic, e
 	case err != nil:
 		return model.Topic{}, false, err
 	case t.Name != name:
-		return model.Topic{}, false, fmt.Errorf("%s at %s: topic %q answered for %q", noderpc.OpGetTopic, addr, t.Name, name)
+		return model.Topic{}, false, fmt.Errorf("%s at %s: response names topic %q, want %q", noderpc.OpGetTopic, addr, t.Name, name)
 	}
 	return t, true, nil
 }

@@ -131,7 +131,7 @@ func readFiles(d *noderpc.Decoder) (files []CopyFile, err error) {
 		}
 	}
 	if n > copyFilesMax {
-		return nil, fmt.Errorf("%w: %d files beside a copy, at most %d", model.ErrInvalid, n, copyFilesMax)
+		return nil, fmt.Errorf("%w: %d sidecar files, at most %d", model.ErrInvalid, n, copyFilesMax)
 	}
 	return files, nil
 }
@@ -142,7 +142,7 @@ const copyStepMin = 4 + 4 + 4 + 8 + 16 + 16 + 1 + 16 + len(commitlog.Chunk{}.Hea
 func decodeCopySteps(d *noderpc.Decoder) ([]CopyStep, error) {
 	n := d.Count(copyStepMin)
 	if n > CopyStepsMax {
-		return nil, fmt.Errorf("%w: %d steps of copies, at most %d", model.ErrInvalid, n, CopyStepsMax)
+		return nil, fmt.Errorf("%w: %d replication requests, at most %d", model.ErrInvalid, n, CopyStepsMax)
 	}
 	steps := make([]CopyStep, n)
 	var bad error
@@ -213,7 +213,7 @@ func encodeCopyAnswers(answers []CopyAnswer) noderpc.Encoder {
 func decodeCopyAnswers(d *noderpc.Decoder, want int) ([]CopyAnswer, error) {
 	n := d.Count(1 + 16 + 4)
 	if d.Err() == nil && n != want {
-		return nil, fmt.Errorf("%w: %d answers to %d steps", model.ErrInvalid, n, want)
+		return nil, fmt.Errorf("%w: %d responses to %d replication requests", model.ErrInvalid, n, want)
 	}
 	answers := make([]CopyAnswer, n)
 	for i := range answers {
@@ -245,7 +245,7 @@ func (c *Client) Copy(ctx context.Context, addr string, steps []CopyStep) ([]Cop
 	}
 	answers, err := decodeCopyAnswers(noderpc.NewDecoder(res.Body), len(steps))
 	if err != nil {
-		return nil, fmt.Errorf("%s at %s: answer: %w", noderpc.OpCopy, addr, err)
+		return nil, fmt.Errorf("%s at %s: response: %w", noderpc.OpCopy, addr, err)
 	}
 	return answers, nil
 }

@@ -110,7 +110,7 @@ func empty() noderpc.Response { return noderpc.Response{Status: http.StatusNoCon
 func jsonResponse(status int, v any) noderpc.Response {
 	b, err := json.Marshal(v)
 	if err != nil {
-		panic(fmt.Sprintf("peer: encode an answer: %v", err))
+		panic(fmt.Sprintf("peer: encode a response: %v", err))
 	}
 	return noderpc.Response{Status: status, ContentType: typeJSON, Body: append(b, '\n')}
 }

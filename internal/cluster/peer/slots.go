@@ -233,7 +233,7 @@ func (c *Client) settleTogether(ctx context.Context, addr string, list []settlem
 	}
 	errs, err := decodeResults(noderpc.NewDecoder(res.Body), len(list))
 	if err != nil {
-		return nil, fmt.Errorf("%s at %s: answer: %w", noderpc.OpAckBatch, addr, err)
+		return nil, fmt.Errorf("%s at %s: response: %w", noderpc.OpAckBatch, addr, err)
 	}
 	return errs, nil
 }

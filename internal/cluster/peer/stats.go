@@ -81,12 +81,12 @@ func (c *Client) HighWatermark(ctx context.Context, addr, topic string, id model
 		return 0, err
 	}
 	if !supports(c.level, featureTail) {
-		return 0, fmt.Errorf("%w: high watermark of one life", ErrUnsupported)
+		return 0, fmt.Errorf("%w: high watermark of one incarnation", ErrUnsupported)
 	}
 	var out []model.PartitionStats
 	if err := c.callJSON(ctx, addr, noderpc.OpTopicPartitionStats, statsBudget, e, &out); err != nil {
 		if errors.Is(err, model.ErrTrailingData) {
-			return 0, fmt.Errorf("%w: high watermark of one life: %w", ErrUnsupported, err)
+			return 0, fmt.Errorf("%w: high watermark of one incarnation: %w", ErrUnsupported, err)
 		}
 		return 0, err
 	}

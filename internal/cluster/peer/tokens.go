@@ -69,7 +69,7 @@ func (m *tokensMessage) check(n int) error {
 		return fmt.Errorf("%w: %d tokens, at most %d", model.ErrInvalid, n, tokensMax)
 	}
 	if m.node == "" {
-		return fmt.Errorf("%w: tokens of no node", model.ErrInvalid)
+		return fmt.Errorf("%w: tokens without a node", model.ErrInvalid)
 	}
 	if err := bounded("node id", m.node, nameBytesMax); err != nil {
 		return err
@@ -99,7 +99,7 @@ func Dialable(addr string) bool {
 // address checks a host:port that will be dialled.
 func address(field, s string) error {
 	if !Dialable(s) {
-		return fmt.Errorf("%w: %s %.*q is no host:port", model.ErrInvalid, field, addrBytesMax, s)
+		return fmt.Errorf("%w: %s %.*q is not host:port", model.ErrInvalid, field, addrBytesMax, s)
 	}
 	return nil
 }
@@ -151,7 +151,7 @@ func (c *Client) NotifyToken(ctx context.Context, addr, topic string) (claim boo
 	d := noderpc.NewDecoder(res.Body)
 	claim = d.Bool()
 	if err := d.Err(); err != nil {
-		return false, fmt.Errorf("%s at %s: answer: %w", noderpc.OpTokenNotify, addr, err)
+		return false, fmt.Errorf("%s at %s: response: %w", noderpc.OpTokenNotify, addr, err)
 	}
 	return claim, nil
 }

@@ -34,7 +34,7 @@ const hungAfter = 10 * time.Second
 
 // ErrHung means that a write to the Raft log or the metadata replica is stuck. The node can commit
 // nothing, so it must not keep asserting its leadership.
-var ErrHung = errors.New("a write of this node's metadata hangs")
+var ErrHung = errors.New("a write of this node's metadata is hung")
 
 // writeTimer holds the start of a file write, in the units of Contact.now, or 0 if no write is in
 // progress.
@@ -61,7 +61,7 @@ func (t *Transport) Hung() error {
 	return nil
 }
 
-var errTermOver = errors.New("the answer is to a request of an earlier term")
+var errTermOver = errors.New("the response is to a request from an earlier term")
 
 // AppendEntries implements raft.Transport.
 func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {

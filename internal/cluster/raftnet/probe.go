@@ -76,7 +76,7 @@ func awaitRejection(conn *tls.Conn, timeout time.Duration) error {
 	_ = conn.CloseWrite() // fails if the peer has hung up; the read says why
 	_, err := conn.Read(make([]byte, 1))
 	if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Op == "remote error" {
-		return fmt.Errorf("%w: it refuses this node's certificate: %w", ErrHandshake, err)
+		return fmt.Errorf("%w: it rejects this node's certificate: %w", ErrHandshake, err)
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // errNoVote is the response to a leadership transfer from a node that may not vote yet.
-var errNoVote = errors.New("this node started with an empty volume and has not caught up yet")
+var errNoVote = errors.New("this node started with an empty data directory and has not caught up yet")
 
 // AllowVotes lets this node vote and stand for election. Until then, it denies every vote.
 func (t *Transport) AllowVotes() { t.mayVote.Store(true) }
@@ -211,6 +211,6 @@ func (t *Transport) checkHeader(command any) error {
 		}
 		return nil
 	}
-	t.refused.Warn(t.log, string(header.ID), "metastore: refused a raft request", "err", err)
+	t.refused.Warn(t.log, string(header.ID), "metastore: rejected a raft request", "err", err)
 	return err
 }

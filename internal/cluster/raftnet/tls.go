@@ -39,7 +39,7 @@ func loadTLS(files *TLS) (*raftTLS, error) {
 		return nil, nil
 	}
 	if slices.Contains([]string{files.CertFile, files.KeyFile, files.CAFile}, "") {
-		return nil, errors.New("raft TLS: certificate, key and CA file go together: all or none")
+		return nil, errors.New("raft TLS: certificate, key and CA file must be set together: all or none")
 	}
 	pair, err := userfile.ReadKeyPair(files.CertFile, files.KeyFile)
 	if err != nil {

@@ -38,8 +38,8 @@ func (n *Node) listen(context.Context) error {
 // loadCertificate returns that of the API port, nil where it has no TLS.
 func (n *Node) loadCertificate() (*httpserver.Certificate, error) {
 	if n.cfg.PasswordsInTheClear() {
-		n.log.Warn("the API has no TLS, so passwords and messages cross the network in the clear: "+
-			"set http.tls_cert_file and http.tls_key_file, or end TLS in front of the node", "addr", n.cfg.HTTP.Addr)
+		n.log.Warn("the API has no TLS, so passwords and messages cross the network unencrypted: "+
+			"set http.tls_cert_file and http.tls_key_file, or terminate TLS in front of the node", "addr", n.cfg.HTTP.Addr)
 	}
 	if !n.cfg.HTTP.TLS() {
 		return nil, nil

@@ -47,7 +47,7 @@ func (n *Node) newBackups() *backup.Service {
 		Metadata: n.store, Clock: n.clk, Logger: n.log, Registry: n.reg,
 		Cluster: func() (model.ID, error) {
 			if leader, _ := n.store.Leader(); leader == "" || !n.store.CaughtUp() {
-				return model.ID{}, fmt.Errorf("%w: a backup needs a node that follows a leader", model.ErrUnavailable)
+				return model.ID{}, fmt.Errorf("%w: a backup needs a node that is in contact with the raft leader", model.ErrUnavailable)
 			}
 			return n.store.Cluster(), nil
 		},
@@ -65,7 +65,7 @@ func (n *Node) newBackups() *backup.Service {
 func (n *Node) checkRestored() error {
 	r, err := backup.ReadReceipt(disk.OS{}, n.dataDir())
 	if r != nil {
-		n.log.Info("this data directory began as the restore of a backup", "component", "audit", "event", "cluster.restore",
+		n.log.Info("this data directory was restored from a backup", "component", "audit", "event", "cluster.restore",
 			"actor", r.By, "at", r.At, "digest", r.Digest, "original", r.Original, "cluster", r.Cluster)
 	}
 	return err
@@ -80,9 +80,9 @@ func RestoreTarget(ctx context.Context, cfg *config.Config, t backup.Target) (ba
 	t.Seed = func(s *catalog.Seed) error { return metastore.Seed(o, s) }
 	switch {
 	case !cl.MayBootstrap():
-		return t, fmt.Errorf("node %q is no initial member of its cluster: restore on those, then start this one empty", cl.NodeID)
+		return t, fmt.Errorf("node %q is not an initial member of its cluster: restore on the initial members, then start this node empty", cl.NodeID)
 	case len(t.Peers) > 0 && t.Token == "":
-		return t, errors.New("a cluster needs --token: any word that is the same on all its nodes, and was used for no restore before")
+		return t, errors.New("a cluster needs --token: any string that is the same on all its nodes and was not used for an earlier restore")
 	}
 	if err := backup.CheckEmpty(t.FS, t.Dir); err != nil {
 		return t, err
@@ -91,7 +91,7 @@ func RestoreTarget(ctx context.Context, cfg *config.Config, t backup.Target) (ba
 	// had at their beginning.
 	for _, p := range cl.Peers {
 		if conn, err := (&net.Dialer{Timeout: peerDialMax}).DialContext(ctx, "tcp", p.RaftAddr); err == nil {
-			return t, errors.Join(fmt.Errorf("peer %s runs at %s, and a restore makes a new cluster: restore on all its nodes before you start one. "+
+			return t, errors.Join(fmt.Errorf("peer %s is running at %s, but a restore creates a new cluster: restore on all nodes before you start any of them. "+
 				"To replace one node of a cluster, start it with an empty data directory", p.ID, p.RaftAddr), conn.Close())
 		}
 	}

@@ -24,7 +24,7 @@ func (n *Node) Close() error {
 		n.delayShutdown()
 		n.awaitRejoined()
 	}
-	closePart(&c, "stop the leader's duties", n.controller)
+	closePart(&c, "stop the controller", n.controller)
 	n.handOver()         // before the drain: the others go on without an election
 	if n.router != nil { // it has served consumers
 		n.handOverPartitions()    // those with copies go on elsewhere, leases and all
@@ -42,23 +42,23 @@ func (n *Node) Close() error {
 	if n.stopRecovery != nil {
 		n.stopRecovery()
 	}
-	closePart(&c, "leave the membership", n.members) // its heartbeats need the clients
+	closePart(&c, "stop membership", n.members) // its heartbeats need the clients
 	closePart(&c, "stop polling", n.poller)
 	if n.rpcServer != nil {
 		n.rpcServer.Drain() // each of them learns what became of its request
 	}
 	closePart(&c, "stop serving other nodes", n.rpcServer) // what they took here and did not get is given back
 	closePart(&c, "stop routing", n.router)
-	closePart(&c, "stop telling of deletes", n.purges)
+	closePart(&c, "stop purge broadcasts", n.purges)
 	closePart(&c, "stop fan-out", n.fanout) // slabs in flight end before the logs they go to
 	closePart(&c, "stop reclaiming", n.reclaimer)
 	closePart(&c, "close partitions", n.broker) // acks, then the high watermark of each log
-	closePart(&c, "stop copying", n.copies)
+	closePart(&c, "stop replication", n.copies)
 	closePart(&c, "close ingress", n.ingress) // the last checkpoint: after the commits it stands for
 	closePart(&c, "close remotes", n.remotes)
 	closePart(&c, "stop seeding", n.seeder)
 	closePart(&c, "close access", n.auth)
-	closePart(&c, "stop asking other nodes", n.rpcClient)
+	closePart(&c, "close the node RPC client", n.rpcClient)
 	if n.stopFollowing != nil {
 		n.stopFollowing()
 	}
@@ -148,7 +148,7 @@ func (n *Node) awaitRejoined() {
 	for v := range n.store.Range {
 		for ok := true; ok && awaitsCopy(v, n.self.ID, n.receives); v, ok = n.store.Topic(v.Name) {
 			if !clock.Sleep(ctx, n.clk, rejoinPoll) {
-				n.log.Warn("stopping although too few copies are in sync without this node", "topic", v.Name, "waited", rejoinMax)
+				n.log.Warn("stopping although some partitions have too few in-sync replicas without this node", "topic", v.Name, "waited", rejoinMax)
 				return
 			}
 		}
@@ -170,6 +170,6 @@ func awaitsCopy(v *model.TopicView, self string, lives func(node string) bool) b
 // awaitSettled gives consumers time to settle what this node handed out.
 func (n *Node) awaitSettled() {
 	if out := n.broker.AwaitSettled(settleMax); out > 0 {
-		n.log.Info("consumers still hold messages, which are delivered again after the restart", "messages", out, "waited", settleMax)
+		n.log.Info("consumers still hold leases; their messages are redelivered after the restart", "messages", out, "waited", settleMax)
 	}
 }

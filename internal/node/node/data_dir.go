@@ -44,7 +44,7 @@ func (n *Node) checkMetadata() error {
 	}
 	old := n.dir.Instance
 	n.dir.Instance = model.NewID()
-	n.log.Warn("this data directory has lost its metadata, and counts as another one from now on: partitions with other copies are brought up to date from those",
+	n.log.Warn("this data directory has lost its metadata and gets a new instance id; replicated partitions are resynced from their other replicas",
 		"instance", n.dir.Instance, "before", old)
 	return n.dir.Save(disk.OS{}, n.dataDir())
 }
@@ -132,6 +132,6 @@ func checkNoMessages(fsys disk.FS, dataDir string) error {
 	if found == "" {
 		return nil
 	}
-	return fmt.Errorf("%s holds topic data (%s), but there is no metadata beside it: start the node among the members of its cluster, "+
+	return fmt.Errorf("%s holds topic data (%s), but no metadata: start the node while the other members of its cluster are running, "+
 		"restore the metastore directory from a backup, or move topics and ingress away to start empty", dataDir, found)
 }

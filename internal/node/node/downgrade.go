@@ -24,7 +24,7 @@ const (
 
 var (
 	errDowngrade = errors.New("this node's cluster was secured, " + config.DowngradeRefusal)
-	errShutOut   = errors.New("security is off, and a peer that may be secured wants another cluster secret: " +
+	errShutOut   = errors.New("security is off, but a peer that may have it on uses a different cluster secret: " +
 		"NARAD_CLUSTER_SECRET and security.enabled must be the same on every node")
 )
 
@@ -61,7 +61,7 @@ func (n *Node) askSecurity(ctx context.Context) error {
 	caughtUp := n.store.CaughtUp() // first: it takes the voters of now, and what they say after that
 	answers, refused := n.askOthers(ctx)
 	if refused && !n.security.shutOut.Swap(true) {
-		n.log.Warn("no request is served until most voters say that they have security off", "component", "audit", "err", errShutOut)
+		n.log.Warn("serving no requests until a majority of voters confirm that they have security off", "component", "audit", "err", errShutOut)
 	}
 	for _, s := range answers {
 		if s.SecurityEnabled {
@@ -131,7 +131,7 @@ func (n *Node) watchSecurity(ctx context.Context) {
 	}
 	for n.cfg.Security.Enabled && clock.Sleep(ctx, n.clk, warnOfOpenEvery) {
 		if ids := n.openMembers(ctx); len(ids) > 0 {
-			n.log.Warn("members run with security off, and serve this cluster to anybody: restart them with security.enabled on",
+			n.log.Warn("members run with security off and expose this cluster to unauthenticated clients: restart them with security.enabled on",
 				"component", "audit", "members", ids)
 		}
 	}

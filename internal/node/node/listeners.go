@@ -113,7 +113,7 @@ func (l *listeners) close(grace time.Duration) error {
 	for i := len(l.servers) - 1; i >= 0; i-- { // the API first, the probes' port last
 		err := l.servers[i].Shutdown(ctx)
 		if errors.Is(err, context.DeadlineExceeded) {
-			l.log.Warn("requests still ran when the shutdown grace was over; their connections are cut", "grace", grace)
+			l.log.Warn("requests were still running when http.shutdown_grace expired; closing their connections", "grace", grace)
 			err = l.servers[i].Close()
 		}
 		errs = append(errs, err)

@@ -170,7 +170,7 @@ func (n *Node) handOn(ctx context.Context, records [][]byte) error {
 // inTurn asks members until one agrees. The turn goes on with each failure and outlasts the call, or
 // one that uses up all of its time would be the only one that is ever asked.
 func inTurn(ctx context.Context, turn *atomic.Uint64, members []model.Member, ask func(model.Member) error) error {
-	err := fmt.Errorf("%w: no other member takes messages", model.ErrUnavailable)
+	err := fmt.Errorf("%w: no other member accepts messages", model.ErrUnavailable)
 	first := turn.Load()
 	for at := first; at < first+uint64(len(members)) && ctx.Err() == nil; at++ {
 		if err = ask(members[at%uint64(len(members))]); err == nil {

@@ -70,7 +70,7 @@ func (n *Node) probe(ctx context.Context, dir string) (joins bool, err error) {
 		lost = nil // of a replica without Raft state the metastore knows what to say
 	}
 	if lost != nil && n.dir.Cluster.IsZero() {
-		return false, fmt.Errorf("%w; nothing here says which cluster it is of", lost)
+		return false, fmt.Errorf("%w; the data directory does not record its cluster id", lost)
 	}
 	cl := &n.cfg.Cluster
 	joins, err = membership.Probe(ctx, membership.ProbeOptions{
@@ -84,7 +84,7 @@ func (n *Node) probe(ctx context.Context, dir string) (joins bool, err error) {
 	case len(cl.Peers) == 0:
 		return false, lost
 	}
-	return false, fmt.Errorf("%w; no peer answers for its cluster %s", lost, n.dir.Cluster)
+	return false, fmt.Errorf("%w; no reachable peer belongs to its cluster %s", lost, n.dir.Cluster)
 }
 
 // metastoreOptions are those that the configuration decides.

@@ -26,11 +26,11 @@ func registerProcess(reg *prometheus.Registry, b Build) {
 // registerBoot adds the series that exist once the node has come up.
 func registerBoot(reg prometheus.Registerer, took interface{ Seconds() float64 }, ready func() error) {
 	boot := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "narad_boot_duration_seconds", Help: "Process start to \"http listening\", set once.",
+		Name: "narad_boot_duration_seconds", Help: "Time from process start to the \"http listening\" log line; set once.",
 	})
 	boot.Set(took.Seconds())
 	reg.MustRegister(boot, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "narad_ready", Help: "1 while /readyz would answer 200.",
+		Name: "narad_ready", Help: "1 while /readyz returns 200.",
 	}, func() float64 {
 		if ready() != nil {
 			return 0
@@ -71,7 +71,7 @@ func (n *Node) startPoller() *telemetry.Poller {
 			return float64(s.Available), err
 		},
 	}, telemetry.Source{
-		Name: "data_dir_size", Into: gauge("narad_data_dir_size_bytes", "Bytes of data: topics, copies set aside, ingress WAL and metastore."),
+		Name: "data_dir_size", Into: gauge("narad_data_dir_size_bytes", "Bytes of data: topics, quarantined replicas, ingress WAL and metastore."),
 		Read: func() (float64, error) {
 			files, err := treeBytes(filepath.Join(dir, datadir.WAL), filepath.Join(dir, datadir.Metastore))
 			return float64(files + n.broker.Bytes() + n.reclaimer.Bytes()), err

@@ -15,16 +15,16 @@ import (
 // What /readyz says of a node that is not ready. Whoever asks there need not have signed in.
 var (
 	// Its startup work is unfinished (H-5).
-	errStarting = errors.New("not ready: this node is recovering the partitions it owns")
+	errStarting = errors.New("not ready: this node is recovering the partitions it leads")
 	// It may follow the leader's log and still be unknown to everybody: what it accepts would
 	// reach nobody.
-	errUnregistered = errors.New("not ready: the leader has not taken this node's registration since its start")
-	errWALFailed    = errors.New("the ingress WAL has failed: produces are refused until a restart; see the log, mend the volume, restart")
-	errLeaving      = errors.New("this node is being decommissioned: it takes no messages")
-	errRemoved      = errors.New("this node was decommissioned and removed: it takes no messages, and may come back with an empty data directory")
+	errUnregistered = errors.New("not ready: the raft leader has not accepted this node's registration since it started")
+	errWALFailed    = errors.New("the ingress WAL has failed: produces are rejected until a restart; check the log, repair the disk, then restart")
+	errLeaving      = errors.New("this node is being decommissioned and accepts no messages")
+	errRemoved      = errors.New("this node was decommissioned and removed: it accepts no messages, and can rejoin with an empty data directory")
 	// Whoever came now would be refused, with the right password too.
-	errNoUser = errors.New("no user can sign in yet: the leader has not made the first one, or this node has not heard of it. " +
-		"In a new cluster this passes by itself. Only if other nodes still run with security off, this node waits for a leader with security on: restart them with it, without waiting for readiness")
+	errNoUser = errors.New("no user can sign in yet: the raft leader has not created the first user, or it has not replicated to this node. " +
+		"In a new cluster this resolves itself. If other nodes still run with security off, this node waits for a leader with security on: restart them with security on, without waiting for readiness")
 )
 
 // Ready returns nil, or why this node cannot do its part: its startup work first, then whether
@@ -85,7 +85,7 @@ func (n *Node) recoverOwned(ctx context.Context) error {
 	n.stopRecovery = func() {
 		cancel()
 		if !clock.Within(n.clk, recoveryStopMax, func() { <-done; watch.Wait() }) {
-			n.log.Error("startup recovery waits for a disk that does not answer; it is left behind")
+			n.log.Error("startup recovery is blocked on an unresponsive disk; abandoning it")
 		}
 	}
 	go func() {
@@ -136,7 +136,7 @@ func (n *Node) checkCopies(ctx context.Context) {
 		return
 	}
 	if err := n.store.MessagesChecked(); err != nil {
-		n.log.Warn("the copies on this volume are checked again at the next start", "err", err)
+		n.log.Warn("failed to record that the local replicas are verified; they are verified again at the next start", "err", err)
 	}
 }
 
@@ -156,7 +156,7 @@ func (n *Node) warnOfLoss() {
 		return true
 	})
 	if lost > 0 {
-		n.log.Warn("this node started with an empty data directory and owns partitions that are older: "+
-			"their messages are gone, unless another volume has them", "partitions", lost, "data_dir", n.dataDir())
+		n.log.Warn("this node started with an empty data directory but leads partitions that existed before: "+
+			"their messages are lost unless another data directory has them", "partitions", lost, "data_dir", n.dataDir())
 	}
 }

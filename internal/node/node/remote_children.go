@@ -15,7 +15,7 @@ type everyNode struct{ n *Node }
 func (e everyNode) Stats(ctx context.Context, topic string) ([]model.PartitionStats, error) {
 	d, err := e.n.router.Describe(ctx, topic, peer.AnyPartition)
 	if err == nil && d.Partial {
-		err = fmt.Errorf("%w: the owner of a partition of %q did not answer", model.ErrUnavailable, topic)
+		err = fmt.Errorf("%w: the leader of a partition of %q did not respond", model.ErrUnavailable, topic)
 	}
 	return d.Stats, err
 }

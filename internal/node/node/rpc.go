@@ -97,7 +97,7 @@ func (n *Node) setClusterSecret() error {
 func (n *Node) listenRPC(addr string) (err error) {
 	resets, err := noderpc.KeepResetKey(disk.OS{}, path.Join(n.dataDir(), datadir.ResetKey))
 	if err != nil {
-		n.log.Warn("other nodes may notice the next restart seconds later", "err", err)
+		n.log.Warn("failed to persist the node RPC reset key; other nodes may take a few seconds longer to notice the next restart", "err", err)
 	}
 	n.rpcServer, err = noderpc.Listen(noderpc.ServerOptions{
 		Addr: addr, Node: n.cfg.Cluster.NodeID, Secret: []byte(n.secrets.Cluster), Secured: n.cfg.Security.Enabled, AllowLegacy: n.cfg.Security.AllowLegacyClusterAuth,

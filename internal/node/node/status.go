@@ -24,7 +24,7 @@ func (n *Node) status() peer.NodeStatus {
 	}
 	list, err := n.reclaimer.Quarantined()
 	if err != nil {
-		n.log.Warn("node status: cannot list what is set aside", "err", err)
+		n.log.Warn("node status: cannot list quarantined directories", "err", err)
 	}
 	for _, c := range list {
 		s.Quarantine.Copies++

@@ -11,14 +11,14 @@ func (c *checker) limits() {
 	var r unix.Rlimit
 	switch err := unix.Getrlimit(unix.RLIMIT_NOFILE, &r); {
 	case err != nil:
-		c.note(Warn, "the limit of open files is not known: %v", err)
+		c.note(Warn, "cannot read the open-file limit: %v", err)
 	case r.Cur < want:
-		c.note(Warn, "%d open files, and http.max_connections needs %d: raise it (ulimit -Hn, LimitNOFILE)", r.Cur, want)
+		c.note(Warn, "the limit is %d open files, but http.max_connections needs %d: raise it (ulimit -Hn, LimitNOFILE)", r.Cur, want)
 	default:
 		c.note(OK, "%d open files", r.Cur)
 	}
 	if unix.Getrlimit(unix.RLIMIT_FSIZE, &r) == nil && r.Cur != unix.RLIM_INFINITY {
-		c.note(Warn, "files of %d bytes at most, and a write past that fails: lift it (ulimit -f, LimitFSIZE)", r.Cur)
+		c.note(Warn, "file size is limited to %d bytes, and a write past that fails: remove the limit (ulimit -f, LimitFSIZE)", r.Cur)
 	}
 	if got, err := socketBuffer(); err == nil && got < socketBufferBytes && len(c.Config.Cluster.Peers) > 0 {
 		c.note(Warn, "udp buffers of %d KiB slow the traffic between nodes: sysctl -w net.core.rmem_max=%d net.core.wmem_max=%[2]d", got>>10, socketBufferBytes)
@@ -46,10 +46,10 @@ func (c *checker) fileSystem(dir string) {
 	}
 	switch uint32(st.Type) {
 	case unix.TMPFS_MAGIC, unix.RAMFS_MAGIC:
-		c.note(Warn, "%s is in memory, and lost with a reboot: use a disk", dir)
+		c.note(Warn, "%s is in memory and is lost on reboot: use a disk", dir)
 	case unix.OVERLAYFS_SUPER_MAGIC:
-		c.note(Warn, "%s is part of a container, and lost with it: mount a volume there", dir)
+		c.note(Warn, "%s is on a container's own file system and is lost with the container: mount a volume there", dir)
 	case unix.NFS_SUPER_MAGIC, unix.CIFS_SUPER_MAGIC, unix.SMB2_SUPER_MAGIC:
-		c.note(Warn, "%s is on a network file system, whose locks and syncs may not hold: use a block device", dir)
+		c.note(Warn, "%s is on a network file system, whose locks and fsync may be unreliable: use a block device", dir)
 	}
 }

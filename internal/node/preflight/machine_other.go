@@ -2,6 +2,6 @@
 
 package preflight
 
-func (c *checker) limits() { c.note(Warn, "they are looked at on Linux only") }
+func (c *checker) limits() { c.note(Warn, "checked on Linux only") }
 
 func (c *checker) fileSystem(string) {}

@@ -40,7 +40,7 @@ func (c *checker) askPeers(ctx context.Context) {
 		Name: "check", Secret: []byte(c.Secret), Secured: sec.Enabled, AllowLegacy: sec.AllowLegacyClusterAuth, Clock: c.Clock, Logger: quiet,
 	})
 	if err != nil {
-		c.note(Fail, "cannot ask them: %v", err)
+		c.note(Fail, "cannot contact the peers: %v", err)
 		return
 	}
 	defer rpc.Close()
@@ -81,13 +81,13 @@ func (c *checker) judgePeers() {
 		case objection != "":
 			c.note(refused, "%s %s", a.Peer, objection)
 		case a.rpc != nil && a.raft != nil:
-			c.note(Warn, "%s does not answer (%v): start it, or open its ports to this node", a.Peer, a.raft)
+			c.note(Warn, "%s does not respond (%v): start it, or open its ports to this node", a.Peer, a.raft)
 		case a.rpc != nil:
-			c.note(Warn, "%s does not answer on udp %s: open that port to this node", a.Peer, a.APIAddr)
+			c.note(Warn, "%s does not respond on udp %s: open that port to this node", a.Peer, a.APIAddr)
 		case a.raft != nil:
-			c.note(Warn, "%s runs, but its raft port does not answer (%v): open it to this node", a.Peer, a.raft)
+			c.note(Warn, "%s is running, but its raft port does not respond (%v): open it to this node", a.Peer, a.raft)
 		default:
-			c.note(OK, "%s answers, and has the same secret", a.Peer)
+			c.note(OK, "%s responds and has the same secret", a.Peer)
 		}
 	}
 }
@@ -96,15 +96,15 @@ func (c *checker) judgePeers() {
 func (c *checker) objection(a answer) string {
 	switch s := a.status; {
 	case errors.Is(a.rpc, noderpc.ErrProof):
-		return "has another NARAD_CLUSTER_SECRET: give every node the same"
+		return "has a different NARAD_CLUSTER_SECRET: give every node the same one"
 	case errors.Is(a.raft, raftnet.ErrHandshake):
-		return "and this node do not agree on TLS (" + a.raft.Error() + "): give every node certificates of one CA"
+		return "and this node do not agree on TLS (" + a.raft.Error() + "): give every node a certificate from the same CA"
 	case s.RaftTLS && !c.Config.RaftTLS():
 		return "has TLS on its raft port, and this node has none: set the security.cluster_tls files"
 	case a.rpc == nil && s.Node != a.ID:
 		return "is node " + s.Node + ": correct cluster.peers"
 	case s.Cluster.Differs(c.cluster) && !slices.Contains(s.FormerClusters, c.cluster):
-		return "is of cluster " + s.Cluster.String() + ", and this data directory of " + c.cluster.String() + ": correct cluster.peers or storage.data_dir"
+		return "belongs to cluster " + s.Cluster.String() + ", but this data directory belongs to " + c.cluster.String() + ": correct cluster.peers or storage.data_dir"
 	}
 	return ""
 }
@@ -113,7 +113,7 @@ func (c *checker) objection(a answer) string {
 func (c *checker) clocks() {
 	written, err := c.FS.Stat(path.Join(c.dataDir(), datadir.Metastore, catalog.File))
 	if now := c.Clock.Now(); err == nil && written.ModTime.Sub(now) > skewWarn {
-		c.note(Warn, "it is %s, and the node last wrote at %s: set the clock, for retention and delays go by it", stamp(now), stamp(written.ModTime))
+		c.note(Warn, "it is %s, but the node last wrote at %s: set the clock, because retention and delays depend on it", stamp(now), stamp(written.ModTime))
 	} else {
 		c.note(OK, "it is %s", stamp(now))
 	}

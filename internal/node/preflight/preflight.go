@@ -105,16 +105,16 @@ func (c *checker) settings() (understood bool) {
 	}
 	for _, name := range c.Unknown {
 		if meant := config.SimilarVariable(name, c.OtherVariables...); meant != "" {
-			c.note(Warn, "%s is no setting, and has no effect; did you mean %s?", name, meant)
+			c.note(Warn, "%s is not a setting and has no effect; did you mean %s?", name, meant)
 		} else {
-			c.note(Warn, "%s is no setting, and has no effect", name)
+			c.note(Warn, "%s is not a setting and has no effect", name)
 		}
 	}
 	for _, text := range c.Warnings {
 		c.note(Warn, "%s", text)
 	}
 	for _, why := range c.Config.MisplacedSelf() {
-		c.note(Warn, "other nodes may not find this one: %s", why)
+		c.note(Warn, "other nodes may be unable to reach this node: %s", why)
 	}
 	return invalid == nil
 }
@@ -130,7 +130,7 @@ func (c *checker) ports() {
 		}
 		l, err := listen(p.network, p.addr)
 		if err != nil {
-			c.note(Fail, "%v: stop what has the port, or change %s", err, p.key)
+			c.note(Fail, "%v: stop the process that uses the port, or change %s", err, p.key)
 			continue
 		}
 		defer l.Close() // all at once, as a node has them
@@ -153,9 +153,9 @@ func (c *checker) certificates() {
 	case err != nil:
 		c.note(Fail, "http.tls_cert_file, http.tls_key_file: %v", err)
 	case len(names(pair.Leaf)) == 0:
-		c.note(Fail, "http.tls_cert_file names no host, so clients refuse it: give it a subjectAltName")
+		c.note(Fail, "http.tls_cert_file names no host, so clients reject it: give it a subjectAltName")
 	case !forServers(pair.Leaf):
-		c.note(Fail, "http.tls_cert_file is not for servers, so clients refuse it: give it the extendedKeyUsage serverAuth")
+		c.note(Fail, "http.tls_cert_file is not a server certificate, so clients reject it: give it the extendedKeyUsage serverAuth")
 	default:
 		c.validity("http.tls_cert_file", pair.Leaf)
 		c.namesListener(pair.Leaf)
@@ -180,7 +180,7 @@ func (c *checker) namesListener(cert *x509.Certificate) {
 	host, _, _ := net.SplitHostPort(c.Config.HTTP.Addr)
 	host, _, _ = strings.Cut(host, "%") // a certificate names no zone
 	if host != "" && !net.ParseIP(host).IsUnspecified() && cert.VerifyHostname(host) != nil {
-		c.note(Warn, "http.tls_cert_file does not name %s (http.addr), so clients that call the node by it refuse it: add it to the subjectAltName", host)
+		c.note(Warn, "http.tls_cert_file does not name %s (http.addr), so clients that connect by that name reject it: add it to the subjectAltName", host)
 	}
 }
 
@@ -190,7 +190,7 @@ func (c *checker) validity(what string, cert *x509.Certificate) {
 	}
 	switch now, end := c.Clock.Now(), stamp(cert.NotAfter); {
 	case now.Before(cert.NotBefore):
-		c.note(Fail, "%s is valid from %s, and it is %s: look at the clock", what, stamp(cert.NotBefore), stamp(now))
+		c.note(Fail, "%s is valid from %s, but it is %s: check the clock", what, stamp(cert.NotBefore), stamp(now))
 	case now.After(cert.NotAfter):
 		c.note(Fail, "%s expired at %s: renew it", what, end)
 	case cert.NotAfter.Sub(now) < expiresSoon:

@@ -93,7 +93,7 @@ func TestCHK2Findings(t *testing.T) {
 		{Fail, "volume", "cannot write"}:       func(c *config.Config) { file("f")(c); c.Storage.DataDir += "/f" },
 		{Fail, "volume", `of node "n2"`}:       func(c *config.Config) { ok(identity.Identity{Node: "n2"}.Save(disk.OS{}, c.Storage.DataDir)) },
 		{Fail, "volume", "did not finish"}:     file("restored"),
-		{Warn, "volume", "make room"}:          func(c *config.Config) { c.Storage.ReserveBytes = 1 << 60 },
+		{Warn, "volume", "free space"}:          func(c *config.Config) { c.Storage.ReserveBytes = 1 << 60 },
 		{Warn, "limits", ""}:                   func(c *config.Config) { c.HTTP.MaxConnections = 1<<31 - 1 },
 		{Warn, "clock", "last wrote"}:          file("metastore/fsm.db"),
 
@@ -128,7 +128,7 @@ func TestCHK3OneWrongPeerKeepsNoNodeDown(t *testing.T) {
 		{[]answer{{raft: raftnet.ErrHandshake}}, Finding{Fail, "", "one CA"}},
 		{[]answer{{status: peer.NodeStatus{RaftTLS: true}}}, Finding{Fail, "", "this node has none"}},
 		{[]answer{{status: peer.NodeStatus{Node: "n9"}}}, Finding{Fail, "", "is node n9"}},
-		{[]answer{{status: peer.NodeStatus{Cluster: model.NewID()}}}, Finding{Fail, "", "is of cluster"}},
+		{[]answer{{status: peer.NodeStatus{Cluster: model.NewID()}}}, Finding{Fail, "", "belongs to cluster"}},
 		{[]answer{{status: peer.NodeStatus{Cluster: model.NewID(), FormerClusters: []model.ID{cluster}}}}, Finding{OK, "", "answers"}},
 		{[]answer{{skew: skewWarn + 1}}, Finding{Warn, "", "NTP"}},
 	} {
@@ -179,7 +179,7 @@ func TestCHK3SecurityOffBesideASecuredPeer(t *testing.T) {
 	for sec, fails := range map[config.Security]bool{{}: true, {Enabled: true}: false, {AllowDowngrade: true}: false} {
 		k := checker{peers: []answer{{}, {status: peer.NodeStatus{SecurityEnabled: true}}}}
 		k.Config.Security = sec
-		if k.judgePeers(); has(k.findings, Finding{Fail, "", "would serve anybody"}) != fails {
+		if k.judgePeers(); has(k.findings, Finding{Fail, "", "would serve unauthenticated clients"}) != fails {
 			t.Errorf("%+v: found %v", sec, k.findings)
 		}
 	}

@@ -32,7 +32,7 @@ func (c *checker) volume() {
 	}
 	switch took, err := c.trySync(dir); {
 	case err != nil:
-		c.note(Fail, "cannot write in %s: %v: give it to this user, make room, or change storage.data_dir", dir, err)
+		c.note(Fail, "cannot write in %s: %v: make this user its owner, free space, or change storage.data_dir", dir, err)
 		return
 	case took > syncSlow:
 		c.note(Warn, "a sync in %s took %v, and every produce waits for one: use a faster disk", dir, took)
@@ -43,7 +43,7 @@ func (c *checker) volume() {
 	case err != nil:
 		c.note(Fail, "%v", err)
 	case space.Available < uint64(max(c.Config.Storage.ReserveBytes, 0))+roomLow:
-		c.note(Warn, "%d of %d MiB are free, and below storage.reserve_bytes produces are refused: make room", space.Available>>20, space.Total>>20)
+		c.note(Warn, "%d of %d MiB are free, and produces are rejected below storage.reserve_bytes: free space", space.Available>>20, space.Total>>20)
 	default:
 		c.note(OK, "%d of %d MiB are free", space.Available>>20, space.Total>>20)
 	}
@@ -72,7 +72,7 @@ func (c *checker) whose() {
 			err = unlock()
 		}
 		if err != nil {
-			c.note(Fail, "%v: a node runs on this directory, or it is another user's", err)
+			c.note(Fail, "%v: a node is running on this directory, or it belongs to another user", err)
 			check = CheckStart // the files of a running node change, and it holds the lock of fsm.db
 		}
 	}
@@ -89,6 +89,6 @@ func (c *checker) whose() {
 		c.note(Fail, "%v", err)
 	default:
 		c.cluster = id.Cluster
-		c.note(OK, "%s is that of node %s of cluster %s", dir, id.Node, cmp.Or(id.Cluster.String(), "(none yet)"))
+		c.note(OK, "%s belongs to node %s of cluster %s", dir, id.Node, cmp.Or(id.Cluster.String(), "(none yet)"))
 	}
 }

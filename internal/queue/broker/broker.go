@@ -173,7 +173,7 @@ func (b *Broker) Close() error {
 		b.closed.Store(true)
 		b.stop()
 		if !clock.Within(b.opts.Clock, closeStallMax, b.workers.Wait) {
-			b.logger.Error("the upkeep of partitions waits for a disk that does not answer; they are closed without it")
+			b.logger.Error("partition maintenance is blocked on an unresponsive disk; closing partitions without waiting for it")
 		}
 		for _, e := range b.names.Range {
 			for _, s := range e.(*topic).all() {
@@ -256,7 +256,7 @@ func (c *closers) stalledError() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	names := slices.Sorted(maps.Keys(c.open))
-	err := fmt.Errorf("the disk does not answer: logs of %d topics are left open, first %q", len(names), names[:min(len(names), closeNamesMax)])
+	err := fmt.Errorf("the disk is unresponsive: logs of %d topics are left open, first %q", len(names), names[:min(len(names), closeNamesMax)])
 	return errors.Join(append(c.errs, err)...)
 }
 

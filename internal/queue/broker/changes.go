@@ -49,7 +49,7 @@ func (b *Broker) Retire(name string, id model.Incarnation) (stalePath string, er
 		return "", nil
 	}
 	if stalePath, err = b.renameStale(dir, id); err != nil {
-		return "", fmt.Errorf("set aside %s of %s: %w", name, id, err)
+		return "", fmt.Errorf("quarantine %s of %s: %w", name, id, err)
 	}
 	return stalePath, nil
 }

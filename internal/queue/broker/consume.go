@@ -159,7 +159,7 @@ func (c *Consumer) avoid(t *topic, p int, err error) {
 	t.slot(p).avoid.Store(c.b.now() + int64(avoidFor))
 	c.avoids(t, p)
 	c.b.metrics.passedOver.Inc()
-	c.b.logger.Error("cannot consume from partition; the others are served, this one is tried again",
+	c.b.logger.Error("cannot consume from partition; serving the other partitions and retrying this one",
 		"topic", t.name, "partition", p, "again_in", avoidFor, "err", err)
 }
 

@@ -67,7 +67,7 @@ func (b *Broker) Copy(_ context.Context, steps []peer.CopyStep) []peer.CopyAnswe
 func (b *Broker) applyCopyStep(s *peer.CopyStep) peer.CopyAnswer {
 	c, status, err := b.followerFor(s)
 	if err != nil {
-		b.pump.warn.Warn(b.logger, fmt.Sprint("copy ", s.Topic, s.Partition), "a copy of another node's partition cannot be kept here",
+		b.pump.warn.Warn(b.logger, fmt.Sprint("copy ", s.Topic, s.Partition), "cannot open or write a follower replica on this node",
 			"topic", s.Topic, "partition", s.Partition, "err", err)
 	}
 	if c == nil {
@@ -78,7 +78,7 @@ func (b *Broker) applyCopyStep(s *peer.CopyStep) peer.CopyAnswer {
 		// followers, and the node that accepted the messages has checked its reserve.
 		written, err := b.opts.TakeSpace(int64(len(s.Chunk.Frames)))
 		if err != nil {
-			b.pump.warn.Warn(b.logger, "space for copies", "another node's partitions are not copied here", "topic", s.Topic, "partition", s.Partition, "err", err)
+			b.pump.warn.Warn(b.logger, "replica space", "no disk space for follower replicas; replication to this node is paused", "topic", s.Topic, "partition", s.Partition, "err", err)
 			s.Chunk, s.Files = commitlog.Chunk{}, nil
 			c.Take(s) // still deletes what the leader has deleted, which frees space
 			return peer.CopyAnswer{Status: peer.CopyUnable}
@@ -108,7 +108,7 @@ func (b *Broker) ReadCopy(_ context.Context, r peer.CopyRead) (commitlog.Chunk, 
 		return c.Lend(r.From, r.Until)
 	}
 	if err == nil {
-		err = fmt.Errorf("%w: no copy of %s/%d is open here for epoch %d", model.ErrUnavailable, r.Topic, r.Partition, r.Epoch)
+		err = fmt.Errorf("%w: no replica of %s/%d is open here for epoch %d", model.ErrUnavailable, r.Topic, r.Partition, r.Epoch)
 	}
 	return commitlog.Chunk{}, err
 }
@@ -184,7 +184,7 @@ func (b *Broker) openFollower(t *topic, s *slot, step *peer.CopyStep) (*replica.
 	if pt := s.part.Swap(nil); pt != nil { // this node was the leader until just now
 		b.openLogs.Add(-1)
 		if err := pt.Close(); err != nil {
-			b.logger.Warn("close the log of a partition that another node leads now", "topic", t.name, "partition", p, "err", err)
+			b.logger.Warn("failed to close the log of a partition that another node now leads", "topic", t.name, "partition", p, "err", err)
 		}
 	}
 	dir, err := datadir.PartitionDir(b.opts.DataDir, t.name, p)
@@ -217,7 +217,7 @@ func (b *Broker) closeFollower(t *topic, s *slot) error {
 		return nil
 	}
 	if err := c.Close(); err != nil {
-		return fmt.Errorf("close a copy of %s: %w", t.name, err)
+		return fmt.Errorf("close the replica of %s: %w", t.name, err)
 	}
 	return nil
 }

@@ -84,7 +84,7 @@ func TestRET5HungPartitionHoldsUpOnlyItself(t *testing.T) {
 	r.advance(time.Minute, func() bool { return oldest() == 2 }, "they to expire once more")
 	r.advance(time.Minute, func() bool { return r.b.entry("good").slot(0).part.Load() == nil }, "the idle log to close")
 	r.advance(time.Minute, func() bool { return r.b.maintenance.hung(r.clk.Now()) == 2 }, "the hung ones to be reported")
-	if !strings.Contains(r.log.String(), "wait for a disk that does not answer") {
+	if !strings.Contains(r.log.String(), "blocked on an unresponsive disk") {
 		t.Error("no error line")
 	}
 }
@@ -93,7 +93,7 @@ func TestRET5HungPartitionHoldsUpOnlyItself(t *testing.T) {
 // still, and goes on when a disk answers.
 func TestHungPartitionsAreBounded(t *testing.T) {
 	r, fs, good := hanging(t, visitsMax+3)
-	r.advance(time.Minute, func() bool { return strings.Contains(r.log.String(), "retention stands still") }, "the bound to be met")
+	r.advance(time.Minute, func() bool { return strings.Contains(r.log.String(), "retention is stalled") }, "the bound to be met")
 	if n := r.b.maintenance.hung(r.clk.Now()); n > visitsMax+1 {
 		t.Errorf("%d visits under way, at most %d", n, visitsMax)
 	}

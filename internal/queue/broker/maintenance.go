@@ -50,7 +50,7 @@ func (k *maintenance) run() {
 	for clock.Sleep(k.b.ctx, k.b.opts.Clock, roundEvery) {
 		now := k.b.opts.Clock.Now()
 		if n := k.hung(now); n > 0 {
-			k.b.logger.Error("partitions wait for a disk that does not answer; retention passes them over", "partitions", n)
+			k.b.logger.Error("partitions are blocked on an unresponsive disk; retention skips them", "partitions", n)
 		}
 		k.round(now)
 		if k.b.opts.ColdWalk > 0 && now.Sub(lastWalk) >= k.b.opts.ColdWalk {
@@ -142,7 +142,7 @@ func (k *maintenance) acquire() bool {
 	case k.slots <- struct{}{}:
 		return true
 	case <-timer.C():
-		k.b.logger.Error("retention stands still: all its slots wait for disks", "slots", visitsMax)
+		k.b.logger.Error("retention is stalled: all its workers are blocked on disk I/O", "slots", visitsMax)
 		return false
 	}
 }

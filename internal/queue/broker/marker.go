@@ -27,7 +27,7 @@ func (b *Broker) marker(name, dir string) (model.Incarnation, error) {
 	if id, lerr := b.incarnationOf(dir); lerr != nil {
 		return "", errors.Join(err, lerr)
 	} else if id != "" {
-		b.logger.Warn("a topic's marker cannot be read; it is written anew by what the segments say", "topic", name, "topic_id", id, "err", err)
+		b.logger.Warn("a topic's incarnation marker is unreadable; rewriting it from the segment headers", "topic", name, "topic_id", id, "err", err)
 		return id, datadir.WriteMarker(b.opts.FS, dir, id)
 	}
 	return "", nil

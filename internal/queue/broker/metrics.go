@@ -49,11 +49,11 @@ func newMetrics(b *Broker) *metrics {
 		empty: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "narad_consume_empty_total", Help: "Consumes that returned nothing."}, []string{"topic"}),
 		rejected: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "narad_ack_rejected_total", Help: "Acks, extends and nacks answered other than success."}, []string{"reason"}),
+			Name: "narad_ack_rejected_total", Help: "Acks, extends and nacks that were rejected or failed."}, []string{"reason"}),
 		evicted:    counter("narad_idle_logs_evicted_total", "Partition logs closed for idleness."),
-		handedOver: counter("narad_handovers_total", "Partitions whose lead this node gave to another copy."),
+		handedOver: counter("narad_handovers_total", "Partition leadership transfers from this node to another replica."),
 		coldSwept:  counter("narad_cold_retention_swept_total", "Closed partitions opened to delete expired data."),
-		panics:     counter("narad_retention_panics_total", "Contained panics of retention; their partitions are left alone for 30 minutes."),
+		panics:     counter("narad_retention_panics_total", "Recovered panics in retention; the partition is then skipped for 30 minutes."),
 		coldPanics: counter("narad_cold_retention_panics_total", "Deprecated: use narad_retention_panics_total."),
 		state:      newCollector(b),
 	}

@@ -31,7 +31,7 @@ func (b *Broker) get(t *topic, v *model.TopicView, p int, create bool) (*partiti
 	if b.opts.CaughtUp != nil && !b.opts.CaughtUp() {
 		// A view from before a restart may show partitions whose leader has since
 		// changed.
-		return nil, fmt.Errorf("%w: ownership of %s/%d is not known yet", model.ErrUnavailable, t.name, p)
+		return nil, fmt.Errorf("%w: the leader of %s/%d is not known yet", model.ErrUnavailable, t.name, p)
 	}
 	s.touch(b.now())
 	if pt := s.part.Load(); pt != nil {
@@ -242,7 +242,7 @@ func (b *Broker) owns(v *model.TopicView, p int) error {
 		return fmt.Errorf("%w: %s/%d", model.ErrNotOwner, v.Name, p)
 	}
 	if set := v.SetOf(p); set != nil && !set.LedBy(b.self()) {
-		return fmt.Errorf("%w: the record of %s/%d names another volume of this node than the one it has now", model.ErrNotOwner, v.Name, p)
+		return fmt.Errorf("%w: the replica set of %s/%d names an earlier data directory of this node", model.ErrNotOwner, v.Name, p)
 	}
 	return nil
 }
@@ -290,7 +290,7 @@ func (b *Broker) claimDir(t *topic, create bool) error {
 func (b *Broker) quarantine(t *topic, dir string, old model.Incarnation) error {
 	stale, err := b.renameStale(dir, old)
 	if err != nil {
-		return fmt.Errorf("set aside %s of %s: %w", t.name, old, err)
+		return fmt.Errorf("quarantine %s of %s: %w", t.name, old, err)
 	}
 	b.logger.Error("topic directory belongs to another incarnation; set aside",
 		"topic", t.name, "topic_id", t.id, "directory_id", old, "path", stale)

@@ -110,7 +110,7 @@ func (r *roles) visit(t *topic, p int, f func() error) {
 		err := f()
 		again := err != nil && !noLongerServed(err)
 		if again {
-			r.b.pump.warn.Warn(r.b.logger, fmt.Sprint("part ", t.name, p), "partition does not take up its part yet",
+			r.b.pump.warn.Warn(r.b.logger, fmt.Sprint("part ", t.name, p), "failed to apply partition role change; retrying",
 				"topic", t.name, "partition", p, "again_in", retryAfter, "err", err)
 			clock.Sleep(r.b.ctx, r.b.opts.Clock, retryAfter)
 		}

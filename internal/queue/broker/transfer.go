@@ -32,7 +32,7 @@ func (b *Broker) HaltWith(halt func(topic string, p int) (resume func())) { b.ha
 func (b *Broker) transferLeadership(t *topic, pt *partition.Partition, to string) (moved bool) {
 	done, err := pt.Leader().AwaitTurn(to)
 	if err != nil {
-		b.logger.Debug("partition is not handed over yet", "topic", pt.Key().Topic, "partition", pt.Key().Partition, "to", to, "err", err)
+		b.logger.Debug("partition leadership transfer has not succeeded yet", "topic", pt.Key().Topic, "partition", pt.Key().Partition, "to", to, "err", err)
 		return false
 	}
 	defer done()
@@ -46,14 +46,14 @@ func (b *Broker) transferLeadership(t *topic, pt *partition.Partition, to string
 	key := pt.Key()
 	if !moved {
 		if !errors.Is(err, model.ErrLogClosed) {
-			b.logger.Info("partition is not handed over yet", "topic", key.Topic, "partition", key.Partition, "to", to, "err", err)
+			b.logger.Info("partition leadership transfer has not succeeded yet", "topic", key.Topic, "partition", key.Partition, "to", to, "err", err)
 		}
 		return false
 	}
 	b.metrics.handedOver.Inc()
-	b.logger.Debug("partition handed over", "topic", key.Topic, "partition", key.Partition, "to", to, "took", b.opts.Clock.Now().Sub(began))
+	b.logger.Debug("partition leadership transferred", "topic", key.Topic, "partition", key.Partition, "to", to, "took", b.opts.Clock.Now().Sub(began))
 	if err := b.stepDown(t, t.slot(key.Partition), pt); err != nil {
-		b.logger.Warn("close the log of a partition that was handed over", "topic", key.Topic, "partition", key.Partition, "err", err)
+		b.logger.Warn("failed to close a partition log after its leadership transfer", "topic", key.Topic, "partition", key.Partition, "err", err)
 	}
 	return true
 }
@@ -114,7 +114,7 @@ func (b *Broker) HandOverAll(ctx context.Context, views iter.Seq[*model.TopicVie
 		}
 	}
 	if err := b.opts.Replicas.Change(ctx, closed); err != nil {
-		b.logger.Warn("partitions are not handed over; they are taken over in a few seconds", "partitions", len(closed), "err", err)
+		b.logger.Warn("leadership of some partitions was not transferred; they fail over in a few seconds", "partitions", len(closed), "err", err)
 	}
 	ended := make(chan struct{})
 	go func() { open.Wait(); close(ended) }()
@@ -122,7 +122,7 @@ func (b *Broker) HandOverAll(ctx context.Context, views iter.Seq[*model.TopicVie
 	case <-ended:
 	case <-ctx.Done():
 		if !clock.Within(b.opts.Clock, transferGrace, func() { <-ended }) {
-			b.logger.Warn("some partitions are still busy, as on a disk that hangs; they are taken over in a few seconds")
+			b.logger.Warn("some partitions are still busy, perhaps on a hung disk; they fail over in a few seconds")
 		}
 	}
 }

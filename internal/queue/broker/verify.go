@@ -47,7 +47,7 @@ func (b *Broker) CheckCopies(ctx context.Context, views iter.Seq[*model.TopicVie
 		if doubted == 0 {
 			return ctx.Err()
 		}
-		b.logger.Warn("copies on this volume are missing or may be old: they are held against the others", "partitions", doubted)
+		b.logger.Warn("local replicas are missing or may be stale; verifying them against the other replicas", "partitions", doubted)
 		if b.opts.Replicas.Change(ctx, changes) != nil || !clock.Sleep(ctx, b.opts.Clock, pause) {
 			return ctx.Err()
 		}

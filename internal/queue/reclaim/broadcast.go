@@ -61,7 +61,7 @@ func (b *Broadcast) Deleted(name string, id model.Incarnation) {
 	select {
 	case b.queue <- deletion{name, id}:
 	default:
-		b.unfinished(deletion{name, id}, nil, fmt.Errorf("more than %d deletes wait to be told", tellQueueMax))
+		b.unfinished(deletion{name, id}, nil, fmt.Errorf("more than %d topic deletions are waiting to be broadcast", tellQueueMax))
 	}
 }
 

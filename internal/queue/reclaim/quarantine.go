@@ -36,7 +36,7 @@ func (r *Reclaimer) logQuarantined() {
 		}
 	}
 	if len(list) > 0 {
-		r.log.Error("quarantined copies on this node in all", "copies", len(list), "bytes", bytes)
+		r.log.Error("total of quarantined partition copies on this node", "copies", len(list), "bytes", bytes)
 	}
 }
 

@@ -70,7 +70,7 @@ func (r *Reclaimer) removeReplica(ctx context.Context, dir, topic string) error 
 	if err != nil {
 		return fmt.Errorf("remove %s: %w", dir, err)
 	}
-	r.log.Info("reclaim: removed a copy that this node is not meant to hold", "topic", topic, "dir", dir, "bytes", bytes,
-		"confirmation", "the leader's, after a barrier")
+	r.log.Info("reclaim: removed a replica that is no longer assigned to this node", "topic", topic, "dir", dir, "bytes", bytes,
+		"confirmation", "by the raft leader, after a barrier")
 	return nil
 }

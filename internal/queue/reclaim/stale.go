@@ -48,7 +48,7 @@ func (r *Reclaimer) removeStale(ctx context.Context, dir, name string, id model.
 		return false, err
 	}
 	r.log.Info("reclaim: removed the data of a deleted topic", "topic", name, "topic_id", id, "dir", dir,
-		"bytes", bytes, "reason", reason, "confirmation", "gone: the leader's, after a barrier")
+		"bytes", bytes, "reason", reason, "confirmation", "deletion confirmed by the raft leader, after a barrier")
 	return true, nil
 }
 

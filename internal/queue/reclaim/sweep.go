@@ -61,7 +61,7 @@ func (r *Reclaimer) Sweep(ctx context.Context) (Swept, error) {
 		switch {
 		case err == nil:
 		case keptForGood(err):
-			r.log.Warn("reclaim: keeping a directory that cannot be told to be a deleted topic's", "dir", e.Name, "err", err)
+			r.log.Warn("reclaim: keeping a directory that cannot be confirmed to belong to a deleted topic", "dir", e.Name, "err", err)
 		case len(failed) < failuresMax:
 			failed = append(failed, err)
 		}
@@ -80,7 +80,7 @@ var errMore = fmt.Errorf("more than %d directories to remove", sweepMax)
 
 // errMoved means that opening the topic quarantined the directory after the sweep had listed it. The next
 // sweep finds it under its new name.
-var errMoved = errors.New("directory was set aside meanwhile")
+var errMoved = errors.New("directory was quarantined concurrently")
 
 // sweepDir decides whether to remove one directory under topics/, and does so.
 func (r *Reclaimer) sweepDir(ctx context.Context, e disk.Info, s *Swept) error {
@@ -126,7 +126,7 @@ func (r *Reclaimer) sweepStale(ctx context.Context, dir, topic string, id model.
 		err = r.confirm(ctx, topic, id)
 	}
 	if err == nil {
-		_, err = r.removeStale(ctx, dir, topic, id, "set aside as stale")
+		_, err = r.removeStale(ctx, dir, topic, id, "quarantined as stale")
 	}
 	if err != nil {
 		s.QuarantinedDirs++
@@ -147,8 +147,8 @@ type inventory struct {
 func newInventory() *inventory {
 	return &inventory{
 		orphans: prometheus.NewDesc("narad_orphan_topic_dirs", "Directories of unknown topics left in place.", nil, nil),
-		copies:  prometheus.NewDesc("narad_quarantined_copies", "Copies set aside on this node.", nil, nil),
-		size:    prometheus.NewDesc("narad_quarantined_bytes", "Size of the copies set aside on this node.", nil, nil),
+		copies:  prometheus.NewDesc("narad_quarantined_copies", "Quarantined partition replicas on this node.", nil, nil),
+		size:    prometheus.NewDesc("narad_quarantined_bytes", "Size of the quarantined partition replicas on this node.", nil, nil),
 	}
 }
 

@@ -26,7 +26,7 @@ func TestFirstSweepListsWhatIsSetAside(t *testing.T) {
 		if n := l.count("quarantined partition copy on this node"); n != listedMax {
 			t.Errorf("%d lines, want %d", n, listedMax)
 		}
-		if l.count("quarantined copies on this node in all") != 1 || l.count(fmt.Sprintf("copies=%d", listedMax+5)) != 1 {
+		if l.count("total of quarantined partition copies on this node") != 1 || l.count(fmt.Sprintf("copies=%d", listedMax+5)) != 1 {
 			t.Error("no totals")
 		}
 		g.Close()

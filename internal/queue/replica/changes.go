@@ -55,7 +55,7 @@ func (c *changes) run(n *Node) {
 		c.waiting = append(c.waiting, left...)
 		c.mu.Unlock()
 		pause := backoff.Next(retryMin, retryMax)
-		n.warn.Warn(n.opts.Logger, "change", "replica sets are not changed yet", "partitions", len(left), "again_in", pause, "err", err)
+		n.warn.Warn(n.opts.Logger, "change", "failed to update replica sets; retrying", "partitions", len(left), "again_in", pause, "err", err)
 		if !clock.Sleep(n.ctx, n.opts.Clock, pause) {
 			return
 		}

@@ -17,7 +17,7 @@ func (l *Leader) checkEnoughInSync() error {
 	if l.ended != nil || l.lead.Enough() || l.lead.Undecided {
 		return nil
 	}
-	return fmt.Errorf("%w: %s has %d copies in sync, a commit needs %d", model.ErrNotEnoughReplicas, l.key, len(l.lead.Set.InSync), l.lead.MinInSync)
+	return fmt.Errorf("%w: %s has %d in-sync replicas, a commit needs %d", model.ErrNotEnoughReplicas, l.key, len(l.lead.Set.InSync), l.lead.MinInSync)
 }
 
 // Ready returns nil when a commit may start: all earlier records are committed, and enough replicas are in sync (RS-6).

@@ -40,7 +40,7 @@ type Copy struct {
 func OpenCopy(o commitlog.Options, recovered uint64) (*Copy, error) {
 	left, err := discardOldHistory(o.FS, o.Dir, recovered, o.Clock.Now())
 	if left {
-		o.Logger.Warn("a partition was recovered without this copy, which is given up and made anew", "topic", o.Topic, "partition", o.Partition)
+		o.Logger.Warn("partition was recovered without this replica; discarding and rebuilding the replica", "topic", o.Topic, "partition", o.Partition)
 	}
 	if err != nil {
 		return nil, err
@@ -84,7 +84,7 @@ func (c *Copy) Take(s *peer.CopyStep) peer.CopyAnswer {
 		a.Segments, err = c.log.Segments(segmentsMax)
 	}
 	if err != nil {
-		c.logger.Error("a copy cannot follow its leader", "topic", c.key.Topic, "partition", c.key.Partition, "err", err)
+		c.logger.Error("replica cannot follow its leader", "topic", c.key.Topic, "partition", c.key.Partition, "err", err)
 		if errors.Is(err, commitlog.ErrVisible) && c.log.HighWatermark() > s.Committed {
 			return peer.CopyAnswer{Status: peer.CopyAhead, Place: a.Place}
 		}
@@ -150,7 +150,7 @@ const sidecarWritesMax = 32
 
 func (c *Copy) storeSidecar(f peer.CopyFile) error {
 	if !IsBeside(f.Name) && f.Name != handOverFile {
-		return fmt.Errorf("%w: file %q does not belong beside a log", model.ErrInvalid, f.Name)
+		return fmt.Errorf("%w: file %q is not a sidecar file of a log", model.ErrInvalid, f.Name)
 	}
 	if err := disk.WriteFileAtomic(c.fs, path.Join(c.dir, f.Name), f.Data); err != nil {
 		return err

@@ -75,7 +75,7 @@ func (l *Leader) offerLeadership() {
 	}
 	to := able[l.commitFailure.offers%len(able)]
 	l.commitFailure.offers++
-	l.n.warn.Warn(l.n.opts.Logger, "refused "+l.key.String(), "a disk refuses commits; another copy is offered the partition",
+	l.n.warn.Warn(l.n.opts.Logger, "refused "+l.key.String(), "commits are failing on this disk; transferring leadership to another replica",
 		"topic", l.key.Topic, "partition", l.key.Partition, "to", to)
 	l.transferring = l.n.workers.Go(func() { l.handOver(l, to) })
 }
@@ -141,7 +141,7 @@ func (l *Leader) failOverIfHung() {
 	}
 	able := func(v model.Volume) bool { return l.n.isAlive(v) && !l.lacks(v) }
 	if next, ok := replicaset.TakeOver(*l.lead.Set, l.lead.MinInSync, able); ok {
-		l.n.opts.Logger.Error("a disk does not answer; another copy takes the partition over", "topic", l.key.Topic, "partition", l.key.Partition, "to", next.Leader)
+		l.n.opts.Logger.Error("disk is unresponsive; failing the partition over to another replica", "topic", l.key.Topic, "partition", l.key.Partition, "to", next.Leader)
 		l.proposeFailover(next)
 	}
 }
@@ -217,7 +217,7 @@ func (n *Node) failOverUnopened(ctx context.Context, key model.PartitionKey, id 
 	if !ok {
 		return false
 	}
-	n.opts.Logger.Error("a partition cannot be opened here; another copy takes it over", "topic", key.Topic, "partition", key.Partition, "to", next.Leader)
+	n.opts.Logger.Error("partition cannot be opened on this node; failing it over to another replica", "topic", key.Topic, "partition", key.Partition, "to", next.Leader)
 	n.decline(key, rest)
 	since.Store(max(since.Load(), set.Epoch)) // if the partition opens after all, this change may still be applied
 	return n.Change(ctx, []catalog.ReplicaChange{{Topic: key.Topic, ID: id, Partition: key.Partition, Epoch: set.Epoch, Set: next}}) == nil

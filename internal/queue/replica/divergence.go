@@ -120,7 +120,7 @@ func (f *follower) fetchTail(at commitlog.Place, a *peer.CopyAnswer) (commitlog.
 	return at, nil
 }
 
-var errRewritten = errors.New("the copy's log is no longer what it said")
+var errRewritten = errors.New("the follower's log changed while it was being fetched")
 
 // finishFetch makes the leader continue as if it had inherited the log in its current state.
 func (l *Leader) finishFetch(from int64, node string) {
@@ -128,7 +128,7 @@ func (l *Leader) finishFetch(from int64, node string) {
 	defer l.mu.Unlock()
 	l.endState, l.lead.Began, l.lead.End = endOpen, l.log.End(), l.log.End()
 	if l.lead.End > from {
-		l.n.opts.Logger.Info("a copy had more than this node's log, which goes on behind that",
+		l.n.opts.Logger.Info("fetched records from a follower that this node's log was missing",
 			"topic", l.key.Topic, "partition", l.key.Partition, "from", from, "to", l.lead.End, "copy", node)
 	}
 	for _, f := range l.followers {

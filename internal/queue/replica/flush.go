@@ -20,7 +20,7 @@ func (l *Leader) Flush(ctx context.Context) error {
 	lacks := func(f *follower) bool { return f.sidecarVersion < news && f.inSyncOrPending() }
 	err := l.waitWhile(ctx, func() bool { return l.lead.Undecided || slices.ContainsFunc(l.followers, lacks) })
 	if err == nil && slices.ContainsFunc(l.followers, func(f *follower) bool { return f.skippedUpdates > 0 && f.inSyncOrPending() }) {
-		return fmt.Errorf("%w: the copies of %s are behind: %w", model.ErrUnavailable, l.key, errSidecarUnreadable)
+		return fmt.Errorf("%w: the followers of %s are behind: %w", model.ErrUnavailable, l.key, errSidecarUnreadable)
 	}
 	return err
 }
@@ -34,7 +34,7 @@ func (l *Leader) waitWhile(ctx context.Context, open func() bool) error {
 	})()
 	for l.ended == nil && open() {
 		if err := ctx.Err(); err != nil {
-			return fmt.Errorf("wait for the copies of %s: %w", l.key, err)
+			return fmt.Errorf("wait for the followers of %s: %w", l.key, err)
 		}
 		l.stateChanged.Wait()
 	}
@@ -47,7 +47,7 @@ func (l *Leader) CheckSuccessors() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if away := l.lead.Set.Eligible; len(away) > 0 {
-		return fmt.Errorf("%w: the copy of %s on %q is not in sync, and may take over", model.ErrNotEnoughReplicas, l.key, away[0].Node)
+		return fmt.Errorf("%w: the replica of %s on %q is out of sync but eligible to become leader", model.ErrNotEnoughReplicas, l.key, away[0].Node)
 	}
 	return nil
 }

@@ -236,7 +236,7 @@ func (f *follower) files() (out []peer.CopyFile, skipped bool, err error) {
 	l := f.l
 	files, err := ReadBeside(l.n.opts.FS, l.dir)
 	if skipped = errors.Is(err, errSidecarUnreadable); skipped {
-		l.n.warn.Warn(l.n.opts.Logger, "beside "+l.key.String(), "copies lack a position or cursor: their leader cannot read it",
+		l.n.warn.Warn(l.n.opts.Logger, "beside "+l.key.String(), "leader cannot read a consumer position or fan-out cursor, so it is not replicated",
 			"topic", l.key.Topic, "partition", l.key.Partition, "err", err)
 		err = nil
 	}

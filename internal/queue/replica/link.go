@@ -173,7 +173,7 @@ func (k *link) send(batch []*follower) int {
 		}
 		s, ok, err := k.nextRequest(f, until)
 		if err != nil {
-			k.n.warn.Warn(k.n.opts.Logger, "read "+f.l.key.String(), "a copy is not brought up to date: its leader cannot read its own log",
+			k.n.warn.Warn(k.n.opts.Logger, "read "+f.l.key.String(), "follower cannot catch up: the leader cannot read its own log",
 				"topic", f.l.key.Topic, "partition", f.l.key.Partition, "copy", k.node, "err", err)
 			k.retryLater(f)
 		}
@@ -216,7 +216,7 @@ func (k *link) send(batch []*follower) int {
 func (k *link) locate(f *follower, a *peer.CopyAnswer) {
 	cut, err := f.locate(a)
 	if err != nil {
-		k.n.warn.Warn(k.n.opts.Logger, "locate "+f.l.key.String(), "a copy is not brought up to date: its log cannot be held against the leader's",
+		k.n.warn.Warn(k.n.opts.Logger, "locate "+f.l.key.String(), "follower cannot catch up: its log cannot be compared with the leader's",
 			"topic", f.l.key.Topic, "partition", f.l.key.Partition, "copy", k.node, "err", err)
 		f.l.mu.Lock()
 		f.placed, f.nearEnd, f.sums = false, false, nil // not the follower's failure: it responded
@@ -238,7 +238,7 @@ func (k *link) handleResponse(f *follower, a *peer.CopyAnswer, cut *commitlog.Pl
 	return true
 }
 
-var errNoMember = errors.New("no such member is on record")
+var errNoMember = errors.New("no such member")
 
 func (k *link) call(steps []peer.CopyStep) ([]peer.CopyAnswer, error) {
 	m, ok := k.n.member(k.node)
@@ -270,7 +270,7 @@ func (k *link) requeue(fs []*follower) {
 // so do the leaders of the followers in the live queue.
 func (k *link) failed(fs []*follower, err error) {
 	if k.n.ctx.Err() == nil && !errors.Is(err, context.Canceled) {
-		k.n.warn.Warn(k.n.opts.Logger, "link "+k.node, "copies on another node are not reached", "node", k.node, "partitions", len(fs), "err", err)
+		k.n.warn.Warn(k.n.opts.Logger, "link "+k.node, "followers on another node are unreachable", "node", k.node, "partitions", len(fs), "err", err)
 	}
 	for _, f := range fs {
 		f.l.mu.Lock()

@@ -103,7 +103,7 @@ func (l *Leader) stepDown(f *follower) {
 	if l.proposed != nil {
 		return // f will report it again
 	}
-	l.n.opts.Logger.Error("this node's log has lost committed records; a copy that has them takes the partition over",
+	l.n.opts.Logger.Error("this node's log has lost committed records; failing over to a replica that has them",
 		"topic", l.key.Topic, "partition", l.key.Partition, "to", next.Leader)
 	next.Eligible = slices.DeleteFunc(next.Eligible, func(v model.Volume) bool { return v == l.lead.Self })
 	l.lead.Undecided = true

@@ -91,10 +91,10 @@ func New(o Options) *Node {
 	// epoch change that follows every start (RS-3a).
 	n.seq.Store(uint64(o.Clock.Now().UnixNano()))
 	n.catchUpBytes = telemetry.Register(o.Registry, prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "narad_move_bytes_total", Help: "Bytes that this node sent to copies that were not in sync: moves and repairs.",
+		Name: "narad_move_bytes_total", Help: "Bytes that this node sent to out-of-sync replicas, for moves and repairs.",
 	}))
 	n.replicaReads = telemetry.Register(o.Registry, prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "narad_reads_from_copies_total", Help: "Reads that another copy served because this node's log is damaged or unreadable there.",
+		Name: "narad_reads_from_copies_total", Help: "Reads that another replica served because this node's log is damaged or unreadable there.",
 	}))
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	return n
@@ -107,7 +107,7 @@ const closeMax = 5 * time.Second
 func (n *Node) Close() error {
 	n.stop()
 	if !clock.Within(n.opts.Clock, closeMax, n.workers.Close) {
-		return errors.New("the disk does not answer: reads for copies are left behind")
+		return errors.New("the disk is unresponsive; abandoning replication reads")
 	}
 	return nil
 }

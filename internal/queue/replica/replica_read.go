@@ -19,7 +19,7 @@ const (
 	replicaReadBackoffFactor = 4
 )
 
-var errNoResponse = errors.New("no answer so far")
+var errNoResponse = errors.New("no response yet")
 
 // outage is a series of reads to which a follower did not respond.
 type outage struct {
@@ -49,14 +49,14 @@ func (l *Leader) Borrow(from, until int64) (best commitlog.Chunk, unheard error)
 		case err != nil:
 			if silent < replicaWaitMax || !l.Leads() {
 				why := err.Error() // not wrapped, so that an error of the follower's log is not mistaken for a local one
-				unheard = fmt.Errorf("%w: %s is damaged here, and waits for its copy on %q: %s", model.ErrNotEnoughReplicas, l.key, f.volume.Node, why)
+				unheard = fmt.Errorf("%w: %s is damaged on this node and is waiting for its replica on %q: %s", model.ErrNotEnoughReplicas, l.key, f.volume.Node, why)
 			}
 		case len(c.Frames) == 0:
 		case c.First() > from:
 			best = c
 		default:
 			l.n.replicaReads.Inc()
-			l.n.warn.Warn(l.n.opts.Logger, "borrow "+l.key.String(), "records are damaged on this node's disk; they are read from a copy",
+			l.n.warn.Warn(l.n.opts.Logger, "borrow "+l.key.String(), "records are damaged on this node's disk; reading them from a replica",
 				"topic", l.key.Topic, "partition", l.key.Partition, "from", from, "to", until, "copy", f.volume.Node)
 			return c, nil
 		}
@@ -93,7 +93,7 @@ func (f *follower) fillGap(from int64, next commitlog.Chunk) (commitlog.Chunk, e
 
 // errOpenGap reports a gap in uncommitted records. A follower that skipped them would confirm a commit that it does not
 // have (RS-2).
-var errOpenGap = errors.New("records that wait for their commit cannot be read back")
+var errOpenGap = errors.New("uncommitted records cannot be read back")
 
 // readCommitted reads committed records from the follower, as far as its log is known to match the leader's. With an
 // error, it also returns how long reads from this follower have been failing.

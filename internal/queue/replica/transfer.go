@@ -54,11 +54,11 @@ func Left(fsys disk.FS, dir string, epoch uint64) (queue *lease.State, done func
 		return nil, func() error { return nil }, nil
 	}
 	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
-		return nil, nil, fmt.Errorf("take over a queue: %w", err) // a retry may get a file descriptor
+		return nil, nil, fmt.Errorf("take over delivery state: %w", err) // a retry may get a file descriptor
 	}
 	done = func() error {
 		if err := fsys.Remove(name); err != nil {
-			return fmt.Errorf("take over a queue: %w", err)
+			return fmt.Errorf("take over delivery state: %w", err)
 		}
 		return nil
 	}
@@ -128,7 +128,7 @@ func (l *Leader) HandOver(to string, queue *lease.State, leave bool) (moved bool
 		return true, nil
 	case ended == nil:
 		l.resume(f)
-		ended = fmt.Errorf("%w: the record of %s was changed at the same time", model.ErrConflict, l.key)
+		ended = fmt.Errorf("%w: the replica set of %s was changed concurrently", model.ErrConflict, l.key)
 	}
 	return false, ended
 }
@@ -139,7 +139,7 @@ func (l *Leader) Succeeded() bool {
 	return ok && v.ID == l.id && v.OwnerOf(l.key.Partition) != l.lead.Self.Node
 }
 
-var errLeaderDamaged = errors.New("the leader's log is damaged here; another copy takes the lead, and sends what it has")
+var errLeaderDamaged = errors.New("the leader's log is damaged; transferring leadership to another replica, which then repairs this one")
 
 // transferForDamage passes leadership on when the local log has a gap that f would inherit while still counting as in
 // sync. It reports whether f should wait. Leadership only moves forward through the target replica set, so the search
@@ -217,7 +217,7 @@ func (l *Leader) awaitSuccessor(to string) (*follower, *model.ReplicaSet, error)
 		case l.ended != nil:
 			return nil, nil, l.ended
 		case !ok || f == nil || f.lacks():
-			return nil, nil, fmt.Errorf("%w: %s has no copy in sync on %q", model.ErrConflict, l.key, to)
+			return nil, nil, fmt.Errorf("%w: %s has no in-sync replica on %q", model.ErrConflict, l.key, to)
 		case l.proposed == nil && !f.busy && f.placed && f.place.End == l.log.End() && l.lead.Committed == l.log.End():
 			f.busy = true
 			return f, l.lead.Set, nil
@@ -236,7 +236,7 @@ const (
 )
 
 // errNoRaftContact means that the successor rejected the transfer and stored nothing.
-var errNoRaftContact = errors.New("the successor hears nothing from the Raft leader")
+var errNoRaftContact = errors.New("the successor has no contact with the Raft leader")
 
 // sendState has the successor store the sidecar files and the queue state.
 func (l *Leader) sendState(f *follower, set *model.ReplicaSet, queue *lease.State) error {
@@ -252,7 +252,7 @@ func (l *Leader) sendState(f *follower, set *model.ReplicaSet, queue *lease.Stat
 		if len(b) <= handOverMax {
 			s.Files = append(s.Files, peer.CopyFile{Name: handOverFile, Data: b})
 		} else {
-			l.n.opts.Logger.Warn("too many leases to hand over: their messages are delivered again, as after a takeover",
+			l.n.opts.Logger.Warn("too many leases to transfer; their messages are redelivered, as after a failover",
 				"topic", l.key.Topic, "partition", l.key.Partition, "leases", len(queue.Leases), "bytes", len(b), "max_bytes", handOverMax)
 		}
 	}
@@ -269,7 +269,7 @@ func (l *Leader) sendState(f *follower, set *model.ReplicaSet, queue *lease.Stat
 	case answers[0].Status == peer.CopyAlone:
 		return fmt.Errorf("%w: %s to %q", errNoRaftContact, l.key, f.volume.Node)
 	case answers[0].Status != peer.CopyDone:
-		return fmt.Errorf("%w: %q does not take %s over", model.ErrConflict, f.volume.Node, l.key)
+		return fmt.Errorf("%w: %q did not accept leadership of %s", model.ErrConflict, f.volume.Node, l.key)
 	}
 	return nil
 }

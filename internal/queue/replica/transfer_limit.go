@@ -47,14 +47,14 @@ func (l *Leader) AwaitTurn(to string) (done func(), err error) {
 	case <-timer.C():
 		if t.withdraw(turn) {
 			l.resume(nil)
-			return nil, fmt.Errorf("%w: %q is busy with other hand-overs", model.ErrUnavailable, to)
+			return nil, fmt.Errorf("%w: %q is busy with other leadership transfers", model.ErrUnavailable, to)
 		}
 		has = <-turn
 	}
 	if !has {
 		l.noteFailedTransfer(to)
 		l.resume(nil)
-		return nil, fmt.Errorf("%w: %q has not taken other hand-overs", model.ErrUnavailable, to)
+		return nil, fmt.Errorf("%w: %q did not accept earlier leadership transfers", model.ErrUnavailable, to)
 	}
 	ended := make(chan struct{})
 	go func() {

@@ -18,7 +18,7 @@ const (
 )
 
 // mayBeAdmin is the one warning that a blind check gives too: it is only of a Narad that took the password.
-const mayBeAdmin = "the remote itself does not answer for its users, as behind a proxy: make sure that the remote's user is no admin there"
+const mayBeAdmin = "the remote's user API is not reachable, perhaps because of a proxy: make sure that the remote's user is not an admin there"
 
 // CheckRequest asks whether a topic of a remote can take records.
 type CheckRequest struct {
@@ -146,8 +146,8 @@ func (r *Registry) checkHere(ctx context.Context, q peer.RemoteQuestion) (Verdic
 	}
 	warn(target.ID == "", "the target has no id: it would go unnoticed if it were deleted and created again")
 	warn(!noAdmin, mayBeAdmin)
-	warn(!can.Origins, "the remote runs an older release: it stores a record twice that is sent again after a failure")
-	warn(q.Source != "" && !source.hasSchema() && target.hasSchema(), "the target has a schema and the source has none: a record that does not fit stops the link")
+	warn(!can.Origins, "the remote runs an older release: a record that is retried after a failure is stored twice")
+	warn(q.Source != "" && !source.hasSchema() && target.hasSchema(), "the target has a schema and the source has none: a record that violates the schema blocks the link")
 	warn(!conn.CertNotAfter.IsZero() && conn.CertNotAfter.Sub(r.opts.Clock.Now()) < certWarnBefore, "the remote's certificate expires within 14 days")
 	return v, nil
 }

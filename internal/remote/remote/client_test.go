@@ -262,7 +262,7 @@ func TestRC22AGatewayThatRefusesEveryBatchBlamesNoRecord(t *testing.T) {
 }
 
 func TestRC22TheAdviceToSkipWarnsOfAnOutage(t *testing.T) {
-	if advice := RejectedRecord.Advice(); !strings.Contains(advice, "check the target") {
+	if advice := RejectedRecord.Advice(); !strings.Contains(advice, "Check the target") {
 		t.Error(advice)
 	}
 }

@@ -74,7 +74,7 @@ func (f *Fields) vouchFor(r *model.Remote, by string) error {
 	if r.CAPEM != "" {
 		want = "url and ca_pem"
 	}
-	return fmt.Errorf("%w: user %q last said where the password of remote %q goes; give %s with it, from a source that you trust",
+	return fmt.Errorf("%w: user %q last chose where the password of remote %q is sent; pass %s together with the password, from a source that you trust",
 		model.ErrConflict, r.PasswordSetBy, r.Name, want)
 }
 

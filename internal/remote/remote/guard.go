@@ -37,7 +37,7 @@ func newGuard(c config.Remotes, resolver *net.Resolver) (*guard, error) {
 	for _, cidr := range c.AllowAddresses {
 		p, err := netip.ParsePrefix(cidr)
 		if err != nil {
-			return nil, fmt.Errorf("config: remotes.allow_addresses: %q is no CIDR, such as 127.0.0.0/8", cidr)
+			return nil, fmt.Errorf("config: remotes.allow_addresses: %q is not a CIDR such as 127.0.0.0/8", cidr)
 		}
 		g.exempt = append(g.exempt, p)
 	}

@@ -22,20 +22,20 @@ func newMetrics(r *Registry) *metrics {
 	}
 	telemetry.Register(reg, &gauges{
 		of:         r,
-		state:      prometheus.NewDesc("narad_remote_credential_state", "1 for whether this node can use a remote's password.", []string{"remote", "state"}, nil),
+		state:      prometheus.NewDesc("narad_remote_credential_state", "Whether this node can use a remote's password: 1 for the current state.", []string{"remote", "state"}, nil),
 		version:    prometheus.NewDesc("narad_remote_credential_version", "Version of the password that this node has.", byRemote, nil),
 		age:        prometheus.NewDesc("narad_remote_credential_age_seconds", "Time since the password was set.", byRemote, nil),
-		keyCurrent: prometheus.NewDesc("narad_remote_credential_key_current", "1 if the password is sealed under this node's cluster secret.", byRemote, nil),
+		keyCurrent: prometheus.NewDesc("narad_remote_credential_key_current", "1 if the password is encrypted with this node's current cluster secret.", byRemote, nil),
 		allowlist:  prometheus.NewDesc("narad_remotes_allowlist_configured", "1 if remotes.allowed_hosts is set.", nil, nil),
 		plainRaft:  prometheus.NewDesc("narad_remotes_plaintext_raft", "1 if Raft runs without TLS on a node with remotes.", nil, nil),
 	})
 	return &metrics{
-		requests:  counter("narad_remote_requests_total", "Requests to a remote, by status; error for those without an answer.", "code"),
+		requests:  counter("narad_remote_requests_total", "Requests to a remote, by status; the status is error if there was no response.", "code"),
 		errors:    counter("narad_remote_errors_total", "Batches and checks that failed.", "class"),
-		refused:   counter("narad_remote_destination_refused_total", "Connections not made and redirects not followed.", "reason"),
+		refused:   counter("narad_remote_destination_refused_total", "Connections that were blocked and redirects that were not followed.", "reason"),
 		bodyBytes: counter("narad_remote_body_bytes_total", "Bytes of batches before compression."),
 		wireBytes: counter("narad_remote_wire_bytes_total", "Bytes of batches as sent."),
-		took:      histogram("narad_remote_request_seconds", "Time from a request to the end of its answer."),
+		took:      histogram("narad_remote_request_seconds", "Time from a request to the end of its response."),
 		slotWait:  histogram("narad_remote_inflight_wait_seconds", "Time that batches waited because of max_in_flight."),
 	}
 }

@@ -92,7 +92,7 @@ func Open(o Options) (*Registry, error) {
 		return nil, fmt.Errorf("compression for remotes: %w", err)
 	}
 	if len(o.Config.AllowAddresses) > 0 || o.Config.APIHopEncrypted {
-		o.Logger.Info("settings lift checks of remotes", "allow_addresses", o.Config.AllowAddresses, "api_hop_encrypted", o.Config.APIHopEncrypted)
+		o.Logger.Info("some safety checks for remotes are disabled by the configuration", "allow_addresses", o.Config.AllowAddresses, "api_hop_encrypted", o.Config.APIHopEncrypted)
 	}
 	r.life, r.end = context.WithCancel(context.Background())
 	r.cache.Store(&cache{})
@@ -215,7 +215,7 @@ func (r *Registry) newEntry(rec model.Remote, salt []byte) *entry {
 		return &entry{record: rec, broken: CredentialUnreadable}
 	}
 	if at.scheme != "https" {
-		r.opts.Logger.Warn("remote is reached without TLS: its password and records travel in the clear", "remote", rec.Name)
+		r.opts.Logger.Warn("remote is reached without TLS: its password and records are sent unencrypted", "remote", rec.Name)
 	}
 	login := append([]byte(rec.Username+":"), password...)
 	defer clear(login)

@@ -111,7 +111,7 @@ func (r *Registry) fill(ctx context.Context, rec *model.Remote, f Fields) (salt 
 	}
 	if !f.Private && !r.opts.Config.APIHopEncrypted {
 		return nil, fmt.Errorf("%w: remote writes carry a password, so this node needs an encrypted API hop: "+
-			"call it over TLS or loopback, or set remotes.api_hop_encrypted where a mesh encrypts the way", model.ErrPrecondition)
+			"call it over TLS or loopback, or set remotes.api_hop_encrypted if a service mesh encrypts the connection", model.ErrPrecondition)
 	}
 	k, salt, err := r.sealingKey()
 	if err != nil {
@@ -129,7 +129,7 @@ func (r *Registry) sealingKey() (*key, []byte, error) {
 		return nil, nil, fmt.Errorf("%w: %s", model.ErrPrecondition, NodeInsecure.Advice())
 	}
 	if !strong(r.opts.Secret) {
-		return nil, nil, fmt.Errorf("%w: passwords of remotes are sealed under NARAD_CLUSTER_SECRET, which must be at least %d random bytes "+
+		return nil, nil, fmt.Errorf("%w: passwords of remotes are encrypted with NARAD_CLUSTER_SECRET, which must be at least %d random bytes "+
 			"in hex or base64; make one with: openssl rand -hex %[2]d", model.ErrPrecondition, secretBytesMin)
 	}
 	keys, err := r.opts.Store.RemoteKeys()
@@ -236,7 +236,7 @@ func (r *Registry) Decide(ctx context.Context, caller access.Identity, w Write) 
 	case w.Delete != nil:
 		return Info{}, store.Propose(ctx, *w.Delete)
 	default:
-		err = invalid("a write of remotes that changes nothing")
+		err = invalid("the remote write names no change")
 	}
 	if err != nil {
 		return Info{}, err

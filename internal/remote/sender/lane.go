@@ -180,7 +180,7 @@ func (l *link) skips(b *model.BlockedRecord) bool {
 		return false
 	}
 	l.counts.skipped.Inc()
-	l.s.opts.Logger.Warn("remote child skipped a record an admin skipped", l.attrs("partition", b.Partition, "offset", b.Offset)...)
+	l.s.opts.Logger.Warn("remote child skipped a record on an admin's request", l.attrs("partition", b.Partition, "offset", b.Offset)...)
 	return true
 }
 

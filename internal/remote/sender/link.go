@@ -75,7 +75,7 @@ func (l *link) usable(r *route) bool {
 }
 
 // errWithdrawn: a batch was not sent, for its route is not usable any more.
-var errWithdrawn = errors.New("the route is withdrawn")
+var errWithdrawn = errors.New("the route is no longer valid")
 
 // produce sends a batch of n records. The wait for a slot may be long, so the route is looked at after it,
 // and a failure of the remote closes the gate before the slot goes to the next (RC-9, RC-25).

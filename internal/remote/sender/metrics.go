@@ -22,9 +22,9 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		return telemetry.Register(reg, prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels))
 	}
 	return &metrics{
-		failedChecks: count("narad_fanout_remote_check_failures_total", "Checks of a remote child's target that did not pass.", "parent", "child"),
-		skipped:      count("narad_fanout_remote_skipped_records_total", "Records that the target refused and an admin skipped. Data loss.", "parent", "child"),
-		resent:       count("narad_remote_resent_records_total", "Records that are sent again because it is not known whether they arrived.", "remote"),
+		failedChecks: count("narad_fanout_remote_check_failures_total", "Failed checks of a remote child's target.", "parent", "child"),
+		skipped:      count("narad_fanout_remote_skipped_records_total", "Records that the target rejected and an admin skipped. They never reach the target.", "parent", "child"),
+		resent:       count("narad_remote_resent_records_total", "Records that are resent because it is unknown whether they arrived.", "remote"),
 	}
 }
 

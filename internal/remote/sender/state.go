@@ -42,9 +42,9 @@ func (s State) Advice() string {
 	case Running, Paused:
 		return ""
 	case Unknown:
-		return "the owner of a partition did not report"
+		return "a partition leader did not report its state"
 	case SourceFailing:
-		return "the owner of a partition cannot read it or keep its position: see that node's log and disk, and that the cluster has a leader"
+		return "a partition leader cannot read the partition or save its cursor: check that node's log and disk, and that the cluster has a raft leader"
 	}
 	return remote.Class(s).Advice()
 }

@@ -273,7 +273,7 @@ func (st *Stream) settle(r *route, o outcome) {
 		return // interrupted: what was wrong may still be
 	}
 	if b := o.blocked; b != nil && (st.blocked == nil || *st.blocked != *b) {
-		st.link.s.opts.Logger.Warn("remote child blocked on a record the target refuses", st.link.attrs("partition", b.Partition, "offset", b.Offset, "state", b.State)...)
+		st.link.s.opts.Logger.Warn("remote child blocked on a record that the target rejects", st.link.attrs("partition", b.Partition, "offset", b.Offset, "state", b.State)...)
 	}
 	st.link.tell(st.state, o.err, "partition", st.partition)
 	st.state, st.blocked = state, o.blocked

@@ -144,22 +144,22 @@ func ParseStale(name string) (topic string, id model.Incarnation, ok bool) {
 // removes nothing. Every log of the topic must be closed.
 func SetAside(fsys disk.FS, topicDir string, old model.Incarnation, now time.Time) (newPath string, err error) {
 	if _, err := model.ParseIncarnation(string(old)); err != nil {
-		return "", fmt.Errorf("set aside %s: %w", topicDir, err)
+		return "", fmt.Errorf("quarantine %s: %w", topicDir, err)
 	}
 	newPath = StaleDir(topicDir, old)
 	if _, err := fsys.Stat(newPath); err == nil {
 		newPath = fmt.Sprintf("%s.%d", newPath, now.UnixNano())
 		if _, err := fsys.Stat(newPath); !errors.Is(err, fs.ErrNotExist) {
-			return "", fmt.Errorf("set aside %s: %s: %w", topicDir, newPath, errors.Join(fs.ErrExist, err))
+			return "", fmt.Errorf("quarantine %s: %s: %w", topicDir, newPath, errors.Join(fs.ErrExist, err))
 		}
 	} else if !errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("set aside %s: %w", topicDir, err)
+		return "", fmt.Errorf("quarantine %s: %w", topicDir, err)
 	}
 	if err := fsys.Rename(topicDir, newPath); err != nil {
-		return "", fmt.Errorf("set aside: %w", err)
+		return "", fmt.Errorf("quarantine: %w", err)
 	}
 	if err := disk.SyncDir(fsys, path.Dir(topicDir)); err != nil {
-		return newPath, fmt.Errorf("set aside %s: %w", topicDir, err)
+		return newPath, fmt.Errorf("quarantine %s: %w", topicDir, err)
 	}
 	return newPath, nil
 }

@@ -80,7 +80,7 @@ func Read(fsys disk.FS, dir, node string) (Identity, error) {
 		return Identity{}, fmt.Errorf("%s: %w; restore it from a backup of this directory, or remove it if the directory is certainly this node's", name, err)
 	case id.Node != node:
 		return Identity{}, fmt.Errorf("%s is the data directory of node %q (instance %s), and this node is %q: "+
-			"give this node a directory of its own, or its former node id back", dir, id.Node, id.Instance, node)
+			"give this node a directory of its own, or restore its former node id", dir, id.Node, id.Instance, node)
 	}
 	return id, nil
 }
@@ -153,7 +153,7 @@ func decode(b []byte) (id Identity, err error) {
 	body := len(b) - sumSize
 	switch {
 	case body < headSize+1+2 || string(b[:len(magic)]) != magic:
-		return damaged("not an identity")
+		return damaged("not an identity file")
 	case b[len(magic)] != versionOf(model.DataFormat(b[len(magic)])):
 		return damaged(fmt.Sprintf("version %d, which no release writes", b[len(magic)]))
 	case binary.BigEndian.Uint32(b[body:]) != sum(b[:body]):

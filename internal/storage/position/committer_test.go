@@ -131,7 +131,7 @@ func TestF12FailedSync(t *testing.T) {
 	}
 	r.durably()
 	r.want("after the next sync", load(t, sim.Crash(5)), s.position())
-	if !strings.Contains(r.log.String(), "consumer offset commit failed; it is tried again") {
+	if !strings.Contains(r.log.String(), "consumer offset commit failed; retrying") {
 		t.Errorf("logged %q", r.log)
 	}
 }

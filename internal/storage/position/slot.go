@@ -134,7 +134,7 @@ func decodeRuns(b []byte, runs int, end int64) ([]model.Run, error) {
 		b = b[n+m:]
 	}
 	if len(b) > 0 {
-		return nil, corrupt("%d bytes behind the last of %d runs", len(b), runs)
+		return nil, corrupt("%d bytes after the last of %d runs", len(b), runs)
 	}
 	return out, nil
 }

@@ -16,7 +16,7 @@ const (
 )
 
 // errStuck means that a write or sync timed out.
-var errStuck = errors.New("the disk does not answer")
+var errStuck = errors.New("the disk is unresponsive")
 
 // workspace holds the buffers and counters of the current write or sync. A hung call keeps its workspace,
 // and the committer allocates a new one.
@@ -81,6 +81,6 @@ func (c *Committer) backOffOnError(t *Tracked, now time.Time, err error) {
 		return
 	}
 	t.again = now.Add(t.backoff.Next(c.tick, retryMax))
-	c.limit.Warn(c.opts.Logger, "retry", "consumer offset commit failed; it is tried again",
+	c.limit.Warn(c.opts.Logger, "retry", "consumer offset commit failed; retrying",
 		"topic", t.key.Topic, "partition", t.key.Partition, "again_in", t.backoff.Delay, "err", err)
 }

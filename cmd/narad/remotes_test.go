@@ -50,7 +50,7 @@ func TestRemoteCommands(t *testing.T) {
 	restart("a1", "")
 	remote("", "add west --username east --url "+west.URL, exitUsage, "--remote-password-stdin is required")
 	remote(password+"?", "add west --username east --remote-password-stdin --url "+west.URL, 0, "password +version 1")
-	remote("", "test west --topic orders", exitFailure, "auth_failed: the remote refuses")
+	remote("", "test west --topic orders", exitFailure, "auth_failed: the remote rejects")
 	remote(password, "rotate west --remote-password-stdin", 0, "password +version 2")
 	remote("", "set west --request-timeout 1m", 0, "32 in flight, timeout 1m0s")
 	remote("", "test west --topic orders", 0, "n1 +pass")

@@ -314,7 +314,7 @@ var accessChecks = map[string]check{
 		s, path := p.secured(), "POST /v1/cluster/partitions/whole/0/recover?from="+leaderID(p)
 		p.ask(s, "POST /v1/topics", `{"name":"whole"}`).is(201, "…")
 		p.ask(s, path, "").is(400, "…accept_loss=true…")
-		p.ask(s, path+"&accept_loss=true", "").is(409, "…has every committed message and answers…")
+		p.ask(s, path+"&accept_loss=true", "").is(409, "…has every committed message and is reachable…")
 		p.ask(p.newUser(s), path+"&accept_loss=true", "").is(403, "…")
 	},
 	"BK-1": func(p *probe) {

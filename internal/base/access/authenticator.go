@@ -21,7 +21,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/telemetry"
 )
 
-// How often the same thing is logged (the last one is per node).
+// Minimum intervals between repeated log lines. The last one is per node.
 const (
 	throttledPeriod = 12 * time.Second // per username
 	exhaustedPeriod = 10 * time.Second
@@ -36,10 +36,10 @@ type Reader interface {
 // Users is what authentication reads of the local replica.
 type Users interface {
 	Reader
-	// UsersVersion moves after every change of a user is visible to User.
+	// UsersVersion changes after every change of a user has become visible to User.
 	UsersVersion() uint64
-	// CaughtUp reports whether the replica has been current once since the start. Until
-	// then it may show passwords and grants of long ago, and nobody is let in by it.
+	// CaughtUp reports whether the replica has caught up at least once since the start. Until then it may hold stale
+	// passwords and grants, so nobody is authenticated against it.
 	CaughtUp() bool
 }
 
@@ -70,7 +70,7 @@ type Authenticator struct {
 	failing   *telemetry.Limiter
 }
 
-// scratch is what one request works in.
+// scratch holds the buffers of one request.
 type scratch struct {
 	raw []byte    // holds passwords; wiped before it is pooled
 	mac hash.Hash // keyed with the process's secret
@@ -99,20 +99,18 @@ func New(o Options) *Authenticator {
 	return a
 }
 
-// Close refuses the checks that have not begun (model.ErrShuttingDown) and waits for
-// those that have. Cached credentials still pass. It is idempotent.
+// Close rejects the checks that have not started (model.ErrShuttingDown) and waits for the running ones. Cached
+// credentials still pass. It is idempotent.
 func (a *Authenticator) Close() error {
 	a.verifier.close()
 	return nil
 }
 
-// Authenticate returns the caller an Authorization header stands for. Errors:
-// model.Unauthenticated (401), *model.AuthThrottledError and model.ErrAuthBusy (429),
-// model.ErrAuthUnavailable (500), model.ErrUsersUnknown and model.ErrShuttingDown (503), or the error of ctx for
-// a requester that left; the check it waited for goes on.
+// Authenticate returns the caller that an Authorization header identifies. Errors: model.Unauthenticated (401),
+// *model.AuthThrottledError and model.ErrAuthBusy (429), model.ErrAuthUnavailable (500), model.ErrUsersUnknown and
+// model.ErrShuttingDown (503), or the error of ctx if the client has gone; its check then continues.
 //
-// For a credential that is cached it takes well under a microsecond and allocates
-// nothing.
+// For a cached credential it takes well under a microsecond and allocates nothing.
 func (a *Authenticator) Authenticate(ctx context.Context, header string) (*Caller, error) {
 	s := a.scratch.Get().(*scratch)
 	defer a.release(s)
@@ -132,7 +130,7 @@ func (a *Authenticator) Verify(ctx context.Context, username, password string) e
 	return err
 }
 
-// release pools the scratch, without the password it held.
+// release wipes the password from the scratch and returns it to the pool.
 func (a *Authenticator) release(s *scratch) {
 	clear(s.raw[:cap(s.raw)])
 	a.scratch.Put(s)
@@ -148,7 +146,7 @@ func (s *scratch) sign(text []byte) (m mac) {
 
 func (a *Authenticator) now() time.Duration { return a.clock.Now().Sub(a.start) }
 
-// verify answers from the cache, or else from the user's record.
+// verify checks a credential against the cache, or else against the user's record.
 func (a *Authenticator) verify(ctx context.Context, s *scratch, cred credential) (*Caller, error) {
 	version := a.users.UsersVersion() // before the record is read
 	m := s.sign(cred.text)
@@ -162,7 +160,7 @@ func (a *Authenticator) verify(ctx context.Context, s *scratch, cred credential)
 			return caller, err
 		}
 	}
-	if !a.users.CaughtUp() { // nothing is cached by then
+	if !a.users.CaughtUp() { // nothing is cached before then
 		return nil, model.ErrUsersUnknown
 	}
 	username := string(cred.username)
@@ -188,9 +186,9 @@ func (a *Authenticator) verify(ctx context.Context, s *scratch, cred credential)
 	}
 	switch {
 	case known != nil && known.hash == acct.PasswordHash && known.was(m):
-		return nil, model.CredentialsInvalid // who still sends it locks nobody out
+		return nil, model.CredentialsInvalid // clients that still send it lock nobody out
 	case len(cred.password) < 1 || len(cred.password) > PasswordMax || bytes.IndexByte(cred.password, 0) >= 0:
-		return nil, model.CredentialsInvalid // no password is like that, so nothing is learnt
+		return nil, model.CredentialsInvalid // no valid password looks like this, so nothing leaks
 	}
 	caller, err := a.check(ctx, acct, version, m, cred.password)
 	if err == model.CredentialsInvalid && known != nil && known.is(m) {
@@ -204,8 +202,8 @@ func (a *Authenticator) verify(ctx context.Context, s *scratch, cred credential)
 	return caller, err
 }
 
-// recall compares m with a cached credential that is current, if the connection may learn the
-// result (AUTH-16). It returns the caller if they are equal, and nothing if they are not.
+// recall compares m with a current cached credential, if the connection is allowed to learn the result (AUTH-16). It
+// returns the caller if they are equal, and nil otherwise.
 func (a *Authenticator) recall(from *conn, known *verified, caller *Caller, m mac) (*Caller, error) {
 	right := known.is(m)
 	if from != nil && from.proved.Load() != known {
@@ -222,7 +220,7 @@ func (a *Authenticator) recall(from *conn, known *verified, caller *Caller, m ma
 	return caller, nil
 }
 
-// check has the password compared with the record's hash.
+// check compares the password with the record's hash, through the verifier.
 func (a *Authenticator) check(ctx context.Context, acct model.Account, version uint64, m mac, password []byte) (*Caller, error) {
 	caller := callerOf(acct)
 	c, refused := a.verifier.join(&check{
@@ -253,7 +251,7 @@ func (a *Authenticator) check(ctx context.Context, acct model.Account, version u
 
 func isMismatch(err error) bool { return errors.Is(err, bcrypt.ErrMismatchedHashAndPassword) }
 
-// refuse logs and answers a check that was not admitted.
+// refuse logs a check that was not admitted and returns its error.
 func (a *Authenticator) refuse(from *conn, username string, t *throttle) error {
 	if t.byNode {
 		a.exhausted.Warn(a.log, "", "authentication failure budget exhausted")
@@ -263,7 +261,7 @@ func (a *Authenticator) refuse(from *conn, username string, t *throttle) error {
 	return &model.AuthThrottledError{RetryAfter: int((t.wait + time.Second - 1) / time.Second)}
 }
 
-// storeFailure logs and answers a user store that cannot be read (AUTH-11).
+// storeFailure logs that the user store cannot be read and returns the error for it (AUTH-11).
 func (a *Authenticator) storeFailure(err error) error {
 	if a.failing.Allow("") {
 		a.log.Error("authentication store failure", slog.Any("err", err))

@@ -8,11 +8,11 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// basicMax bounds the encoded part of a header that is decoded. The longest
-// credential that can be right takes 184 bytes: a username, a colon, a password.
+// basicMax bounds the encoded part of a header that is decoded. The longest valid credential takes 184 bytes: a
+// username, a colon and a password.
 const basicMax = 1024
 
-// credential is what a header claims. The slices alias a scratch.
+// credential is the username and password from a header. The slices alias a scratch.
 type credential struct {
 	text     []byte // username ":" password
 	username []byte
@@ -52,7 +52,7 @@ func (s *scratch) credential(username, password string) credential {
 	return credential{text: s.raw, username: s.raw[:len(username)], password: s.raw[len(username)+1:]}
 }
 
-// split cuts at the first colon: a username holds none.
+// split cuts at the first colon, because a username contains none.
 func split(text []byte) (credential, bool) {
 	username, password, ok := bytes.Cut(text, []byte{':'})
 	return credential{text: text, username: username, password: password}, ok

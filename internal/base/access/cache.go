@@ -7,19 +7,18 @@ import (
 	"sync/atomic"
 )
 
-// cacheMax bounds the credentials remembered. Past it any one is forgotten for a new
-// one, which costs that user one bcrypt run.
+// cacheMax bounds the cached credentials. Past it, an arbitrary entry is evicted, which costs that user one bcrypt
+// run.
 const cacheMax = 4096
 
-// mac stands for a credential: HMAC-SHA-256 of username, colon and password under a
-// secret that lives and dies with the process.
+// mac represents a credential: HMAC-SHA-256 of username, colon and password under a per-process secret.
 type mac [32]byte
 
-// verified is a user's right credential. All but state and guesses is immutable.
+// verified is a user's correct credential. All fields except state and guesses are immutable.
 type verified struct {
-	mac     mac                        // zero = none is known since the password was changed
+	mac     mac                        // zero = none verified since the password was changed
 	hash    string                     // of the user's password
-	former  mac                        // what was right before it; zero = not known
+	former  mac                        // the previous correct credential; zero = unknown
 	state   atomic.Pointer[grantState] // nil while mac is zero
 	guesses guesses
 }
@@ -39,10 +38,10 @@ func newVerified(m mac, hash string, version uint64, c *Caller) *verified {
 // is compares in constant time.
 func (v *verified) is(m mac) bool { return subtle.ConstantTimeCompare(v.mac[:], m[:]) == 1 }
 
-// was reports whether m was right until the password was changed.
+// was reports whether m was correct until the password was changed.
 func (v *verified) was(m mac) bool { return subtle.ConstantTimeCompare(v.former[:], m[:]) == 1 }
 
-// follow takes over what prior knows: which credential v's password has replaced.
+// follow copies from prior which credential v's password has replaced.
 func (v *verified) follow(prior *verified) {
 	v.former = prior.former
 	if prior.hash != v.hash {
@@ -50,8 +49,8 @@ func (v *verified) follow(prior *verified) {
 	}
 }
 
-// cache holds one verified credential a user. Reads are one map load without a lock;
-// the map is replaced on every change, which a bcrypt run pays for.
+// cache holds one verified credential per user. A read is one map load without a lock. Every change replaces the
+// map, which is cheap next to the bcrypt run that precedes it.
 type cache struct {
 	mu      sync.Mutex // serialises changes
 	entries atomic.Pointer[map[string]*verified]
@@ -81,7 +80,7 @@ func (c *cache) put(username string, v *verified) {
 	c.entries.Store(&next)
 }
 
-// replace puts next in the place of v, unless something newer took it; nil forgets v.
+// replace swaps v for next, unless a newer entry has replaced v. A nil next removes v.
 func (c *cache) replace(username string, v, next *verified) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

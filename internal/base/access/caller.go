@@ -2,8 +2,8 @@ package access
 
 import "github.com/narad-mq/narad/internal/base/model"
 
-// Caller is who a request comes from and what that user may do. It is immutable and
-// shared. A nil Caller is nobody and may do nothing.
+// Caller is the user behind a request, with that user's permissions. It is immutable and shared. A nil Caller has no
+// permissions.
 type Caller struct {
 	identity Identity
 	root     bool
@@ -11,11 +11,11 @@ type Caller struct {
 	off      bool // security is off: there is no caller, and every check passes
 	produce  []string
 	consume  []string
-	read     []string // those of consume among them
+	read     []string // includes the patterns of consume
 	create   []string
 }
 
-// NewCaller is a caller with the rights of a user.
+// NewCaller returns a caller with a user's permissions.
 func NewCaller(u model.User) *Caller {
 	c := &Caller{identity: Identity{Username: u.Username}, root: u.Root, admin: u.Root || givesAdmin(u.Grants)}
 	for _, g := range u.Grants {

@@ -1,38 +1,38 @@
-// Package access decides who may do what on a node: grants and their patterns, the
-// rights that follow from them, and the check of HTTP Basic credentials with its
-// budgets (docs/spec/access.md).
+// Package access authenticates and authorizes requests on a node: grants and their patterns, the permissions that
+// follow from them, and the rate-limited check of HTTP Basic credentials (docs/spec/access.md).
 //
-// A Caller is a user with the rights it has. All rights are pure functions of a
-// Caller and what it wants to touch; each returns nil or a model.Forbidden with the text
-// that the client reads. A Caller that is nil or zero has no right at all; with security
-// off the caller is SecurityOff(), which has every right. So a Caller that somebody forgot
-// to set refuses, never allows.
+// A Caller is a user with its permissions. Each permission check is a pure function of a Caller and the target, and
+// returns nil or a model.Forbidden with the text that the client sees. A nil or zero Caller has no permissions, so
+// forgetting to set one denies access. With security off the caller is SecurityOff(), which has all permissions.
 //
-// The Authenticator turns a header into a Caller:
+// The Authenticator turns an Authorization header into a Caller.
 //
-//   - A verified credential is cached as a MAC under a secret of the process, one
-//     entry a user, together with the users version it was read at and the bcrypt hash
-//     it matched. While the version stands, a request costs one MAC and one map load.
-//     When it moved, the user's record is read again: the same hash means the same
-//     password, so grants are renewed without bcrypt; another hash, or no record, ends
-//     the entry. A change of one user therefore costs the others no bcrypt run.
-//   - Everything else is a check: one bcrypt run that all requests with the same
-//     credential share. Checks run on verifySlots goroutines, which exist only while
-//     there is something to check. Admission comes first, under one lock: a token of the
-//     username's bucket, and for a username whose bucket was not full one of the node's
-//     failure budget. Tokens are taken before the run and given back by a right password,
-//     so that guesses in flight count.
-//   - The cache tells right from wrong without a check, so wrong passwords have a budget there
-//     too, per entry and source. A source that has used it up is refused whatever it sends, but on
-//     a connection that was let in with that entry: guesses lock out nobody who is at work.
-//   - A wrong password that is sent again is no new guess, for any budget.
-//   - A new password is not held up by what went wrong with the one before: its failures
-//     are counted anew, and the credential that was right until then, which clients go on
-//     sending for a while, is refused without a check.
-//   - Nobody is let in by a replica that was never current since the start.
-//   - A check that is admitted runs to its end even if every requester left, or waited for it
-//     longer than waitMax: who asks again finds its answer, or joins it.
+// # Cache
 //
-// What the package does not hide: that a username does not exist is answered without
-// bcrypt, hence faster (AUTH-3).
+// A verified credential is cached as a MAC under a per-process secret, one entry per user, together with the users
+// version at which it was read and the bcrypt hash it matched. While that version is current, a request costs one
+// MAC and one map load. When the version changes, the user's record is read again. The same hash means the same
+// password, so the grants are refreshed without bcrypt; a different hash, or no record, drops the entry. Changing
+// one user therefore costs the others no bcrypt run. Nobody is authenticated against a metadata replica that has not
+// caught up since the start.
+//
+// # Checks
+//
+// A cache miss becomes a check: one bcrypt run, shared by all requests with the same credential. Checks run on
+// verifySlots goroutines, which exist only while there is work. A check is admitted first, under one lock: it takes
+// a token from the username's bucket and, if that bucket was not full, one from the node's failure budget. Tokens
+// are taken before the run and refunded for a correct password, so that guesses in flight count. An admitted check
+// runs to its end even if every requester has gone or has waited longer than waitMax, so a retry finds its result or
+// joins it.
+//
+// # Wrong passwords
+//
+// The cache reveals whether a password is correct without a check, so wrong passwords have a budget there too, per
+// entry and source address. A source that has used it up is rejected whatever it sends, except on a connection that
+// already authenticated with that entry, so guessing does not lock out working clients. A wrong password that is
+// sent again does not count as a new guess for any budget. After a password change, failures are counted from zero,
+// and the previous credential, which clients keep sending for a while, is rejected without a check.
+//
+// The package does not hide whether a username exists: an unknown one is rejected without bcrypt, and so faster
+// (AUTH-3).
 package access

@@ -14,7 +14,7 @@ const (
 	PatternMax  = 255
 )
 
-// invalid is a refusal of the request's values (400).
+// invalid returns the error for an invalid value in a request (400).
 func invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", model.ErrInvalid, fmt.Errorf(format, args...))
 }
@@ -40,13 +40,13 @@ func ValidateUsername(name string) error {
 	return nil
 }
 
-// ValidatePassword accepts 1 to 72 bytes without NUL. what names the field in the text, which
-// never holds the password.
+// ValidatePassword accepts 1 to 72 bytes without NUL. what names the field in the error, which never contains the
+// password.
 func ValidatePassword(what, password string) error {
 	if len(password) < 1 || len(password) > PasswordMax {
 		return invalid("%s of %d bytes, want 1 to %d", what, len(password), PasswordMax)
 	}
-	if strings.Contains(password, "\x00") { // bcrypt takes P, NUL, P for P
+	if strings.Contains(password, "\x00") { // bcrypt treats P and P, NUL, P as the same password
 		return invalid("%s has a NUL byte", what)
 	}
 	return nil
@@ -70,8 +70,8 @@ func ValidatePattern(p string) error {
 	return nil
 }
 
-// Match reports whether a valid pattern covers a topic name: the name itself, or
-// every name its prefix begins, the bare prefix included. Case counts.
+// Match reports whether a valid pattern matches a topic name: the exact name, or any name that starts with its
+// prefix, including the bare prefix. It is case-sensitive.
 func Match(pattern, name string) bool {
 	if prefix, ok := strings.CutSuffix(pattern, "*"); ok {
 		return strings.HasPrefix(name, prefix)

@@ -11,21 +11,21 @@ import (
 	"time"
 )
 
-// Bounds of what is kept of wrong passwords (AUTH-16, AUTH-17).
+// Bounds on the state kept about wrong passwords (AUTH-16, AUTH-17).
 const (
-	wrongMax   = 8   // told from new guesses, per user and per source
+	wrongMax   = 8   // remembered to recognise repeats, per user and per source
 	sourcesMax = 256 // with a budget of their own, per cached user; the others share one
 )
 
-// sourceBits is how much of an IPv6 address names a source: one host has a whole /64.
+// sourceBits is how much of an IPv6 address identifies a source: one host has a whole /64.
 const sourceBits = 64
 
-// wrong is the latest wrong credentials, each by the first bytes of its mac.
+// wrong holds the latest wrong credentials, as the first bytes of each mac.
 type wrong [wrongMax]uint64
 
 func (w *wrong) has(m mac) bool { return slices.Contains(w[:], binary.BigEndian.Uint64(m[:])) }
 
-// add forgets the oldest.
+// add remembers a credential in place of the oldest.
 func (w *wrong) add(m mac) {
 	copy(w[1:], w[:])
 	w[0] = binary.BigEndian.Uint64(m[:])
@@ -35,13 +35,13 @@ func (w *wrong) add(m mac) {
 type conn struct {
 	addr   string // for the log
 	source netip.Addr
-	proved atomic.Pointer[verified] // the credential it was let in with last
+	proved atomic.Pointer[verified] // the credential that it last authenticated with
 }
 
 type connKey struct{}
 
-// WithConn returns the context for all requests of one connection from addr, an IP address and a
-// port. What is asked under no such context comes from this process, and is not held to AUTH-16.
+// WithConn returns the context for all requests of one connection from addr, an IP address and a port. A request
+// without such a context comes from this process and is exempt from AUTH-16.
 func WithConn(ctx context.Context, addr string) context.Context {
 	from, _ := netip.ParseAddrPort(addr) // the zero address is as good a source as any
 	source := from.Addr().Unmap()
@@ -51,7 +51,7 @@ func WithConn(ctx context.Context, addr string) context.Context {
 	return context.WithValue(ctx, connKey{}, &conn{addr: addr, source: source})
 }
 
-// client is the address that a request came from; "" = over no connection.
+// client returns the address that a request came from, or "" if it has no connection.
 func (c *conn) client() string {
 	if c == nil {
 		return ""
@@ -59,28 +59,28 @@ func (c *conn) client() string {
 	return c.addr
 }
 
-// connOf is nil for a request that came over none.
+// connOf returns a request's connection, or nil.
 func connOf(ctx context.Context) *conn {
 	c, _ := ctx.Value(connKey{}).(*conn)
 	return c
 }
 
-// guesses limits how often a cached credential is compared with wrong ones. That takes no bcrypt
-// run, so the verifier's budgets do not see it, and yet the answer tells right from wrong.
+// guesses limits how often a cached credential is compared with wrong ones. That needs no bcrypt run, so the
+// verifier's budgets do not see it, but the response still reveals whether the password is correct.
 type guesses struct {
 	mu      sync.Mutex // guards everything below
 	sources map[netip.Addr]*budget
-	others  budget // of the sources that found no room
+	others  budget // shared by the sources beyond sourcesMax
 }
 
-// budget is that of one source.
+// budget is the guess budget of one source.
 type budget struct {
 	bucket
 	wrong wrong
 }
 
-// admit counts m unless it is free or a repeat. A source without a token waits whatever it sent,
-// and nothing on the way to that answer depends on what it was.
+// admit counts m unless it is free or a repeat. A source without a token has to wait whatever it sent, and no step
+// that leads to that response depends on what it sent.
 func (g *guesses) admit(source netip.Addr, m mac, free bool, now time.Duration) (wait time.Duration) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

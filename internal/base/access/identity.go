@@ -7,16 +7,16 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Identity is whom a node let in: what it tells the leader when it hands a change on. The
-// zero value is nobody, and whoever asks while security is off.
+// Identity is the user that a node authenticated, which it sends to the leader with a forwarded change. The zero
+// value means nobody, and is also used while security is off.
 type Identity struct {
 	Username string
 	Stamp    Stamp // of the password that was checked
 }
 
-// Stamp tells the passwords a username ever had apart. It is another one after every
-// change of the password, to the same one too, and for a new user of an old name. It is no
-// secret: a guess cannot be tested against it without the salt, which it does not tell.
+// Stamp distinguishes the passwords that a username has ever had. It changes with every password change, even to the
+// same password, and for a new user with an old name. It is not secret: testing a guess against it needs the salt,
+// which it does not reveal.
 type Stamp uint64
 
 // StampOf is the stamp of a password by its bcrypt hash.
@@ -25,14 +25,13 @@ func StampOf(hash string) Stamp {
 	return Stamp(binary.BigEndian.Uint64(sum[:]))
 }
 
-// OnBehalf is the caller of a change that another node handed on. It may do nothing by
-// itself: what counts is what LeaderCaller makes of its identity.
+// OnBehalf is the caller of a change that another node forwarded. It has no permissions itself; LeaderCaller derives
+// them from its identity.
 func OnBehalf(id Identity) *Caller { return &Caller{identity: id} }
 
-// LeaderCaller is the caller as the leader's replica knows it, for the second check of a
-// change, behind the barrier of the leader's term. A password that was changed since some
-// node checked it, or a user that was deleted, is refused as if the leader had been asked.
-// users is nil with security off.
+// LeaderCaller returns the caller according to the leader's replica, for the second check of a change, after the
+// barrier of the leader's term. If the password was changed or the user deleted since the first check, it fails as a
+// direct request to the leader would. users is nil with security off.
 func LeaderCaller(users Reader, id Identity) (*Caller, error) {
 	if users == nil {
 		return SecurityOff(), nil

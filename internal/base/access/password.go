@@ -18,8 +18,7 @@ const (
 	hashingSlots = 2
 )
 
-// Matches reports whether the hash is one of the password; an error says that the
-// hash is none at all.
+// Matches reports whether the hash matches the password. An error means that the hash is malformed.
 func Matches(hash, password string) (bool, error) {
 	err := compare([]byte(hash), []byte(password))
 	if errors.Is(err, bcrypt.ErrMismatchedHashAndPassword) {
@@ -28,7 +27,7 @@ func Matches(hash, password string) (bool, error) {
 	return err == nil, err
 }
 
-// compare refuses a password bcrypt would cut before it compares.
+// compare rejects a password that bcrypt would truncate.
 func compare(hash, password []byte) error {
 	if len(password) > PasswordMax {
 		return bcrypt.ErrMismatchedHashAndPassword
@@ -36,7 +35,7 @@ func compare(hash, password []byte) error {
 	return bcrypt.CompareHashAndPassword(hash, password)
 }
 
-// ValidateHash accepts a bcrypt hash of a cost that verification can bear.
+// ValidateHash accepts a bcrypt hash whose cost is low enough to verify.
 func ValidateHash(hash string) error {
 	cost, err := bcrypt.Cost([]byte(hash))
 	if err != nil || len(hash) != hashBytes {
@@ -48,8 +47,8 @@ func ValidateHash(hash string) error {
 	return nil
 }
 
-// Hash hashes a valid password for the user store. At most two hash at once; the
-// others wait, or leave with ctx or after waitMax. Its slots are not those of verification.
+// Hash hashes a valid password for the user store. At most two run at once; the others wait until ctx ends or for
+// waitMax. It does not use the verification slots.
 func (a *Authenticator) Hash(ctx context.Context, password string) (string, error) {
 	t := a.clock.NewTimer(waitMax)
 	defer t.Stop()

@@ -6,7 +6,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// The refusals for want of a right.
+// The errors for a missing permission.
 const (
 	DeniedProduce      model.Forbidden = "produce not allowed on this topic"
 	DeniedConsume      model.Forbidden = "consume not allowed on this topic"
@@ -24,7 +24,7 @@ const (
 	DeniedPassword     model.Forbidden = "current password is incorrect"                          // ESC-7
 )
 
-// deny returns nil when a right is there.
+// deny returns nil if the permission is there.
 func deny(allowed bool, refusal model.Forbidden) error {
 	if allowed {
 		return nil
@@ -43,12 +43,12 @@ func (c *Caller) MayConsume(topic string) error {
 	return deny(c.Allows(model.ActionConsume, topic), DeniedConsume)
 }
 
-// MayPeek is the right to see the messages of a topic, existing or not, without taking them.
+// MayPeek is the right to see the messages of a topic, existing or not, without leasing them.
 func (c *Caller) MayPeek(topic string) error {
 	return deny(c.Allows(model.ActionRead, topic), DeniedPeek)
 }
 
-// CanRead is AZ-1 for a page of topics, which drops what it refuses (AZ-3).
+// CanRead is AZ-1 for a page of topics, which omits those that the caller may not read (AZ-3).
 func (c *Caller) CanRead(t *model.Topic) bool {
 	if c == nil {
 		return false
@@ -64,8 +64,7 @@ func (c *Caller) MayManage(t *model.Topic) error {
 	return deny(c.Admin() || c.owns(t), DeniedManage)
 }
 
-// MayManageStill is AZ-2 as the leader checks it again, against the topic as it
-// stands (AZ-21).
+// MayManageStill is AZ-2 as the leader checks it again, against the topic's current state (AZ-21).
 func (c *Caller) MayManageStill(t *model.Topic) error {
 	if c.MayManage(t) == nil {
 		return nil
@@ -115,7 +114,7 @@ func (c *Caller) is(username string) bool {
 	return c.Username() != "" && c.Username() == username
 }
 
-// MayGive is ESC-1: only root gives admin. Keeping it on a user counts as giving.
+// MayGive is ESC-1: only root grants admin. Keeping it on a user counts as granting.
 func (c *Caller) MayGive(grants []model.Grant) error {
 	return deny(c.Root() || !givesAdmin(grants), DeniedEscalation)
 }
@@ -146,8 +145,8 @@ func (c *Caller) MayDelete(target *model.User) error {
 	return nil
 }
 
-// MayReplacePassword is AZ-10 with ESC-6 and ESC-7, on a user that exists. Whether
-// a non-admin knows its current password is for the node it called to find out.
+// MayReplacePassword is AZ-10 with ESC-6 and ESC-7, on a user that exists. The node that received the request checks
+// whether a non-admin knows the current password.
 func (c *Caller) MayReplacePassword(target *model.User) error {
 	if err := c.MayAdministerOrBe(target.Username); err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 // Bounds of verification (AUTH-7).
 const (
 	verifySlots = 4    // bcrypt runs at once
-	queueMax    = 1024 // checks admitted and not begun; past it 429
+	queueMax    = 1024 // checks admitted but not started; past it, 429
 )
 
 // waitMax is how long a request waits for a password to be checked, or for its turn to have
@@ -33,34 +33,33 @@ type check struct {
 	key      checkKey
 	username string
 	password []byte      // wiped after the run
-	verdict  func()      // on a right password, before done closes
-	cached   func() bool // whether an equal check has had that verdict
+	verdict  func()      // called for a correct password, before done closes
+	cached   func() bool // whether an equal check has already succeeded
 	clean    bool        // the username's bucket was full
 
 	userUntil time.Duration // of the token taken from the username's bucket
 	nodeUntil time.Duration // of the one taken from the node's budget; 0 = none
 
 	done chan struct{}
-	err  error // set before done closes; nil = right password
+	err  error // set before done closes; nil = correct password
 }
 
-// throttle says that a check was not admitted, and by what.
+// throttle says that a check was not admitted, and by which budget.
 type throttle struct {
 	wait   time.Duration
 	byNode bool
 }
 
-// failures are those of a username against one password. Who has another password since
-// does not pay for them.
+// failures are a username's failures against one password hash. They do not count once the password is changed.
 type failures struct {
 	bucket
 	hash    string
 	wrong   wrong // as bcrypt found
-	repeats int   // failures with one of those since a new one met a full bucket; see repeatsMax
+	repeats int   // failures with one of those since a new guess found a full bucket; see repeatsMax
 }
 
-// repeatsMax is how many attempts are taken by wrong passwords that are sent again. A client that nobody
-// updated would else take each one that is regained, and its user would never get in (AUTH-17).
+// repeatsMax is how many tokens repeated wrong passwords may take. Otherwise a client with an outdated password
+// would take every token as it is regained, and lock its user out (AUTH-17).
 const repeatsMax = userBurst
 
 // verifier admits checks and runs them. Its goroutines live while there are checks.
@@ -88,8 +87,8 @@ func newVerifier(queued prometheus.Gauge, now func() time.Duration) *verifier {
 	}
 }
 
-// join returns the check in flight for c's credential, or admits c and starts it. A
-// check that is not admitted is a throttle.
+// join returns the check in flight for c's credential, or admits c and starts it. If c is not admitted, it returns a
+// throttle.
 func (v *verifier) join(c *check) (*check, *throttle) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -97,7 +96,7 @@ func (v *verifier) join(c *check) (*check, *throttle) {
 		return running, nil
 	}
 	c.done = make(chan struct{})
-	if c.cached() { // it ended since the requester looked
+	if c.cached() { // a check finished since the requester looked
 		clear(c.password)
 		close(c.done)
 		return c, nil
@@ -127,7 +126,7 @@ func (v *verifier) join(c *check) (*check, *throttle) {
 	return c, nil
 }
 
-// failed returns the failures that c counts with, or nil. Caller holds mu.
+// failed returns the failures that apply to c, or nil. Caller holds mu.
 func (v *verifier) failed(c *check) *failures {
 	if b := v.buckets[c.username]; b != nil && b.hash == c.key.hash {
 		return b
@@ -135,7 +134,7 @@ func (v *verifier) failed(c *check) *failures {
 	return nil
 }
 
-// admit takes what the check costs. Caller holds mu.
+// admit takes the tokens for a check. Caller holds mu.
 func (v *verifier) admit(c *check, now time.Duration) *throttle {
 	b := v.failed(c)
 	if b == nil {
@@ -158,9 +157,8 @@ func (v *verifier) admit(c *check, now time.Duration) *throttle {
 	return nil
 }
 
-// sweep drops full buckets once there are many. Those left have seen a check within
-// the last minute, so their number is bounded by what the slots can do in it. Caller
-// holds mu.
+// sweep drops full buckets once there are many. The remaining ones had a check within the last minute, so the
+// throughput of the slots bounds their number. Caller holds mu.
 func (v *verifier) sweep(now time.Duration) {
 	if len(v.buckets) < v.sweepAt {
 		return
@@ -198,8 +196,7 @@ func (v *verifier) work(c *check) {
 	}
 }
 
-// finish settles what the check cost, wakes who waits for it, and returns the next
-// one to run.
+// finish settles a check's tokens, wakes its waiters, and returns the next check to run.
 func (v *verifier) finish(c *check, err error) *check {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -228,7 +225,7 @@ func (v *verifier) settle(c *check, err error) {
 			b.repeats++
 		} else {
 			b.wrong.add(c.key.mac)
-			if c.clean { // else each stale client would renew the repeats of all
+			if c.clean { // otherwise each stale client would reset the repeats of all
 				b.repeats = 0
 			}
 		}
@@ -265,7 +262,7 @@ func pop(queue *[]*check) *check {
 	return c
 }
 
-// wait returns the check's result, or leaves with ctx or after waitMax; the check goes on.
+// wait returns the check's result, or gives up when ctx ends or after waitMax. The check continues either way.
 func (c *check) wait(ctx context.Context, clk clock.Clock) error {
 	t := clk.NewTimer(waitMax)
 	defer t.Stop()
@@ -279,7 +276,7 @@ func (c *check) wait(ctx context.Context, clk clock.Clock) error {
 	}
 }
 
-// close refuses what has not begun and waits for what has.
+// close rejects the queued checks and waits for the running ones.
 func (v *verifier) close() {
 	v.mu.Lock()
 	v.closed = true

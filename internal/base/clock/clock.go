@@ -51,12 +51,12 @@ type Fake struct {
 	timers map[*fakeTimer]struct{} // the armed ones
 }
 
-// NewFake returns a clock that stands at t.
+// NewFake returns a clock that is set to t.
 func NewFake(t time.Time) *Fake {
 	return &Fake{now: t, timers: map[*fakeTimer]struct{}{}}
 }
 
-// Now returns the time the clock stands at.
+// Now returns the clock's current time.
 func (f *Fake) Now() time.Time {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Stopped returns a timer that waits for its first Reset. Fake.Timers never counts it before.
+// Stopped returns a timer that is not armed until its first Reset, so Fake.Timers does not count it before.
 func Stopped(c Clock) Timer {
 	timer := c.NewTimer(0)
 	timer.Stop()
@@ -42,8 +42,7 @@ func await(ctx context.Context, timer Timer) bool {
 	}
 }
 
-// Within reports whether f returns within d. If not it is left behind: what waits for a disk
-// may never end.
+// Within reports whether f returns within d. If not, f is abandoned, because a call on a hung disk may never end.
 func Within(c Clock, d time.Duration, f func()) bool {
 	ctx, done := context.WithCancel(context.Background())
 	go func() {
@@ -53,8 +52,8 @@ func Within(c Clock, d time.Duration, f func()) bool {
 	return !Sleep(ctx, c, d)
 }
 
-// NextBeat is the next multiple of a period, at most one period from now. Loops that wait for it
-// wake a process together, and it is the waking that an idle one pays for.
+// NextBeat returns the next multiple of a period, at most one period from now. Loops that wait for it wake up
+// together, which matters because wake-ups are the main cost of an idle process.
 func NextBeat(c Clock, period time.Duration) time.Time {
 	now := c.Now()
 	return now.Add(period - now.Sub(now.Truncate(period))) // as monotonic as now

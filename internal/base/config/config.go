@@ -21,7 +21,7 @@ type Config struct {
 	Security Security
 }
 
-// HTTP is the client API and its neighbours. Durations bound one request.
+// HTTP configures the API, metrics and pprof listeners. Durations bound one request.
 type HTTP struct {
 	Addr                      string
 	ReadTimeout               time.Duration
@@ -45,7 +45,7 @@ type HTTP struct {
 // TLS reports whether the API port speaks TLS.
 func (h *HTTP) TLS() bool { return h.TLSCertFile != "" }
 
-// LongestWait is how long a consume may wait, asked here or through another node (SRV-4).
+// LongestWait is the longest that a consume may wait, whether it is direct or forwarded (SRV-4).
 func (h *HTTP) LongestWait() time.Duration {
 	if h.MaxConsumeWait == 0 {
 		return 30 * time.Second
@@ -58,14 +58,14 @@ type Cluster struct {
 	NodeID            string
 	Addr              string
 	AdvertiseAddr     string   // "" = this node's entry in Peers, else Addr
-	Peers             []Peer   // the same on every node; none = a node of its own
+	Peers             []Peer   // the same on every node; none = a single node
 	InitialMembers    []string // ids that may start the cluster; none = every peer
 	SnapshotThreshold int
 	SnapshotInterval  time.Duration
 	TrailingLogs      int
-	Zone              string // what fails as one with the node: copies go to different ones; "" = not said
-	CatchUpRate       int64  // bytes a second that it sends to copies which are not in sync; 0 = unlimited
-	AutoRebalance     bool   // while it leads, partitions move for balance without being asked to
+	Zone              string // failure domain: replicas are placed in different zones; "" = not set
+	CatchUpRate       int64  // bytes per second sent to out-of-sync replicas; 0 = unlimited
+	AutoRebalance     bool   // rebalance partitions automatically while this node is the Raft leader
 
 	// ReadySyncTimeout is how long after a start readiness waits for the node's replicas to be in sync; 0 = not at all.
 	ReadySyncTimeout time.Duration
@@ -83,7 +83,7 @@ type Storage struct {
 	ReserveBytes           int64 // -1 = the smaller of 64 MiB and 5 % of the volume; 0 = off
 }
 
-// Topic is what a create that leaves a field out gets.
+// Topic holds the defaults for fields that a topic create leaves out.
 type Topic struct {
 	DefaultPartitions    int
 	MaxPartitions        int
@@ -91,22 +91,22 @@ type Topic struct {
 	DefaultVisibilityMS  int64
 	DefaultMaxInFlight   int
 	DefaultMaxAckedAhead int
-	DefaultReplicas      int // copies of each partition
+	DefaultReplicas      int // replicas of each partition
 }
 
-// Fanout bounds the slabs that fan-out cursors copy.
+// Fanout bounds the batches that fan-out cursors copy.
 type Fanout struct {
 	MaxBatchRecords int
 	MaxBatchBytes   int   // keys and payloads
-	LingerMS        int64 // to fill a slab at the end of the parent's log; 0 = none
+	LingerMS        int64 // to fill a batch at the end of the parent's log; 0 = none
 }
 
-// Remotes bounds where remotes may be; no request can change it.
+// Remotes restricts the addresses of remotes. No request can change it.
 type Remotes struct {
 	AllowedHosts    []string // hosts and *.suffix; none = any
 	AllowedPorts    []int
-	AllowAddresses  []string // CIDRs that may be reached although they point inside, and without TLS
-	APIHopEncrypted bool     // something other than this node encrypts the way to its API
+	AllowAddresses  []string // CIDRs that may be reached although they are internal, and without TLS
+	APIHopEncrypted bool     // something other than this node encrypts connections to its API
 }
 
 // Log is the node's own log.
@@ -115,12 +115,12 @@ type Log struct {
 	Format string
 }
 
-// Metrics is what a scrape gets.
+// Metrics configures scrapes.
 type Metrics struct {
 	MaxBytes int // of its text; 0 = no cap
 }
 
-// Security is who may call the node.
+// Security configures authentication and TLS between nodes.
 type Security struct {
 	Enabled                bool
 	AllowPlaintextRaft     bool // the Raft port is fenced by other means than TLS

@@ -20,8 +20,7 @@ const (
 	fileProblemsMax = 20 // that are reported at once
 )
 
-// internalStorage are storage keys that exist inside the node and cannot be set:
-// the loader knows them so that the message differs from a typo's.
+// internalStorage lists storage keys that exist but cannot be configured, so that their error differs from a typo's.
 var internalStorage = []string{
 	"storage.fsync", "storage.segment_bytes", "storage.flush_interval_ms", "storage.sync_interval_ms",
 	"storage.ingress_wal_sync_interval_ms", "storage.high_watermark_sync_interval_ms",
@@ -66,7 +65,7 @@ func (l *fileLoader) isBlock(name string) bool {
 	return slices.ContainsFunc(l.keys, func(k key) bool { return strings.HasPrefix(k.name, name+".") })
 }
 
-// once reports whether the file has name for the first time.
+// once reports whether this is the first occurrence of name in the file.
 func (l *fileLoader) once(name string, at *yaml.Node) bool {
 	if l.seen[name] {
 		l.problem(at, fmt.Errorf("%s is given twice", shown(name)))
@@ -101,7 +100,7 @@ func (l *fileLoader) unknown(name string) error {
 	return fmt.Errorf("unknown setting %s", shown(name))
 }
 
-// shown is a name from the file as it appears in a message: quoted unless it is plain, and short.
+// shown formats a name from the file for a message: shortened, and quoted unless it is plain.
 func shown(name string) string {
 	quoted := fmt.Sprintf("%+.*q", nameRunesMax, name)
 	if name != "" && quoted == `"`+name+`"` && !strings.Contains(name, " ") {

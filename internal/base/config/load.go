@@ -73,7 +73,7 @@ func knownVariables(others []string) []string {
 	return known
 }
 
-// serviceLink matches what Kubernetes tells each container of a service named narad.
+// serviceLink matches the variables that Kubernetes sets in each container for a service named narad.
 var serviceLink = regexp.MustCompile(`_SERVICE_(HOST|PORT)|_PORT_[0-9]+_|_PORT=[a-z]+://`)
 
 // UnknownVariables are the names of the NARAD_* variables in environ that are neither settings

@@ -11,19 +11,17 @@ import (
 
 // Limits of the lists that name other nodes (CFG-6).
 const (
-	peersMin = 3 // fewer cannot lose a node and keep a quorum
+	peersMin = 3 // with fewer, losing one node loses the quorum
 	peersMax = 64
 )
 
-// Peer is a node that this one knows before any cluster tells it of others: in the
-// environment id@host:raftport[/apiport], in the file
+// Peer is a statically configured node. In the environment it is id@host:raftport[/apiport], in the file
 // {"id":"n1","addr":"host:raftport","api_port":7942}.
 type Peer struct {
 	ID       string
 	RaftAddr string // host:port of its Raft listener
-	// APIAddr is where it answers its API (TCP) and the other nodes (UDP). Its host is
-	// the one of RaftAddr; a peer named without an API port has this node's own, which
-	// Validate fills in.
+	// APIAddr is where it serves the API (TCP) and node RPC (UDP). The host is that of RaftAddr. If the peer has no
+	// API port, Validate fills in this node's.
 	APIAddr string
 }
 
@@ -53,7 +51,7 @@ func parsePeer(s string) (Peer, error) {
 	return p, p.setAPIPort(port)
 }
 
-// setAPIPort gives the peer the API address that its Raft host and port spell.
+// setAPIPort sets the peer's API address from its Raft host and the given port.
 func (p *Peer) setAPIPort(port int) error {
 	host, _, err := net.SplitHostPort(p.RaftAddr)
 	if err != nil {
@@ -109,7 +107,7 @@ func (c *Config) validatePeers(p *problems) {
 		p.check(seen[id], "cluster.initial_members names %q, which is not in cluster.peers", id)
 		p.check(!slices.Contains(cl.InitialMembers[:i], id), "cluster.initial_members names %q twice", id)
 	}
-	// Fewer could lose their volumes and begin a second cluster, while most members still hold the first.
+	// Fewer could lose their data directories and bootstrap a second cluster while a majority still runs the first.
 	most := len(cl.Peers)/2 + 1
 	p.check(len(cl.InitialMembers) == 0 || len(cl.InitialMembers) >= most,
 		"cluster.initial_members names %d of %d cluster.peers, want %d or more, or none for all", len(cl.InitialMembers), len(cl.Peers), most)
@@ -143,7 +141,7 @@ func (c *Config) fillAPIPorts(p *problems) {
 	c.Cluster.Peers = peers
 }
 
-// checkDialable refuses an address that no other node can dial.
+// checkDialable rejects an address that no other node can dial.
 func checkDialable(p *problems, name, addr string) {
 	host, port, err := net.SplitHostPort(addr)
 	if err == nil && (host == "" || port == "0") {
@@ -165,8 +163,8 @@ func (c *Cluster) peer() (Peer, bool) {
 	return Peer{}, false
 }
 
-// MisplacedSelf says which addresses of this node are not where cluster.peers has it. The others
-// do not find it there, unless something forwards them.
+// MisplacedSelf lists this node's addresses that differ from its entry in cluster.peers. Other nodes cannot reach it
+// there unless something forwards the traffic.
 func (c *Config) MisplacedSelf() (problems []string) {
 	own, listed := c.Cluster.peer()
 	if !listed {
@@ -184,8 +182,7 @@ func (c *Config) MisplacedSelf() (problems []string) {
 	return problems
 }
 
-// reaches reports whether who dials one address can get to a listener at the other, as far as
-// it shows without a look at names.
+// reaches reports whether dialling one address can reach a listener at the other, judged without resolving names.
 func reaches(dialled, listener string) bool {
 	host, port, err := net.SplitHostPort(dialled)
 	at, on, err2 := net.SplitHostPort(listener)
@@ -222,9 +219,9 @@ func (c *Config) AdvertiseAPI(bound string) string {
 	return net.JoinHostPort(host, port)
 }
 
-// MayBootstrap reports whether this node may start a cluster when it has no state. A
-// node that is not an initial member, or not among the peers there are, joins only: it
-// would start a cluster that the real one never contacts (MEM-1).
+// MayBootstrap reports whether this node may bootstrap a cluster when it has no state. A node that is not an initial
+// member, or is missing from a non-empty peer list, only joins: otherwise it would create a cluster that the real
+// one never contacts (MEM-1).
 func (c *Cluster) MayBootstrap() bool {
 	if len(c.InitialMembers) > 0 {
 		return slices.Contains(c.InitialMembers, c.NodeID)

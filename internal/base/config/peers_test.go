@@ -58,7 +58,7 @@ func TestValidatePeers(t *testing.T) {
 		{name: "no host", peers: "n1@h:1,n2@:2,n3@j:3", want: `cluster.peers: addr of n2 ":2" cannot be dialled`},
 		{name: "port 0", peers: "n1@h:1,n2@i:0,n3@j:3", want: `cluster.peers: addr of n2 "i:0" cannot be dialled`},
 		{name: "no port", peers: "n1@h:1,n2@i,n3@j:3", want: `cluster.peers: addr of n2 "i" cannot be dialled`},
-		{name: "no API port to take over", peers: "n1@h:1,n2@i:2,n3@j:3", http: "127.0.0.1:0", want: `cluster.peers: "n1" has no API port, and http.addr (127.0.0.1:0) gives none`},
+		{name: "no API port to take over", peers: "n1@h:1,n2@i:2,n3@j:3", http: "127.0.0.1:0", want: `cluster.peers: "n1" has no API port, and http.addr (127.0.0.1:0) has no port`},
 		{name: "not listed", peers: "n4@h:1,n2@i:2,n3@j:3", want: `cluster.node_id "n1" is not in cluster.peers: set cluster.advertise_addr`},
 		{name: "not listed, advertised", peers: "n4@h:1,n2@i:2,n3@j:3", advertise: "10.0.0.9:7943"},
 		{name: "initial member unknown", peers: "n1@h:1,n2@i:2,n3@j:3", initial: "n1,n4", want: `cluster.initial_members names "n4", which is not in cluster.peers`},

@@ -5,13 +5,13 @@ import (
 	"net"
 )
 
-// DowngradeRefusal ends the sentence that tells a node with security off that its cluster is secured.
+// DowngradeRefusal ends the error that tells a node with security off that its cluster is secured.
 const DowngradeRefusal = "and with security off this node would serve unauthenticated clients: " +
 	"turn security.enabled on, or set security.allow_downgrade (NARAD_SECURITY_ALLOW_DOWNGRADE=true)"
 
-// CheckPosture refuses settings that are right one by one and unsafe or unusable
-// together: the rows of CFG-5 that need nothing but the settings, and whether there is a
-// cluster secret, which is none. Every problem is reported, one per line.
+// CheckPosture rejects settings that are valid one by one but unsafe or unusable together. It covers the rows of
+// CFG-5 that depend only on the settings and on whether there is a cluster secret. Every problem is reported, one
+// per line.
 func (c *Config) CheckPosture(secret bool) error {
 	var p problems
 	cl, sec := &c.Cluster, &c.Security
@@ -46,8 +46,8 @@ func (c *Config) CheckPosture(secret bool) error {
 // RaftTLS reports whether Raft's transport is to run mutual TLS.
 func (c *Config) RaftTLS() bool { return c.Security.ClusterTLSCertFile != "" }
 
-// PlaintextReason says why CheckPosture lets a Raft transport without TLS pass, for the
-// line that tells of it at the start of a node that is not Standalone.
+// PlaintextReason says why CheckPosture allows a Raft transport without TLS, for the startup log line of a node that
+// is not Standalone.
 func (c *Config) PlaintextReason() string {
 	if !c.Security.Enabled {
 		return "security.enabled is off"
@@ -58,7 +58,7 @@ func (c *Config) PlaintextReason() string {
 // Standalone reports whether the node has no peers, and a Raft port that no other machine reaches.
 func (c *Cluster) Standalone() bool { return len(c.Peers) == 0 && loopback(c.Addr) }
 
-// PasswordsInTheClear reports whether other machines are asked for credentials without TLS.
+// PasswordsInTheClear reports whether clients on other machines would send credentials without TLS.
 func (c *Config) PasswordsInTheClear() bool {
 	return c.Security.Enabled && !c.HTTP.TLS() && !loopback(c.HTTP.Addr)
 }

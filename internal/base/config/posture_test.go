@@ -52,7 +52,7 @@ func TestCheckPosture(t *testing.T) {
 }
 
 func TestCheckPostureOfRaftTLS(t *testing.T) {
-	for files, want := range map[int]string{0: "the raft transport has no TLS", 1: "go together: 1 of 3 are set", 2: "go together: 2 of 3 are set", 3: ""} {
+	for files, want := range map[int]string{0: "the raft transport has no TLS", 1: "must be set together: 1 of 3 are set", 2: "must be set together: 2 of 3 are set", 3: ""} {
 		c := Default()
 		c.Cluster.Addr = "10.0.0.7:7943"
 		for i, f := range []*string{&c.Security.ClusterTLSCertFile, &c.Security.ClusterTLSKeyFile, &c.Security.ClusterTLSCAFile} {

@@ -32,9 +32,8 @@ func (p *problems) check(ok bool, format string, args ...any) {
 	}
 }
 
-// Validate checks the merged settings and reports every problem found, one per
-// line, each naming its key and both values. It completes what one setting takes from
-// another: the API port of peers that were named without one, and the Raft host of a node alone.
+// Validate checks the merged settings and reports every problem, one per line, each naming its key and both values.
+// It also fills in derived values: the API port of peers that have none, and the Raft host of a single node.
 func (c *Config) Validate() error {
 	var p problems
 	c.validateHTTP(&p)
@@ -91,7 +90,7 @@ func (c *Config) validateCluster(p *problems) {
 		checkDialable(p, "cluster.advertise_addr", cl.AdvertiseAddr)
 	}
 	if len(cl.Peers) == 0 && cl.AdvertiseAddr == "" && strings.HasPrefix(cl.Addr, ":") {
-		cl.Addr = "127.0.0.1" + cl.Addr // nobody is to dial it (CFG-8)
+		cl.Addr = "127.0.0.1" + cl.Addr // no other node needs to dial it (CFG-8)
 	}
 	c.validatePeers(p)
 	p.check(validNodeID(cl.NodeID), "cluster.node_id %q: want 1 to %d of A-Z a-z 0-9 . _ -", cl.NodeID, nodeIDMax)
@@ -167,5 +166,5 @@ func (c *Config) validateRemotes(p *problems) {
 	p.check(unset || c.Security.Enabled, "remotes settings require security.enabled")
 }
 
-// catchUpRateMin is one step of a copy a second.
+// catchUpRateMin allows one replication request per second.
 const catchUpRateMin = 1 << 20

@@ -5,19 +5,19 @@ import (
 	"math"
 )
 
-// Depth is how many messages of a partition or a topic are not settled, and for how long (Q-30).
+// Depth is the number and age of the unsettled messages of a partition or a topic (Q-30).
 type Depth struct {
 	Ready                int64 `json:"ready"`
 	Leased               int64 `json:"leased"`
 	OldestReadyAgeMS     int64 `json:"oldest_ready_age_ms"`     // since its commit; 0 = there is none
 	OldestUnsettledAgeMS int64 `json:"oldest_unsettled_age_ms"` // the same, ready or leased
 
-	// Pending is how many messages nodes have accepted and not committed yet. Only a topic as a
-	// whole has it: a message may still go to another partition.
+	// Pending counts the messages that nodes have accepted but not committed yet. It exists only per topic, because
+	// such a message may still be rerouted to another partition.
 	Pending int64 `json:"pending,omitempty"`
 }
 
-// Add counts another partition in.
+// Add adds the depth of another partition.
 func (d *Depth) Add(e Depth) {
 	d.Ready += e.Ready
 	d.Leased += e.Leased
@@ -25,7 +25,7 @@ func (d *Depth) Add(e Depth) {
 	d.OldestUnsettledAgeMS = max(d.OldestUnsettledAgeMS, e.OldestUnsettledAgeMS)
 }
 
-// PartitionID names a partition of one life of a topic.
+// PartitionID names a partition of one topic incarnation.
 type PartitionID struct {
 	Topic       string      `json:"topic"`
 	Incarnation Incarnation `json:"id"`
@@ -35,19 +35,19 @@ type PartitionID struct {
 // Bounds of a peek (Q-31).
 const (
 	PeekMessagesMax = 1000
-	PeekBytesMax    = 1 << 20 // of keys and previews: the message that reaches it is the last of its page
+	PeekBytesMax    = 1 << 20 // of keys and previews; the message that reaches it ends the page
 )
 
 // PeekRequest asks for unsettled messages in the order of their offsets.
 type PeekRequest struct {
-	Leased  bool  `json:"leased"` // else the ready ones
+	Leased  bool  `json:"leased"` // false = list the ready messages
 	From    int64 `json:"from"`   // offset
 	Limit   int   `json:"limit"`
 	Bytes   int   `json:"bytes"`   // what is left of PeekBytesMax
 	Preview int   `json:"preview"` // bytes of each payload
 
-	// Replay, if above 0, asks for so many consecutive stored messages from From on instead, settled or
-	// not, and whole. Limit is 0 then, so a node that does not know the field returns an empty page.
+	// Replay, if above 0, asks instead for that many consecutive, complete messages starting at From, settled or
+	// not. Limit is then 0, so a node that does not know this field returns an empty page.
 	Replay int `json:"replay,omitempty"`
 }
 
@@ -60,7 +60,7 @@ func (q *PeekRequest) Take(m *Peeked) {
 // Full reports whether a bound is reached.
 func (q *PeekRequest) Full() bool { return q.Limit <= 0 || q.Bytes <= 0 }
 
-// Peeked is a message that was looked at. Its payload may be cut.
+// Peeked is a message returned by a peek. Its payload may be truncated.
 type Peeked struct {
 	Message
 	Size       int // of the whole payload
@@ -69,27 +69,27 @@ type Peeked struct {
 	LeaseMS    int64 // until its lease ends; 0 = it is ready
 }
 
-// PeekPage is what one partition answers a PeekRequest with.
+// PeekPage is one partition's response to a PeekRequest.
 type PeekPage struct {
 	Messages []Peeked `json:"messages"`
 	More     bool     `json:"more"`
-	Next     int64    `json:"next"` // with More, the offset to go on from
+	Next     int64    `json:"next"` // with More, the offset to continue from
 }
 
 // PurgeRequest says what a purge does (Q-32).
 type PurgeRequest struct {
-	Settle  bool `json:"settle"`  // all that is ready
-	Storage bool `json:"storage"` // remove the segments that nobody needs then
+	Settle  bool `json:"settle"`  // settle every ready message
+	Storage bool `json:"storage"` // then remove the segments that are no longer needed
 }
 
 // Purged is what a purge did.
 type Purged struct {
 	Messages   int64 `json:"purged"`
-	FreedBytes int64 `json:"freed_bytes,omitempty"` // of one copy
-	Kept       int64 `json:"kept,omitempty"`        // records that a purge of storage had to leave
+	FreedBytes int64 `json:"freed_bytes,omitempty"` // on one replica
+	Kept       int64 `json:"kept,omitempty"`        // records that a storage purge had to keep
 }
 
-// The ends of a log among commit times, which are Unix milliseconds (Q-35).
+// Commit times, in Unix milliseconds, that stand for the start and the end of a log (Q-35).
 const (
 	TimeOldest int64 = 0
 	TimeNewest int64 = math.MaxInt64

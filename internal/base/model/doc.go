@@ -1,4 +1,3 @@
-// Package model is the vocabulary every other package speaks: topics and their
-// incarnations, assignments, records, messages, receipt handles, settled
-// frontiers, and the sentinel errors. It does no I/O and holds no state.
+// Package model holds the types that all other packages share: topics and their incarnations, assignments, replica
+// sets, records, messages, receipt handles and the sentinel errors. It does no I/O and holds no state.
 package model

@@ -6,17 +6,17 @@ import (
 	"fmt"
 )
 
-// ID is 16 random bytes that tell one cluster, one data directory or one process from
-// every other, whatever their names are. The zero ID is "none yet", which is no difference.
+// ID is 16 random bytes that identify a cluster, a data directory or a process, independently of its name. The zero
+// ID means "not known yet" and differs from no other ID.
 type ID [16]byte
 
-// NewID makes one up.
+// NewID returns a random ID.
 func NewID() (id ID) {
-	_, _ = rand.Read(id[:]) // it never fails: the process ends instead
+	_, _ = rand.Read(id[:]) // never fails: it crashes the program instead
 	return id
 }
 
-// IsZero reports whether there is none yet.
+// IsZero reports whether the ID is unset.
 func (id ID) IsZero() bool { return id == ID{} }
 
 // Differs reports whether both are known and are not the same.

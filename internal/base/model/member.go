@@ -11,9 +11,9 @@ var (
 	ErrMemberNotFound = errors.New("member not found")
 	// ErrMemberRemoved: the id was decommissioned and is tombstoned until readmitted.
 	ErrMemberRemoved = errors.New("member was decommissioned")
-	// ErrMemberRuns: another process of that id answers at the address on record.
+	// ErrMemberRuns: another process with that id is running at the recorded address.
 	ErrMemberRuns = errors.New("another process runs under this node id")
-	// ErrVolumeReplaced: the data directory was decommissioned, and its id has come back with another.
+	// ErrVolumeReplaced: the data directory was decommissioned, and its node id has rejoined with a different one.
 	ErrVolumeReplaced = errors.New("this data directory was decommissioned, and its node id has rejoined with a different one")
 	// ErrOtherCluster: a node, or its data directory, belongs to another cluster.
 	ErrOtherCluster = errors.New("another cluster")
@@ -51,18 +51,19 @@ type Member struct {
 	Build       string       `json:"build,omitempty"`       // release it reported last
 	EntryTypes  int          `json:"entry_types,omitempty"` // newest Raft entry type it applies; 0 reads as the base set
 	Instance    ID           `json:"instance,omitzero"`     // data directory it reported last
-	Zone        string       `json:"zone,omitempty"`        // what fails with it, as configured; "" = not said
-	Secured     bool         `json:"secured,omitempty"`     // it has run with security on, at any time
+	Zone        string       `json:"zone,omitempty"`        // failure domain, as configured; "" = not set
+	Secured     bool         `json:"secured,omitempty"`     // it has run with security on at some time
 }
 
 // Receives reports whether new partitions may be placed on the member.
 func (m *Member) Receives() bool { return m.Status == MemberAlive && !m.Draining }
 
-// BacklogRounds is the order in which WALs are read so that no record is missed: a member that leaves hands
-// records on to those that stay. It holds if the rounds are the same afterwards.
+// BacklogRounds is the order in which to read the members' WALs so that no record is missed: a member that is being
+// decommissioned forwards its records to members that stay. The result is valid if the rounds are unchanged
+// afterwards.
 type BacklogRounds struct{ Leaving, Staying []Member }
 
-// BacklogRoundsOf puts members in that order.
+// BacklogRoundsOf sorts members into rounds.
 func BacklogRoundsOf(members []Member) (r BacklogRounds) {
 	for _, m := range members {
 		if m.Draining {
@@ -74,7 +75,7 @@ func BacklogRoundsOf(members []Member) (r BacklogRounds) {
 	return r
 }
 
-// HoldFor reports whether no member has come, gone, or begun or ceased to leave.
+// HoldFor reports whether the rounds are still valid: no member has joined, left, or started or stopped draining.
 func (r BacklogRounds) HoldFor(members []Member) bool {
 	now, same := BacklogRoundsOf(members), func(a, b Member) bool { return a.ID == b.ID }
 	return slices.EqualFunc(r.Leaving, now.Leaving, same) && slices.EqualFunc(r.Staying, now.Staying, same)

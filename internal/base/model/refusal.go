@@ -31,14 +31,17 @@ type refusalRow struct {
 	status     int
 	code       string
 	text       string // "" = the sentinel's
-	advice     string // follows the text; a refusal is known without it
-	own        bool   // the text is the error's own, from the sentinel's on
-	nodes      bool   // another node is told; a client gets what a later row says, or a 500
+	advice     string // appended to the text; not needed to recognise the error
+	own        bool   // use the error's own text, starting at the sentinel's
+	nodes      bool   // only sent to other nodes; a client gets a later row, or a 500
 	retryAfter string
 	plain      bool
 }
 
 // refusals is the table (docs/errors.md). The first row that matches an error decides.
+//
+// The results of a forwarded batch ack carry no code, so nodes, released ones included, recognise them by text (see
+// Refused). Never reword an error that an ack, nack or extend can return.
 var refusals = [...]refusalRow{
 	{is: ErrForbidden, status: 403, code: "forbidden", own: true},
 	{is: CredentialsRequired, status: 401, code: "authentication_required"},
@@ -107,16 +110,16 @@ var refusals = [...]refusalRow{
 		advice: "; nothing is lost, and the log of the node that stores it names the file and what to do"},
 }
 
-// byStatus is what a status stands for when neither code nor text is known.
+// byStatus maps a status to a sentinel when neither the code nor the text is recognised.
 var byStatus = map[int]error{
 	400: ErrInvalid, 403: ErrForbidden, 404: ErrTopicNotFound, 409: ErrConflict, 410: ErrNoLease,
 	412: ErrIncarnation, 413: ErrTooLarge, 421: ErrNotOwner, 503: ErrUnavailable,
 }
 
-// RefuseClient is what a client is answered for err; false = err says nothing to it.
+// RefuseClient returns the response that a client gets for err, or false if err is an internal error.
 func RefuseClient(err error) (Refusal, bool) { return refuse(err, false) }
 
-// RefuseNode is what another node is answered for err.
+// RefuseNode returns the response that another node gets for err.
 func RefuseNode(err error) (Refusal, bool) { return refuse(err, true) }
 
 func refuse(err error, node bool) (Refusal, bool) {
@@ -145,8 +148,8 @@ func (r refusalRow) sentence() string {
 	return r.is.Error()
 }
 
-// ownText is the text of err from its sentinel's on: context that inner floors put in
-// front of it is for logs.
+// ownText returns the text of err starting at the sentinel's text. Context that lower layers put in front is for
+// logs only.
 func ownText(err, sentinel error) string {
 	var aged *AgedOutError
 	var forbidden Forbidden
@@ -165,8 +168,8 @@ func ownText(err, sentinel error) string {
 	return text
 }
 
-// Refused is the sentinel that a refusal by another node stands for, nil for none: by its
-// code or, from a release that sends none, its text, and else by its status.
+// Refused returns the sentinel for another node's error response, or nil. It matches by code, by text if there is no
+// code, and otherwise by status.
 func Refused(status int, code, text string) error {
 	for _, r := range refusals {
 		if r.status == status && (code == r.code || code == "" && strings.Contains(text, r.sentence())) {

@@ -1,8 +1,7 @@
 package model
 
-// ReleaseLevel is what a release knows of peers: entry types and frames. A node
-// runs at the newest; tests tell one to act as an older, so that mixed clusters can
-// be tested.
+// ReleaseLevel is the set of Raft entry types and RPC frames that a release supports. A node runs at the newest
+// level; tests run one at an older level to test mixed clusters.
 type ReleaseLevel uint8
 
 // The levels. The zero value is the newest.

@@ -14,11 +14,11 @@ var (
 	ErrRemoteNotFound = errors.New("remote not found")
 	// ErrRemoteExists: a remote create names one that exists.
 	ErrRemoteExists = errors.New("remote already exists")
-	// ErrRemoteChanged: the remote is not the one the change was sealed against.
+	// ErrRemoteChanged: the remote changed after the request's password was encrypted for it.
 	ErrRemoteChanged = errors.New("remote changed since it was read")
 	// ErrRemoteInUse: a delete without force of a remote that remote children name.
 	ErrRemoteInUse = errors.New("remote is used by remote children")
-	// ErrRemoteWrites: a node has taken as many changes of remotes as it may.
+	// ErrRemoteWrites: the node's rate limit for changes to remotes is reached.
 	ErrRemoteWrites = errors.New("at most 10 remote writes a minute on this node")
 	// ErrPrecondition: the node's settings do not allow what is asked.
 	ErrPrecondition = errors.New("precondition failed")
@@ -36,7 +36,7 @@ const (
 
 var remoteName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,62}$`)
 
-// ValidateRemoteName refuses with ErrInvalid what cannot name a remote.
+// ValidateRemoteName returns ErrInvalid if name is not a valid name for a remote.
 func ValidateRemoteName(name string) error {
 	if !remoteName.MatchString(name) {
 		return fmt.Errorf("%w: the name of a remote is a letter and up to 62 letters, digits and hyphens, in lower case", ErrInvalid)
@@ -80,24 +80,22 @@ type RemoteLimits struct {
 	Compression       string `json:"compression"`
 }
 
-// RemoteKeys is what the cluster keeps of its sealing keys; it outlives every
-// remote.
+// RemoteKeys is the cluster's record of its password encryption keys. It outlives every remote.
 type RemoteKeys struct {
-	Salt []byte               `json:"salt"` // 32 bytes, of the cluster's first create
+	Salt []byte               `json:"salt"` // 32 bytes, chosen when the first remote is created
 	Keys map[string]RemoteKey `json:"keys"` // by key version
 }
 
-// RemoteKey counts what a key has sealed: a lower bound.
+// RemoteKey counts the passwords that a key has encrypted, as a lower bound.
 type RemoteKey struct {
 	FirstSealedAtMS int64 `json:"first_sealed_at_ms"` // Unix milliseconds
 	Seals           int64 `json:"seals"`
 }
 
-// RemoteChild is where a remote child sends, and how it stands. CreatedBy and PausedBy are
-// for admins only.
+// RemoteChild is the target and state of a remote child. CreatedBy and PausedBy are shown to admins only.
 type RemoteChild struct {
-	Name        string          `json:"name"`                // the remote's
-	Topic       string          `json:"topic"`               // there
+	Name        string          `json:"name"`                // of the remote
+	Topic       string          `json:"topic"`               // on the remote
 	TargetID    string          `json:"target_id,omitempty"` // "" = unknown
 	From        string          `json:"from,omitempty"`
 	Lanes       int             `json:"lanes"`
@@ -111,7 +109,8 @@ type RemoteChild struct {
 	SkipCommittedAt map[int]map[int64]int64 `json:"skip_committed_at_ms,omitempty"`
 }
 
-// TargetID is what a link knows its target by (RC-30). A restore keeps a topic's id, but not all its messages.
+// TargetID returns the id by which a link recognises its target (RC-30). The topic id alone is not enough: a restore
+// keeps it but may lose messages.
 func TargetID(topic Incarnation, restore ID) string {
 	if restore.IsZero() {
 		return string(topic)
@@ -119,14 +118,13 @@ func TargetID(topic Incarnation, restore ID) string {
 	return string(topic) + "." + restore.String()
 }
 
-// HeldBackError refuses what some member's release does not know (412). It matches
-// ErrHeldBack.
+// HeldBackError rejects a request that some member's release does not support (412). It matches ErrHeldBack.
 type HeldBackError struct {
 	EntryType int
 	Name      string     // of the entry type
-	Remotes   bool       // it is one of remotes, which have nothing older to fall back to
+	Remotes   bool       // the entry type is for remotes, which have no older fallback
 	Format    DataFormat // that the entry type starts; zero for any other type
-	Members   []string   // ids that hold it back, ascending; the reason names the first
+	Members   []string   // ids of the members that are too old, ascending; the reason names the first
 	Reason    string
 }
 

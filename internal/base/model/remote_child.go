@@ -9,7 +9,7 @@ import (
 // ErrRemoteChild: a request for messages, or an alter, names the stub of a remote child.
 var ErrRemoteChild = errors.New("remote child")
 
-// CheckLocal refuses the stub of a remote child, which has no messages and no settings here.
+// CheckLocal returns an error for the stub of a remote child, which has no messages or settings in this cluster.
 func (t *Topic) CheckLocal() error {
 	if t.Remote == nil {
 		return nil
@@ -17,7 +17,7 @@ func (t *Topic) CheckLocal() error {
 	return fmt.Errorf("%w %q lives on remote %s; consume it there", ErrRemoteChild, t.Name, t.Remote.Name)
 }
 
-// Anonymous is a copy without the names of users, which only admins get; nil for nil.
+// Anonymous returns a copy without the user names, which only admins may see. It returns nil for nil.
 func (r *RemoteChild) Anonymous() *RemoteChild {
 	if r == nil {
 		return nil
@@ -27,13 +27,15 @@ func (r *RemoteChild) Anonymous() *RemoteChild {
 	return &c
 }
 
-// Skips reports whether an admin has given up this very record: its offset may have been another's (RC-27).
+// Skips reports whether an admin has skipped this exact record. The offset alone may have belonged to another record
+// (RC-27).
 func (r *RemoteChild) Skips(b *BlockedRecord) bool {
 	at, marked := r.SkipCommittedAt[b.Partition][b.Offset]
 	return marked && at == b.CommittedAt
 }
 
-// StreamReport is how the sending of one parent partition to a remote child stands, as its owner says.
+// StreamReport is the state of replicating one parent partition to a remote child, as reported by the partition
+// leader.
 type StreamReport struct {
 	State         string         `json:"state"`
 	BlockedAt     *BlockedRecord `json:"blocked_at,omitempty"`
@@ -43,7 +45,7 @@ type StreamReport struct {
 	AckFrontier   *int64         `json:"ack_frontier,omitempty"`   // of the parent's consumers; nil = not known
 }
 
-// BlockedRecord is a record of a parent that the target of a remote child refuses.
+// BlockedRecord is a parent's record that the target of a remote child rejects.
 type BlockedRecord struct {
 	Partition   int    `json:"partition"`
 	Offset      int64  `json:"offset"`

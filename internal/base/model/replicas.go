@@ -4,50 +4,50 @@ import "slices"
 
 // Bounds of a topic's replication (RS-13).
 const (
-	ReplicasMax = 5 // copies of a partition
+	ReplicasMax = 5 // replicas of a partition
 )
 
-// Volume is a data directory of a member: a blank one under the same member id is another.
+// Volume is a member's data directory. An empty directory under the same member id is a different volume.
 type Volume struct {
 	Node     string `json:"node"`
 	Instance ID     `json:"instance"`
 }
 
-// ReplicaSet is the replicated record of one partition's copies (RS-1). Replicas is the wish,
-// InSync what is; the leader brings the second to the first. Values that come from a metastore
-// view are shared: copy before changing.
+// ReplicaSet is the Raft record of one partition's replicas (RS-1). Replicas is the target and InSync the current
+// state; the partition leader moves the second towards the first. Values that come from a metastore view are shared:
+// copy before changing.
 type ReplicaSet struct {
 	Epoch    uint64   `json:"epoch"` // +1 with each change
 	Leader   string   `json:"leader"`
-	Replicas []string `json:"replicas"`           // nodes meant to hold a copy, the preferred leader first
-	InSync   []Volume `json:"in_sync"`            // they hold every committed record; the leader's is one
-	Eligible []Volume `json:"eligible,omitempty"` // they may take over too: without them nothing was committed (RS-7a)
+	Replicas []string `json:"replicas"`           // nodes that should hold a replica, the preferred leader first
+	InSync   []Volume `json:"in_sync"`            // replicas that have every committed record, including the leader
+	Eligible []Volume `json:"eligible,omitempty"` // may also become leader: nothing was committed without them (RS-7a)
 
-	// Of a wish that was changed, until the set is as it says.
+	// Reason and Since are set from when the target changes until the set has converged.
 	Reason MoveReason `json:"reason,omitempty"`
 	Since  int64      `json:"since,omitempty"` // Unix milliseconds
 
-	// MinInSync is less than the topic's while the partition is given copies that it never had, so
-	// that commits need not wait for them (RS-13); 0 = the topic's.
+	// MinInSync is lower than the topic's while the partition gains replicas that it never had, so that commits need
+	// not wait for them (RS-13); 0 = the topic's.
 	MinInSync int `json:"min_in_sync,omitempty"`
 
-	Recovered uint64 `json:"recovered,omitempty"` // epoch at which it last went on from a copy out of sync (RS-15)
-	Used      bool   `json:"used,omitempty"`      // it has had a message; not set = that is not known (RS-4c)
-	Pinned    bool   `json:"pinned,omitempty"`    // its move was aborted: it does not move for balance (MV-4)
+	Recovered uint64 `json:"recovered,omitempty"` // epoch of the last recovery from an out-of-sync replica (RS-15)
+	Used      bool   `json:"used,omitempty"`      // it has had a message; false = unknown (RS-4c)
+	Pinned    bool   `json:"pinned,omitempty"`    // its move was aborted, so rebalancing skips it (MV-4)
 }
 
-// MoveReason is why copies are on their way.
+// MoveReason is why a partition's replicas are moving.
 type MoveReason string
 
 // The reasons.
 const (
-	MoveRebalance MoveReason = "rebalance" // so that members have about as much each
+	MoveRebalance MoveReason = "rebalance" // to even out the load of the members
 	MoveDrain     MoveReason = "drain"     // off a member that is being decommissioned
-	MoveRepair    MoveReason = "repair"    // a copy is missing, or its member is dead
-	MoveReplicas  MoveReason = "replicas"  // the topic's number of copies was changed
+	MoveRepair    MoveReason = "repair"    // a replica is missing, or its member is dead
+	MoveReplicas  MoveReason = "replicas"  // the topic's replica count was changed
 )
 
-// VolumeOf is the volume among vs that lies on a node; false when there is none.
+// VolumeOf returns the volume among vs that is on a node, or false if there is none.
 func VolumeOf(vs []Volume, node string) (Volume, bool) {
 	i := slices.IndexFunc(vs, func(v Volume) bool { return v.Node == node })
 	if i < 0 {
@@ -56,10 +56,10 @@ func VolumeOf(vs []Volume, node string) (Volume, bool) {
 	return vs[i], true
 }
 
-// LedBy reports whether v is the leader's volume, and not one that took its node's place.
+// LedBy reports whether v is the leader's volume, and not a replacement on the same node.
 func (s *ReplicaSet) LedBy(v Volume) bool { return s.Leader == v.Node && slices.Contains(s.InSync, v) }
 
-// Names reports whether a member leads the partition, holds a copy, or is meant to.
+// Names reports whether a member leads the partition, holds a replica, or is in the target.
 func (s *ReplicaSet) Names(node string) bool {
 	if s.Leader == node || slices.Contains(s.Replicas, node) {
 		return true
@@ -69,7 +69,7 @@ func (s *ReplicaSet) Names(node string) bool {
 	return inSync || eligible
 }
 
-// Settled reports whether the set is as it is meant to be: nothing is on its way.
+// Settled reports whether the set has converged on its target.
 func (s *ReplicaSet) Settled() bool {
 	if len(s.InSync) != len(s.Replicas) || len(s.Eligible) > 0 || len(s.Replicas) > 0 && s.Leader != s.Replicas[0] {
 		return false
@@ -82,8 +82,8 @@ func (s *ReplicaSet) Settled() bool {
 	return true
 }
 
-// WithInSync is the set after its in-sync volumes changed: who left it stays eligible while
-// fewer than most are in sync, for nothing is committed without them (RS-7a).
+// WithInSync returns the set with new in-sync volumes. A volume that left stays eligible while fewer than the given
+// minimum are in sync, because nothing is committed in that state (RS-7a).
 func (s ReplicaSet) WithInSync(inSync []Volume, minInSync int) ReplicaSet {
 	eligible := slices.Concat(s.Eligible, s.InSync)
 	s.InSync, s.Eligible = inSync, nil

@@ -30,8 +30,8 @@ type User struct {
 	UpdatedAtMS int64   `json:"updated_at_ms"` // Unix milliseconds
 }
 
-// Account is the replicated record of a user: the user and what it proves itself
-// with. It stays inside the node planes; the API answers with its User alone.
+// Account is the replicated record of a user, including the password hash. It never leaves the cluster; the API
+// returns only its User.
 type Account struct {
 	User
 	PasswordHash string `json:"password_hash"` // bcrypt
@@ -40,8 +40,7 @@ type Account struct {
 // RootUsername is the name of the root admin (ROOT-1).
 const RootUsername = "admin"
 
-// Refusals for want of credentials or rights. See refusal.go for
-// how they are answered.
+// Errors for missing credentials or permissions. refusal.go maps them to responses.
 var (
 	// ErrUnauthenticated: 401 with a challenge; the error is an Unauthenticated.
 	ErrUnauthenticated = errors.New("unauthenticated")
@@ -51,14 +50,14 @@ var (
 	ErrAuthThrottled = errors.New("too many failed authentication attempts")
 	// ErrAuthBusy: 429, the request waited too long for a password to be checked or hashed.
 	ErrAuthBusy = errors.New("too many passwords are being checked on this node; retry")
-	// ErrUsersUnknown: 503, the replica was never current since the start.
+	// ErrUsersUnknown: 503, the metadata replica has not caught up since the start.
 	ErrUsersUnknown = errors.New("no credentials can be checked yet: this node has not caught up with the cluster since its start")
-	// ErrAuthUnavailable: 500, the user store cannot be read; wrapped with why.
+	// ErrAuthUnavailable: 500, the user store cannot be read; wrapped with the cause.
 	ErrAuthUnavailable = errors.New("authentication unavailable")
 )
 
-// Unauthenticated is a refusal for want of valid credentials. It matches
-// ErrUnauthenticated; its text is what the client reads.
+// Unauthenticated is the error for missing or invalid credentials. It matches ErrUnauthenticated; the client sees
+// its text.
 type Unauthenticated string
 
 // The cases of AUTH-2 and AUTH-3.
@@ -72,8 +71,8 @@ func (e Unauthenticated) Error() string { return string(e) }
 // Is makes the error match ErrUnauthenticated.
 func (e Unauthenticated) Is(target error) bool { return target == ErrUnauthenticated }
 
-// Forbidden is a refusal for want of a right. It matches ErrForbidden; its text is
-// what the client reads. The texts are in package access.
+// Forbidden is the error for a missing permission. It matches ErrForbidden; the client sees its text. The texts are
+// in package access.
 type Forbidden string
 
 func (e Forbidden) Error() string { return string(e) }
@@ -81,8 +80,7 @@ func (e Forbidden) Error() string { return string(e) }
 // Is makes the error match ErrForbidden.
 func (e Forbidden) Is(target error) bool { return target == ErrForbidden }
 
-// AuthThrottledError says when an attempt could pass again. It matches
-// ErrAuthThrottled.
+// AuthThrottledError says when the next attempt is allowed. It matches ErrAuthThrottled.
 type AuthThrottledError struct {
 	RetryAfter int // whole seconds, at least 1 (AUTH-12)
 }

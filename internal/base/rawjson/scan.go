@@ -1,6 +1,6 @@
-// Package rawjson reads and writes JSON as text, for the bodies that carry messages: payloads pass
-// through as they are written, without a copy and without reflection. It is held to encoding/json
-// by fuzzing, in what it accepts and in the strings it writes.
+// Package rawjson reads and writes JSON as text, for the bodies that carry messages: payloads pass through
+// unchanged, without a copy and without reflection. Fuzzing compares it with encoding/json, in what it accepts and
+// in the strings it writes.
 package rawjson
 
 import (
@@ -37,7 +37,7 @@ type Scanner struct {
 	portable bool // reject what Portable does
 }
 
-// NewScanner begins at the start of a text, which what it returns may share memory with.
+// NewScanner returns a scanner at the start of a text. Its results may share memory with the text.
 func NewScanner(text []byte) *Scanner { return &Scanner{b: text} }
 
 // Valid reports whether b is exactly one JSON value within the depth bound.
@@ -53,7 +53,7 @@ func Portable(b []byte) bool {
 	return s.value() == nil && s.End() == nil
 }
 
-// End refuses anything but white space up to the end of the text.
+// End rejects anything but white space up to the end of the text.
 func (s *Scanner) End() error {
 	if s.ws(); s.i < len(s.b) {
 		return s.bad("after top-level value")

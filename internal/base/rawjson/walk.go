@@ -93,8 +93,7 @@ func (s *Scanner) Array(of string, elem func() error) error {
 	}
 }
 
-// Mistyped refuses a value of the wrong JSON type, or says where the text breaks
-// if it is no value at all.
+// Mistyped rejects a value of the wrong JSON type, or reports the syntax error if it is not a value at all.
 func (s *Scanner) Mistyped(field, want string) error {
 	if err := s.value(); err != nil {
 		return err
@@ -102,7 +101,7 @@ func (s *Scanner) Mistyped(field, want string) error {
 	return Error(fmt.Sprintf("json: field %s: want %s", field, want))
 }
 
-// UnknownField refuses a member that an object is not to have.
+// UnknownField rejects a member that the object must not have.
 func UnknownField(name []byte) error {
 	return Error(fmt.Sprintf("json: unknown field %q", name))
 }

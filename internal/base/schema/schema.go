@@ -18,14 +18,14 @@ type Schema struct {
 	graph   *graph
 	costly  bool
 	dynamic bool
-	// refusal, when set, is the answer to every payload: a stored document that
-	// the rules of today would not register (errPattern, errPaths).
+	// refusal, when set, is the error for every payload: the stored document would not pass today's rules
+	// (errPattern, errPaths).
 	refusal  error
 	decoders *sync.Pool // of *decoder
 }
 
-// Removed is the version that stands for no schema (Q-37): any payload passes, JSON or not, and
-// any schema may follow. To whoever does not know that, it is a schema that all JSON meets.
+// Removed is the version that means no schema (Q-37): any payload passes, JSON or not, and any schema may follow. To
+// a reader that does not know this, it is a schema that accepts all JSON.
 const Removed = `{"$comment":"narad: no schema"}`
 
 // keptCells bounds the memory a decoder keeps for the next message.
@@ -59,9 +59,8 @@ func Register(topic string, version int, doc []byte) (*Schema, []byte, error) {
 	return s, compact.Bytes(), nil
 }
 
-// Compile compiles a stored document, which Register has accepted, perhaps under
-// other rules. One whose patterns or paths are past today's bounds compiles to a
-// schema that refuses every payload; any other fault matches model.ErrCorrupt, for
+// Compile compiles a stored document, which Register has accepted, perhaps under other rules. If its patterns or
+// paths exceed today's bounds, the schema rejects every payload. Any other problem matches model.ErrCorrupt, because
 // the document is not what was stored.
 func Compile(topic string, version int, doc []byte) (*Schema, error) {
 	l, err := open(bytes.Clone(doc))
@@ -75,8 +74,8 @@ func Compile(topic string, version int, doc []byte) (*Schema, error) {
 	return s, nil
 }
 
-// storedError is a stored document that is no schema. It hides what it matches: to
-// a producer it is no fault of the request.
+// storedError means that a stored document is not a schema. It hides its cause, because the producer's request is
+// not at fault.
 type storedError struct {
 	topic   string
 	version int
@@ -170,8 +169,7 @@ func (s *Schema) Validate(payload []byte) error {
 	return &payloadError{reason: reasonInvalid, text: e.rep.render(fmt.Sprintf("narad://schema/%s/%d#", s.topic, s.version))}
 }
 
-// payloadError says why a payload is refused. It matches model.ErrInvalid, and its
-// text starts like one.
+// payloadError says why a payload is rejected. It matches model.ErrInvalid, and its text starts with that error's.
 type payloadError struct {
 	reason string // label of narad_schema_rejections_total
 	text   string

@@ -23,9 +23,8 @@ const (
 	reasonPattern   = "definition_pattern"
 )
 
-// Validator checks payloads for a node and bounds what large ones and costly
-// schemas may take of it: at most one per core at a time (SV-9). Everything else
-// passes by the bound. It holds no goroutine.
+// Validator checks payloads for a node. It runs at most one check per core at a time for large payloads and costly
+// schemas (SV-9); other checks bypass that limit. It has no goroutine.
 type Validator struct {
 	clk      clock.Clock
 	slots    chan struct{}
@@ -56,9 +55,8 @@ func NewValidator(procs int, clk clock.Clock, reg prometheus.Registerer) *Valida
 	return v
 }
 
-// Check is s.Validate within the bound. It waits up to 5 s for a slot where one is
-// needed; model.ErrSchemaBusy says that none came free, and the error of ctx that
-// the caller left. A nil schema accepts everything (SV-11).
+// Check is s.Validate within the limit. It waits up to 5 s for a slot if it needs one, and returns
+// model.ErrSchemaBusy if none became free, or the error of ctx. A nil schema accepts everything (SV-11).
 func (v *Validator) Check(ctx context.Context, s *Schema, payload []byte) error {
 	switch {
 	case s == nil:
@@ -101,7 +99,7 @@ func (v *Validator) acquire(ctx context.Context) error {
 	}
 }
 
-// count notes a refusal and passes it on.
+// count counts a rejection and returns it.
 func (v *Validator) count(err error) error {
 	if refused, ok := errors.AsType[*payloadError](err); ok {
 		v.refused[refused.reason].Inc()

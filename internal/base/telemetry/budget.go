@@ -13,9 +13,9 @@ import (
 // One part in spareShare of a budget is kept for long values, and for the series of otherTopics.
 const spareShare = 10
 
-// Budget serves a registry in a text that stays under a number of bytes, however many topics and
-// partitions there are (MET-7). It gives up detail, never a count: first the partitions of a topic
-// are merged, then the topics that matter least. Packages that feed series know nothing of it.
+// Budget serves a registry as text that stays under a size limit, however many topics and partitions there are
+// (MET-7). It gives up detail but never a count: it merges first the partitions of a topic, then the least important
+// topics. The packages that record metrics do not know about it.
 type Budget struct {
 	from   prometheus.Gatherer
 	bytes  int
@@ -32,7 +32,7 @@ func NewBudget(reg *prometheus.Registry, maxBytes int) *Budget {
 	}))}
 }
 
-// ServeHTTP answers a scrape, in the format that it asks for.
+// ServeHTTP responds to a scrape in the requested format.
 func (b *Budget) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	promhttp.HandlerFor(b.gather(), promhttp.HandlerOpts{EnableOpenMetrics: true}).ServeHTTP(w, r)
 }
@@ -81,7 +81,7 @@ func (b *Budget) fit(families []*family) {
 		}
 		sizes[f] = f.bytes(f.series...)
 	}
-	// Each gets an equal part of the room, and the large ones what the small ones leave.
+	// Each family gets an equal share of the space, and the large ones also get what the small ones leave.
 	slices.SortStableFunc(ofTopics, func(x, y *family) int { return cmp.Compare(sizes[x], sizes[y]) })
 	tallies := map[string]tally{}
 	for i, f := range ofTopics {

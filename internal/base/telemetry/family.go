@@ -6,8 +6,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// What the text formats spend beside names and labels. Values count as equally long, so that
-// the detail of a scrape does not come and go with them.
+// Overhead of the text formats, besides names and labels. All values count as equally long, so that the detail of a
+// scrape does not vary with them.
 const (
 	lineBytes   = len("{} 1.23456789012e+12\n")
 	labelBytes  = len(`="",`)
@@ -18,7 +18,7 @@ const (
 type family struct {
 	name, help string
 	labels     []string
-	gauge      bool      // else it counts
+	gauge      bool      // otherwise a counter or histogram
 	bounds     []float64 // of a histogram's buckets
 	series     []series
 	changed    bool // since it was read
@@ -91,7 +91,7 @@ func (f *family) headingBytes() int {
 	return len("# HELP  \n# TYPE  histogram\n") + 2*len(f.name) + len(f.help)
 }
 
-// bytes is what some of its series take as text.
+// bytes returns the size of some of its series as text.
 func (f *family) bytes(some ...series) (n int) {
 	for _, s := range some {
 		n += len(f.name) + lineBytes

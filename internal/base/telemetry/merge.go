@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// otherTopics stands for the topics that a scrape has no room to name. No topic is called so.
+// otherTopics is the label value for the topics that a scrape has no space to name. It is not a valid topic name.
 const otherTopics = "(other)"
 
 func namesTopic(label string) bool { return label == "topic" || label == "parent" || label == "child" }
@@ -17,7 +17,7 @@ func (f *family) lowIsBad() bool {
 	return strings.HasSuffix(f.name, "_timestamp_seconds") || strings.HasSuffix(f.name, "_headroom_seconds")
 }
 
-// combiner makes one value of two: their sum, or the worse one where a sum would mean nothing.
+// combiner returns the function that merges two values: their sum, or the worse one where a sum is meaningless.
 func (f *family) combiner() func(x, y float64) float64 {
 	switch {
 	case !f.gauge:
@@ -58,9 +58,9 @@ func (f *family) mergePartitions() {
 	f.series = f.merge(f.series)
 }
 
-// tally is the values of a family that counts as the last scrape saw them, by key. A plain sum over
-// otherTopics would fall when one of them is deleted, and leap when one more is put among them;
-// either would show as a burst of traffic. So that series grows by what its topics have counted since.
+// tally holds the values of a counter family at the last scrape, by key. A plain sum over otherTopics would drop
+// when one of them is deleted and jump when another is added; either would look like a burst of traffic. So that
+// series grows by what its topics have counted since the last scrape.
 type tally map[string][]float64
 
 // mergeTopics names as many topics as there is room for, and returns the tally of this scrape.
@@ -77,7 +77,7 @@ func (f *family) mergeTopics(room int, last tally) tally {
 	named, rest := f.split(room)
 	for _, s := range rest {
 		for i, was := range last[s.key()] {
-			if was <= s.values[i] { // else the topic was made again
+			if was <= s.values[i] { // otherwise the topic was recreated
 				s.values[i] -= was
 			}
 		}
@@ -98,8 +98,8 @@ func (f *family) mergeTopics(room int, last tally) tally {
 	return now
 }
 
-// split chooses the series that keep their topic's name. Of a gauge those are the worst. Of what
-// counts they are the first that have counted at all: a rate needs a series that stays.
+// split chooses the series that keep their topic's name. For a gauge those are the worst. For a counter they are the
+// first that are not zero, because a rate needs a stable series.
 func (f *family) split(room int) (named, rest []series) {
 	weight := func(s series) float64 { return s.values[0] }
 	if !f.gauge {

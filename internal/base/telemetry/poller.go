@@ -16,22 +16,19 @@ import (
 // Pace of the poller (MET-2).
 const (
 	pollPeriod  = 5 * time.Second
-	pollTimeout = 2 * time.Second // what one source gets to answer
+	pollTimeout = 2 * time.Second // for one source
 )
 
-// Source is something that has to be asked for a value and may hang, such as a file
-// system.
+// Source is something that must be polled for a value and may hang, such as a file system.
 type Source struct {
 	Name string // label of its failures
 	Read func() (float64, error)
 	Into prometheus.Gauge
 }
 
-// Poller reads sources every pollPeriod, each with at most one read in flight. A
-// source that is late, fails or panics keeps its last value, counts in
-// narad_errors_total{component="metrics"} with kind <name>, <name>_timeout or
-// <name>_panic, is logged once until it answers again, and holds back
-// narad_poller_last_success_timestamp_seconds.
+// Poller reads sources every pollPeriod, each with at most one read in flight. A source that is late, fails or
+// panics keeps its last value, counts in narad_errors_total{component="metrics"} with kind <name>, <name>_timeout or
+// <name>_panic, is logged once until it recovers, and holds back narad_poller_last_success_timestamp_seconds.
 type Poller struct {
 	clk     clock.Clock
 	log     *slog.Logger
@@ -39,7 +36,7 @@ type Poller struct {
 	success prometheus.Gauge
 	sources []*polled
 	stop    chan struct{}
-	done    sync.WaitGroup // the loop; a read that hangs is left behind
+	done    sync.WaitGroup // the loop; a hung read is abandoned
 }
 
 type polled struct {
@@ -48,7 +45,7 @@ type polled struct {
 	failing bool          // owned by the loop
 }
 
-// errSourceLate marks a source that did not answer in time.
+// errSourceLate marks a source that timed out.
 var errSourceLate = errors.New("timed out")
 
 // errSourcePanic marks a source that panicked.
@@ -125,8 +122,8 @@ func (p *Poller) pass() {
 	}
 }
 
-// ask reads one source on a goroutine of its own, so that one that hangs stops
-// nothing but itself; until it returns it is not asked again.
+// ask reads one source on its own goroutine, so that a hung source blocks nothing else. The source is not read again
+// until that read returns.
 func (p *Poller) ask(s *polled) error {
 	select {
 	case <-s.busy:

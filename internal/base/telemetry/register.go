@@ -26,8 +26,8 @@ func Register[C prometheus.Collector](reg prometheus.Registerer, c C) C {
 	return c
 }
 
-// RegisterAll registers collectors that belong to a part which may be opened again in this
-// process: all, until unregister is called, or none. A nil registry takes none.
+// RegisterAll registers the collectors of a part that may be reopened in this process. It registers all of them,
+// until unregister is called, or none. A nil registry registers none.
 func RegisterAll(reg prometheus.Registerer, all ...prometheus.Collector) (unregister func(), err error) {
 	if reg == nil {
 		return func() {}, nil

@@ -1,6 +1,5 @@
-// Package telemetry sets up logging, limits repeating log lines and the size of a scrape, and
-// holds the histogram buckets of the house. Metrics live in the packages that feed them; the
-// registry is passed in, never global.
+// Package telemetry sets up logging, limits repeating log lines and the size of a scrape, and defines the shared
+// histogram buckets. Metrics live in the packages that record them; the registry is passed in, never global.
 package telemetry
 
 import (
@@ -72,11 +71,11 @@ func replaceAttr(groups []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// SetDefault makes what libraries print through package log lines of l.
+// SetDefault sends what libraries print through package log to l.
 func SetDefault(l *slog.Logger) { slog.SetDefault(slog.New(unquoted{l.Handler()})) }
 
-// unsolicited begins the one line in which net/http's client for HTTP/1.1 quotes a server: whatever that
-// sent behind an answer, which may be the request with its password (REM-5, REM-6). It cannot be turned off.
+// unsolicited starts the one log line in which net/http's HTTP/1.1 client quotes a server: whatever the server sent
+// after a response, which may be the request with its password (REM-5, REM-6). The line cannot be turned off.
 const unsolicited = "Unsolicited response received on idle HTTP channel"
 
 // unquoted cuts the quote off that line.

@@ -1,18 +1,17 @@
-// Package workers holds goroutines that anybody may start while their owner closes.
+// Package workers provides a group of goroutines that is safe to add to while its owner is closing.
 package workers
 
 import "sync"
 
-// Group is a sync.WaitGroup that can be closed. A bare one panics where its first goroutine is
-// started while Wait returns, so it serves only an owner who knows that nobody starts any more.
-// The zero value is open.
+// Group is a sync.WaitGroup that can be closed. A plain WaitGroup panics if a goroutine is added while Wait is
+// returning, so its owner has to know that nothing adds any more. The zero value is open.
 type Group struct {
 	mu      sync.RWMutex // guards closed; shared while a goroutine is counted
 	closed  bool
 	running sync.WaitGroup
 }
 
-// Go runs f on a goroutine that Close waits for. Once Close was called it runs nothing, and reports false.
+// Go runs f on a goroutine that Close waits for. After Close it runs nothing and returns false.
 func (g *Group) Go(f func()) bool {
 	g.mu.RLock()
 	defer g.mu.RUnlock()
@@ -22,7 +21,7 @@ func (g *Group) Go(f func()) bool {
 	return !g.closed
 }
 
-// Close lets nothing start any more, and waits for what runs. It is idempotent.
+// Close prevents new goroutines and waits for the running ones. It is idempotent.
 func (g *Group) Close() {
 	g.mu.Lock()
 	g.closed = true

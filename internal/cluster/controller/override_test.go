@@ -22,7 +22,7 @@ func TestRS15WhoMayBeRecoveredFrom(t *testing.T) {
 		{from: "c", now: reachable{"a": {}, "c": {}}, refusal: `"a" has every committed message`},
 		{from: "c", now: reachable{"b": {}, "c": {}}, refusal: `"b" has every committed message`},
 		{from: "c", now: reachable{"d": {}}, refusal: `"c" is not a reachable member`},
-		{from: "d", now: reachable{"c": {}, "d": {}}, refusal: `"d" has no copy`},
+		{from: "d", now: reachable{"c": {}, "d": {}}, refusal: `"d" has no replica`},
 		{from: "c", now: reachable{"a": {1}, "c": {}}, replicas: []string{"a", "b", "c"}},
 		{from: "d", now: reachable{"d": {}}, replicas: []string{"d", "b", "c"}},
 	} {

@@ -193,7 +193,7 @@ func TestDepartureOfADeadOwner(t *testing.T) {
 	w.propose(create)
 	w.stop(i)
 	w.propose(catalog.MarkDead{ID: id})
-	wantConflict(t, w.decommission(id, false), "it is dead, and has the only copy of 1 partitions")
+	wantConflict(t, w.decommission(id, false), "it is dead and has the only replica of 1 partitions")
 	wantConflict(t, w.decommission(id, true), "'narad cluster partitions recover TOPIC PARTITION --from NODE --accept-loss'")
 }
 

@@ -21,10 +21,10 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// peerDialMax is how long a restore waits to learn that a peer does not run.
+// peerDialMax is how long a restore waits to confirm that a peer is not running.
 const peerDialMax = 2 * time.Second
 
-// backupSource is what backups read of this node: peer.BackupSource.
+// backupSource is the data that backups read from this node. It implements peer.BackupSource.
 type backupSource struct {
 	*broker.Broker
 	n *Node
@@ -61,7 +61,7 @@ func (n *Node) newBackups() *backup.Service {
 	})
 }
 
-// checkRestored refuses a data directory that is half restored, and says where a whole one is from.
+// checkRestored rejects a partly restored data directory, and logs the origin of a fully restored one.
 func (n *Node) checkRestored() error {
 	r, err := backup.ReadReceipt(disk.OS{}, n.dataDir())
 	if r != nil {
@@ -71,8 +71,8 @@ func (n *Node) checkRestored() error {
 	return err
 }
 
-// RestoreTarget completes what an operator has said of a restore by the settings of a node, and
-// refuses one that cannot be right. It writes nothing.
+// RestoreTarget completes the operator's restore options from the node's configuration and rejects invalid ones. It
+// writes nothing.
 func RestoreTarget(ctx context.Context, cfg *config.Config, t backup.Target) (backup.Target, error) {
 	cl, o := &cfg.Cluster, metastoreOptions(cfg)
 	o.Logger = t.Logger
@@ -87,8 +87,8 @@ func RestoreTarget(ctx context.Context, cfg *config.Config, t backup.Target) (ba
 	if err := backup.CheckEmpty(t.FS, t.Dir); err != nil {
 		return t, err
 	}
-	// A node that is restored among others that run would vote, and count as in sync, with what it
-	// had at their beginning.
+	// A node restored next to running peers would vote, and count as in sync, with the data it had when the cluster
+	// was created.
 	for _, p := range cl.Peers {
 		if conn, err := (&net.Dialer{Timeout: peerDialMax}).DialContext(ctx, "tcp", p.RaftAddr); err == nil {
 			return t, errors.Join(fmt.Errorf("peer %s is running at %s, but a restore creates a new cluster: restore on all nodes before you start any of them. "+
@@ -98,7 +98,7 @@ func RestoreTarget(ctx context.Context, cfg *config.Config, t backup.Target) (ba
 	return t, nil
 }
 
-// Restore makes the data directory of a RestoreTarget.
+// Restore creates the data directory that a RestoreTarget describes.
 func Restore(ctx context.Context, archive io.Reader, t backup.Target) (s backup.Summary, r backup.Receipt, err error) {
 	if err := disk.MkdirDurable(t.FS, t.Dir); err != nil {
 		return s, r, fmt.Errorf("data directory: %w", err)

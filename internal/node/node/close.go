@@ -13,22 +13,22 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Close takes the node down, in the reverse order of who relies on whom. A step that
-// fails is logged and the next still runs.
+// Close stops the node's parts in reverse dependency order. A step that fails is logged, and the next one still
+// runs.
 func (n *Node) Close() error {
 	c := closing{log: n.log}
 	if n.api != nil {
-		n.api.Stop() // balancers look elsewhere from here on
+		n.api.Stop() // load balancers stop sending requests from here on
 	}
-	if n.recovered.Load() { // else it was never ready, and no balancer sends it requests
+	if n.recovered.Load() { // otherwise it was never ready, and no load balancer sends it requests
 		n.delayShutdown()
 		n.awaitRejoined()
 	}
 	closePart(&c, "stop the controller", n.controller)
-	n.handOver()         // before the drain: the others go on without an election
+	n.handOver()         // before the drain, so that the others continue without an election
 	if n.router != nil { // it has served consumers
-		n.handOverPartitions()    // those with copies go on elsewhere, leases and all
-		n.awaitSettled()          // while acks still come in, at this node and through the others
+		n.handOverPartitions()    // replicated partitions continue elsewhere, with their leases
+		n.awaitSettled()          // while acks still arrive, directly and through other nodes
 		n.router.ReleaseWaiters() // parked long polls end now, or the drain would wait for them
 		n.broker.ReleaseWaiters()
 	}
@@ -37,7 +37,7 @@ func (n *Node) Close() error {
 	}
 	if n.ingress != nil { // after the last produce
 		n.ingress.Drain(dispatchMax)
-		n.ingress.StopDispatch() // what it leaves stays in the WAL for the next start
+		n.ingress.StopDispatch() // undispatched records stay in the WAL for the next start
 	}
 	if n.stopRecovery != nil {
 		n.stopRecovery()
@@ -45,16 +45,16 @@ func (n *Node) Close() error {
 	closePart(&c, "stop membership", n.members) // its heartbeats need the clients
 	closePart(&c, "stop polling", n.poller)
 	if n.rpcServer != nil {
-		n.rpcServer.Drain() // each of them learns what became of its request
+		n.rpcServer.Drain() // every running request still gets its response
 	}
-	closePart(&c, "stop serving other nodes", n.rpcServer) // what they took here and did not get is given back
+	closePart(&c, "stop serving other nodes", n.rpcServer) // releases messages that other nodes leased but did not receive
 	closePart(&c, "stop routing", n.router)
 	closePart(&c, "stop purge broadcasts", n.purges)
-	closePart(&c, "stop fan-out", n.fanout) // slabs in flight end before the logs they go to
+	closePart(&c, "stop fan-out", n.fanout) // commits in flight end before their logs close
 	closePart(&c, "stop reclaiming", n.reclaimer)
 	closePart(&c, "close partitions", n.broker) // acks, then the high watermark of each log
 	closePart(&c, "stop replication", n.copies)
-	closePart(&c, "close ingress", n.ingress) // the last checkpoint: after the commits it stands for
+	closePart(&c, "close ingress", n.ingress) // the last checkpoint, after the commits that it covers
 	closePart(&c, "close remotes", n.remotes)
 	closePart(&c, "stop seeding", n.seeder)
 	closePart(&c, "close access", n.auth)
@@ -63,23 +63,23 @@ func (n *Node) Close() error {
 		n.stopFollowing()
 	}
 	closePart(&c, "close metastore", n.store) // last: everything above reads it
-	if !n.dir.Instance.IsZero() {             // it has said that it starts
+	if !n.dir.Instance.IsZero() {             // the start was logged
 		n.log.Info("narad serve stopped")
 	}
 	return errors.Join(c.errs...)
 }
 
-// What a stop waits for at most, besides http.shutdown_delay, http.shutdown_grace and the drain of package noderpc.
+// Timeouts of a shutdown, in addition to http.shutdown_delay, http.shutdown_grace and the drain of package noderpc.
 const (
-	rejoinMax   = 3 * time.Second // copies of a member that has just been restarted, to be in sync again
-	settleMax   = 3 * time.Second // consumers, to settle what this node handed out
-	dispatchMax = 2 * time.Second // owners, to take what this node accepted
-	handOverMax = 5 * time.Second // another voter, to take over; and again the copies of this node's partitions
+	rejoinMax   = 3 * time.Second // for the replicas of a just restarted member to get in sync
+	settleMax   = 3 * time.Second // for consumers to settle the messages that this node leased
+	dispatchMax = 2 * time.Second // for partition leaders to commit what this node accepted
+	handOverMax = 5 * time.Second // for the Raft leadership transfer, and again for those of partitions
 )
 
 const rejoinPoll = 20 * time.Millisecond
 
-// closing collects what goes wrong while parts are closed.
+// closing collects the errors of closing the parts.
 type closing struct {
 	log  *slog.Logger
 	errs []error
@@ -112,8 +112,8 @@ func (n *Node) delayShutdown() {
 	}
 }
 
-// handOver gives up leadership before the node stops, so that metadata writes go on after
-// about 150 ms instead of an election (MEM-7).
+// handOver transfers Raft leadership before the node stops, so that metadata writes resume after about 150 ms
+// instead of after an election (MEM-7).
 func (n *Node) handOver() {
 	if n.store == nil || !n.store.IsLeader() || len(n.cfg.Cluster.Peers) == 0 {
 		return
@@ -127,8 +127,8 @@ func (n *Node) handOver() {
 	n.log.Info("leadership transferred before shutdown")
 }
 
-// handOverPartitions gives the lead of partitions to their copies on other nodes, so that nobody
-// notices that this one stops (RS-9).
+// handOverPartitions transfers the leadership of partitions to replicas on other nodes, so that clients do not
+// notice the stop (RS-9).
 func (n *Node) handOverPartitions() {
 	ctx, cancel := context.WithTimeout(context.Background(), handOverMax)
 	defer cancel()
@@ -139,9 +139,9 @@ func (n *Node) receives(node string) bool {
 	return slices.ContainsFunc(n.store.Members(), func(m model.Member) bool { return m.ID == node && m.Receives() })
 }
 
-// awaitRejoined keeps a rolling restart from taking partitions below min_in_sync: the node before
-// this one may still be catching up, if nobody waited for it to be ready. Commits would stay open,
-// and their messages be stored once more in another partition.
+// awaitRejoined keeps a rolling restart from taking partitions below min_in_sync: the previously restarted node may
+// still be catching up if nobody waited for it to be ready. Commits would then hang, and their messages be stored
+// again in another partition.
 func (n *Node) awaitRejoined() {
 	ctx, cancel := context.WithTimeout(context.Background(), rejoinMax)
 	defer cancel()
@@ -155,7 +155,7 @@ func (n *Node) awaitRejoined() {
 	}
 }
 
-// awaitsCopy reports whether a partition commits only thanks to self, while a member that lives has yet to come into sync.
+// awaitsCopy reports whether a partition needs self to reach min_in_sync while a live member is still catching up.
 func awaitsCopy(v *model.TopicView, self string, lives func(node string) bool) bool {
 	return v.Copies() > 1 && slices.ContainsFunc(v.Sets, func(s *model.ReplicaSet) bool {
 		inSync := func(node string) bool {
@@ -167,7 +167,7 @@ func awaitsCopy(v *model.TopicView, self string, lives func(node string) bool) b
 	})
 }
 
-// awaitSettled gives consumers time to settle what this node handed out.
+// awaitSettled gives consumers time to settle the messages that this node leased.
 func (n *Node) awaitSettled() {
 	if out := n.broker.AwaitSettled(settleMax); out > 0 {
 		n.log.Info("consumers still hold leases; their messages are redelivered after the restart", "messages", out, "waited", settleMax)

@@ -18,7 +18,7 @@ import (
 	"github.com/narad-mq/narad/internal/storage/wal"
 )
 
-// dataDir is the data directory as the packages want it: with slashes.
+// dataDir returns the data directory with forward slashes, as the storage packages expect.
 func (n *Node) dataDir() string { return filepath.ToSlash(n.cfg.Storage.DataDir) }
 
 func (n *Node) takeDataDir(context.Context) (err error) {
@@ -32,8 +32,8 @@ func (n *Node) takeDataDir(context.Context) (err error) {
 	return n.checkMetadata()
 }
 
-// checkMetadata makes a data directory another one whose metadata is gone, as of one that was put
-// back from a backup: others may rely on messages that it does not have any more.
+// checkMetadata gives a data directory a new instance id if its metadata is gone, for example after a restore from a
+// file backup. Other nodes may rely on messages that it no longer has.
 func (n *Node) checkMetadata() error {
 	if n.dir.Cluster.IsZero() {
 		return nil // it never had any
@@ -49,9 +49,8 @@ func (n *Node) checkMetadata() error {
 	return n.dir.Save(disk.OS{}, n.dataDir())
 }
 
-// Lock makes a data directory if need be, and keeps other processes off it for as long as this one lives:
-// whichever part of a node has left a call to a hung disk behind, that may write until then.
-// It rejects a directory of another data format before anything is written to it.
+// Lock creates the data directory if necessary and locks it until this process exits, because a call abandoned on a
+// hung disk may write until then. It rejects a directory of another data format before anything is written to it.
 func Lock(dir string) error {
 	if err := disk.MkdirDurable(disk.OS{}, filepath.ToSlash(dir)); err != nil {
 		return fmt.Errorf("data directory: %w", err)
@@ -62,8 +61,8 @@ func Lock(dir string) error {
 	return preflight.CheckStart(disk.OS{}, filepath.ToSlash(dir))
 }
 
-// introduce makes this process known, and refuses to start it as a second one of a node that
-// runs: with a copy of its data directory, it would vote, lead and answer in its name.
+// introduce starts serving this process's status and fails if the node is already running elsewhere. With a copy of
+// the data directory, a second process would vote, lead and respond in that node's name.
 func (n *Node) introduce(ctx context.Context) error {
 	cl := &n.cfg.Cluster
 	n.self = membership.Self{
@@ -71,17 +70,17 @@ func (n *Node) introduce(ctx context.Context) error {
 		Identity: peer.Identity{Cluster: n.dir.Cluster, Instance: n.dir.Instance, Process: model.NewID()},
 	}
 	who := peer.NodeStatus{Node: n.self.ID, Instance: n.self.Identity.Instance, Process: n.self.Identity.Process, SecurityEnabled: n.cfg.Security.Enabled}
-	peer.Server{RPC: n.rpcServer}.ServeStatus(func() peer.NodeStatus { return who }) // until there is more to tell
+	peer.Server{RPC: n.rpcServer}.ServeStatus(func() peer.NodeStatus { return who }) // until the full status is available
 	if len(cl.Peers) == 0 {
 		return nil
 	}
 	return n.checkVacant(ctx)
 }
 
-// checkVacant asks who answers at the address this node says it has, and at the one that the
-// last process on this data directory had. It should be this process, and nobody.
+// checkVacant checks who responds at this node's advertised address, which should be this process, and at the
+// address of the previous process on this data directory, which should be nobody.
 func (n *Node) checkVacant(ctx context.Context) (err error) {
-	rpc, peers, err := n.newClient("introduction", nil) // its connection to this very process ends with it
+	rpc, peers, err := n.newClient("introduction", nil) // a separate client, so that its connection to this process is closed with it
 	if err != nil {
 		return err
 	}
@@ -93,7 +92,7 @@ func (n *Node) checkVacant(ctx context.Context) (err error) {
 	return err
 }
 
-// saveAddr has the data directory know where it is served, once nothing speaks against it.
+// saveAddr records the node's address in the data directory, once the checks have passed.
 func (n *Node) saveAddr() error {
 	if len(n.cfg.Cluster.Peers) == 0 || n.dir.Addr == n.self.APIAddr {
 		return nil
@@ -102,17 +101,17 @@ func (n *Node) saveAddr() error {
 	return n.dir.Save(disk.OS{}, n.dataDir())
 }
 
-// saveCluster has the data directory know its cluster. The metastore calls it once, before
-// anything is served or removed by what the replica says.
+// saveCluster records the cluster id in the data directory. The metastore calls it once, before anything is served
+// or removed based on the metadata replica.
 func (n *Node) saveCluster(cluster model.ID) error {
 	dir := n.dir
 	dir.Cluster = cluster
 	return dir.Save(disk.OS{}, n.dataDir())
 }
 
-// checkNoMessages is an error if the data directory holds messages. It is asked when there is
-// no metadata at all: a replica that begins with nothing would know none of the topics, and a
-// cluster that begins with nothing would take all of them for deleted, and remove them.
+// checkNoMessages returns an error if the data directory holds messages. It is called when there is no metadata at
+// all: an empty replica would know none of the topics, and a new cluster would treat them all as deleted and remove
+// them.
 func checkNoMessages(fsys disk.FS, dataDir string) error {
 	found := ""
 	entries, err := fsys.List(datadir.TopicsDir(dataDir))

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	askSecurityEvery = time.Second // by a member with security off, until it knows its cluster to be open
+	askSecurityEvery = time.Second // while a member with security off is unconfirmed
 	warnOfOpenEvery  = time.Minute
 )
 
@@ -28,37 +28,37 @@ var (
 		"NARAD_CLUSTER_SECRET and security.enabled must be the same on every node")
 )
 
-// security is what a member with security off has heard from the others (AUTH-15). That nothing
-// speaks of security proves nothing: it is on trial until most voters have told it that they have
-// none either. After that it asks no more, to outlast the rolling restart that turns security on.
+// security is what a member with security off has learned from the others (AUTH-15). Finding no sign of security
+// proves nothing, so the member is unconfirmed until a majority of voters report that they have security off too.
+// After that it stops asking, so that it survives the rolling restart that turns security on.
 type security struct {
-	open    atomic.Bool // the trial is over
-	secured atomic.Bool // a peer has said that it is
-	shutOut atomic.Bool // a peer has refused to say
+	open    atomic.Bool // confirmed: the cluster has security off
+	secured atomic.Bool // a peer reported that it has security on
+	shutOut atomic.Bool // a peer rejected this node's cluster secret
 }
 
 func (n *Node) onTrial() bool {
 	return !n.cfg.Security.Enabled && !n.cfg.Security.AllowDowngrade && !n.security.open.Load()
 }
 
-// checkDowngrade is why a member on trial must end, by what its peers said and its replica shows.
+// checkDowngrade returns why an unconfirmed member must stop, based on its peers' responses and its metadata.
 func (n *Node) checkDowngrade() error {
 	if !n.onTrial() || len(n.cfg.Cluster.Peers) == 0 && len(n.store.Servers()) <= 1 {
 		return nil
 	}
-	admin, _, err := n.store.User(model.RootUsername) // only a secured node makes one, and a backup keeps it
+	admin, _, err := n.store.User(model.RootUsername) // only a secured node creates root, and a backup keeps it
 	if n.security.secured.Load() || admin.Root || slices.ContainsFunc(n.store.Members(), func(m model.Member) bool { return m.Secured }) {
 		return errDowngrade
 	}
 	return err
 }
 
-// askSecurity is one round of the trial.
+// askSecurity runs one round of asking the peers.
 func (n *Node) askSecurity(ctx context.Context) error {
 	if !n.onTrial() {
 		return nil
 	}
-	caughtUp := n.store.CaughtUp() // first: it takes the voters of now, and what they say after that
+	caughtUp := n.store.CaughtUp() // read first, so that the voters are current and their responses are newer
 	answers, refused := n.askOthers(ctx)
 	if refused && !n.security.shutOut.Swap(true) {
 		n.log.Warn("serving no requests until a majority of voters confirm that they have security off", "component", "audit", "err", errShutOut)
@@ -84,8 +84,8 @@ func (n *Node) askSecurity(ctx context.Context) error {
 	return nil
 }
 
-// askOthers returns what the other peers and members say of themselves, by id, and whether one refused
-// the secret. Its client is its own: a pause after a failed dial would hide a peer that has just started.
+// askOthers returns the status of the other peers and members by id, and whether one rejected the secret. It uses
+// its own client, because the backoff after a failed dial would hide a peer that has just started.
 func (n *Node) askOthers(ctx context.Context) (answers map[string]peer.NodeStatus, refused bool) {
 	addrs := map[string]string{}
 	for _, p := range n.cfg.Cluster.Peers {
@@ -118,7 +118,8 @@ func (n *Node) askOthers(ctx context.Context) (answers map[string]peer.NodeStatu
 	return answers, refused
 }
 
-// watchSecurity sees the trial to its end; on a secured node it warns of members that are not.
+// watchSecurity repeats askSecurity until the outcome is known. On a secured node it warns about members with
+// security off.
 func (n *Node) watchSecurity(ctx context.Context) {
 	for n.onTrial() {
 		if err := n.askSecurity(ctx); err != nil {
@@ -137,11 +138,11 @@ func (n *Node) watchSecurity(ctx context.Context) {
 	}
 }
 
-// openMembers are the others that run with security off.
+// openMembers returns the other members that run with security off.
 func (n *Node) openMembers(ctx context.Context) (ids []string) {
 	answers, _ := n.askOthers(ctx)
 	for id, s := range answers {
-		if !s.SecurityEnabled && !s.Process.IsZero() { // a release that names no process may not say either
+		if !s.SecurityEnabled && !s.Process.IsZero() { // a release that reports no process id may not report security either
 			ids = append(ids, id)
 		}
 	}
@@ -149,7 +150,7 @@ func (n *Node) openMembers(ctx context.Context) (ids []string) {
 	return ids
 }
 
-// downgradeGate holds requests to the trial, which goes on while the routes are open.
+// downgradeGate holds requests back while the member is unconfirmed, because the routes are already open then.
 type downgradeGate struct {
 	httpapi.Forward
 	n *Node

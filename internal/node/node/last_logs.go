@@ -8,14 +8,13 @@ import (
 	"sync/atomic"
 )
 
-// quotedMax bounds, in bytes, what /readyz quotes of one line of the log.
+// quotedMax is the most bytes of one log line that /readyz quotes.
 const quotedMax = 400
 
-// lastLogs are the last lines that the log has about this node's standing in its cluster, for
-// whoever asks why it is not ready.
+// lastLogs holds the latest log lines about this node's cluster membership, to explain why it is not ready.
 type lastLogs struct{ membership, metastore atomic.Pointer[string] }
 
-// explain adds them to an error. Neither part logs a secret.
+// explain adds the lines to an error. Neither source logs a secret.
 func (l *lastLogs) explain(err error) error {
 	for _, line := range []*string{l.membership.Load(), l.metastore.Load()} {
 		if line != nil {
@@ -25,14 +24,14 @@ func (l *lastLogs) explain(err error) error {
 	return err
 }
 
-// lastLine is a log handler that also keeps the last line of a level or above.
+// lastLine is a log handler that also keeps the latest line at or above a level.
 type lastLine struct {
 	slog.Handler
 	least slog.Level
 	line  *atomic.Pointer[string]
 }
 
-// keepLast returns a logger whose last line of a level or above is in line.
+// keepLast returns a logger that stores its latest line at or above a level in line.
 func keepLast(log *slog.Logger, least slog.Level, line *atomic.Pointer[string]) *slog.Logger {
 	return slog.New(lastLine{log.Handler(), least, line})
 }

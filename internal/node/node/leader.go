@@ -11,7 +11,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
 
-// leaderReader reads topics at the Raft leader: metastore.LeaderReader.
+// leaderReader reads topics from the Raft leader. It implements metastore.LeaderReader.
 type leaderReader struct{ n *Node }
 
 // Topic implements metastore.LeaderReader.
@@ -23,7 +23,7 @@ func (l leaderReader) Topic(ctx context.Context, _, name string) (model.Topic, b
 	return l.n.peers.Topic(ctx, addr, name)
 }
 
-// NodeStatus asks the node whose API is at addr, this one or another, about itself.
+// NodeStatus returns the status of the node whose API is at addr, which may be this node.
 func (n *Node) NodeStatus(ctx context.Context, addr string) (peer.NodeStatus, error) {
 	if addr == n.self.APIAddr {
 		return n.status(), nil
@@ -43,7 +43,7 @@ func (n *Node) Unreachable(ctx context.Context) ([]string, error) {
 	return n.peers.Unreachable(ctx, addr)
 }
 
-// Forget has the leader, this node or another, remove a Raft server that never became a member.
+// Forget asks the Raft leader, which may be this node, to remove a Raft server that never became a member.
 func (n *Node) Forget(ctx context.Context, id string, caller access.Identity) (voter bool, err error) {
 	if n.store.IsLeader() {
 		return n.members.Forget(ctx, id, caller)
@@ -58,7 +58,8 @@ func (n *Node) Forget(ctx context.Context, id string, caller access.Identity) (v
 // roster is what the members are listed from: httpapi.Members.
 type roster struct{ *metastore.Store }
 
-// Leader names none until the replica has caught up: a list of long ago must not look current (FG-10).
+// Leader returns no leader until the replica has caught up, so that a stale member list does not look current
+// (FG-10).
 func (r roster) Leader() (id, addr string) {
 	if !r.CaughtUp() {
 		return "", ""

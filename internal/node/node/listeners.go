@@ -21,18 +21,17 @@ import (
 type listeners struct {
 	log     *slog.Logger
 	clock   clock.Clock
-	fail    func(error)             // is called by one that ends by itself
+	fail    func(error)             // called by a listener that fails
 	cert    *httpserver.Certificate // of the API; nil without TLS
 	api     net.Listener
 	servers []*http.Server
 }
 
-// bindTries is how often a port that the system chooses for the API is given up because
-// the same one is taken for other nodes.
+// bindTries is how many system-chosen API ports to try, in case the UDP port with the same number is taken.
 const bindTries = 16
 
-// open binds every listener and serves on it; listenRPC binds the port for other nodes at
-// the address of the API. What was bound before a failure is closed by close.
+// open binds every listener and serves on it. listenRPC binds the node RPC port at the API's address. After a
+// failure, close closes whatever was bound.
 func (l *listeners) open(api *httpapi.API, cfg config.HTTP, listenRPC func(addr string) error) error {
 	if cfg.MetricsAddr != "" {
 		mux := http.NewServeMux()
@@ -62,7 +61,7 @@ func (l *listeners) open(api *httpapi.API, cfg config.HTTP, listenRPC func(addr 
 	return nil
 }
 
-// bindAPI binds the API's port, and the same one for other nodes.
+// bindAPI binds the API's TCP port and the node RPC's UDP port with the same number.
 func (l *listeners) bindAPI(addr string, listenRPC func(addr string) error) error {
 	_, port, err := net.SplitHostPort(addr)
 	if err != nil {
@@ -105,7 +104,7 @@ func (l *listeners) serve(key string, bound net.Listener, s *http.Server) {
 	}()
 }
 
-// close drains for at most grace, then cuts what is left.
+// close drains for at most grace, then closes the remaining connections.
 func (l *listeners) close(grace time.Duration) error {
 	ctx, cancel := context.WithTimeout(context.Background(), grace)
 	defer cancel()

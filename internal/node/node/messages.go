@@ -28,8 +28,8 @@ import (
 	"github.com/narad-mq/narad/internal/storage/wal"
 )
 
-// inTouch reports whether nobody else can lead this node's partitions by now. If that is not certain it
-// finds out in the background, and consumers look again.
+// inTouch reports whether this node is certain that no other node leads its partitions. If it is not, it checks in
+// the background and then wakes the consumers.
 func (n *Node) inTouch() bool {
 	follows := n.store.Contact().Follows(replicaset.LeadMax) || n.store.IsLeader() && len(n.store.Servers()) == 1
 	if !follows {
@@ -38,7 +38,7 @@ func (n *Node) inTouch() bool {
 	return follows
 }
 
-// replicaSets is where the records of copies are read and changed: replica.Metadata.
+// replicaSets reads and changes replica sets. It implements replica.Metadata.
 type replicaSets struct{ n *Node }
 
 // Topic implements replica.Metadata.
@@ -68,7 +68,7 @@ func (n *Node) stuckOf(ctx context.Context, key model.PartitionKey) []string {
 	return d.Stats[0].Stuck
 }
 
-// heldCopies are the copies that this node holds: reclaim.Copies.
+// heldCopies gives access to this node's replicas. It implements reclaim.Copies.
 type heldCopies struct{ n *Node }
 
 // Assignment implements reclaim.Copies.
@@ -110,7 +110,7 @@ func (n *Node) openBroker(context.Context) error {
 		Needed:       fanout.Needed,
 		Rewind:       fanout.Rewind,
 		CheckCursors: fanout.CheckFormat,
-		TakeSpace:    func(bytes int64) (func(), error) { return n.ingress.TakeSpace(bytes) }, // copies come later than it
+		TakeSpace:    func(bytes int64) (func(), error) { return n.ingress.TakeSpace(bytes) }, // ingress opens later, but before any replication
 	})
 	if err != nil {
 		return err
@@ -129,7 +129,7 @@ func (n *Node) openBroker(context.Context) error {
 	return nil
 }
 
-// openRouter opens the way to the owners of partitions, whichever nodes those are.
+// openRouter opens the router, which sends requests to local and remote partition leaders.
 func (n *Node) openRouter(context.Context) error {
 	n.router = router.New(router.Options{
 		Table: n.owners, Local: n.broker, Peers: n.peers, MaxWait: n.cfg.HTTP.LongestWait(), Clock: n.clk, Logger: n.log,
@@ -159,7 +159,7 @@ func (n *Node) openIngress(context.Context) (err error) {
 	return err
 }
 
-// handOn stores records of this node's WAL in that of a member that stays.
+// handOn forwards records from this node's WAL to the WAL of a member that is not being decommissioned.
 func (n *Node) handOn(ctx context.Context, records [][]byte) error {
 	stay := slices.DeleteFunc(slices.Clone(n.store.Members()), func(m model.Member) bool {
 		return m.ID == n.cfg.Cluster.NodeID || !m.Receives()
@@ -167,8 +167,8 @@ func (n *Node) handOn(ctx context.Context, records [][]byte) error {
 	return inTurn(ctx, &n.heir, stay, func(m model.Member) error { return n.peers.TakeOn(ctx, m.Addr, records) })
 }
 
-// inTurn asks members until one agrees. The turn goes on with each failure and outlasts the call, or
-// one that uses up all of its time would be the only one that is ever asked.
+// inTurn tries members until one succeeds. The rotation advances on each failure and persists across calls;
+// otherwise a member that uses up the whole timeout would be the only one ever tried.
 func inTurn(ctx context.Context, turn *atomic.Uint64, members []model.Member, ask func(model.Member) error) error {
 	err := fmt.Errorf("%w: no other member accepts messages", model.ErrUnavailable)
 	first := turn.Load()

@@ -46,13 +46,13 @@ func (n *Node) openMetastore(ctx context.Context) error {
 	if len(n.cfg.Cluster.Peers) > 0 {
 		return nil
 	}
-	return n.store.WaitReady(ctx) // nobody else to wait for: it leads at once
+	return n.store.WaitReady(ctx) // a single node becomes leader at once
 }
 
-// probe decides whether the metastore starts join-only: always where this node may not
-// start a cluster, and where its volume is empty and a peer knows of one. A volume with the
-// data of topics and no metadata may only go back to the cluster it is of: its data is
-// compared with that cluster's topics, and removed on the leader's word alone.
+// probe decides whether the metastore starts join-only: always if this node may not bootstrap a cluster, and if its
+// data directory is empty and a peer belongs to a cluster. A directory with topic data but no metadata may only
+// rejoin its own cluster: its data is compared with that cluster's topics, and removed only when the leader confirms
+// the deletion.
 func (n *Node) probe(ctx context.Context, dir string) (joins bool, err error) {
 	has, err := metastore.HasState(filepath.ToSlash(dir))
 	if err != nil {
@@ -67,7 +67,7 @@ func (n *Node) probe(ctx context.Context, dir string) (joins bool, err error) {
 	lost := checkNoMessages(disk.OS{}, n.dataDir())
 	n.self.Empty, n.self.Topics = !has, replica || lost != nil
 	if has || replica {
-		lost = nil // of a replica without Raft state the metastore knows what to say
+		lost = nil // the metastore reports a replica without Raft state itself
 	}
 	if lost != nil && n.dir.Cluster.IsZero() {
 		return false, fmt.Errorf("%w; the data directory does not record its cluster id", lost)
@@ -87,7 +87,7 @@ func (n *Node) probe(ctx context.Context, dir string) (joins bool, err error) {
 	return false, fmt.Errorf("%w; no reachable peer belongs to its cluster %s", lost, n.dir.Cluster)
 }
 
-// metastoreOptions are those that the configuration decides.
+// metastoreOptions returns the options that come from the configuration.
 func metastoreOptions(cfg *config.Config) metastore.Options {
 	cl := &cfg.Cluster
 	o := metastore.Options{
@@ -109,8 +109,8 @@ func metastoreOptions(cfg *config.Config) metastore.Options {
 	return o
 }
 
-// openMembership serves what a node answers as a member, the leader's part included, and
-// what the leader reads for others. It joins nothing yet.
+// openMembership starts serving the membership RPCs, including the leader's, and the reads that the leader does for
+// other nodes. It does not join yet.
 func (n *Node) openMembership(context.Context) error {
 	n.owners = router.NewTable(n.cfg.Cluster.NodeID, n.store)
 	n.members = membership.New(membership.Options{
@@ -127,7 +127,7 @@ func (n *Node) openMembership(context.Context) error {
 	return nil
 }
 
-// join has the node heartbeat and, where it is not admitted yet, ask for it.
+// join starts the node's heartbeats and, if it is not admitted yet, asks to join.
 func (n *Node) join(context.Context) error {
 	n.members.Start()
 	return nil

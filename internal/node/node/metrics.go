@@ -14,7 +14,7 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// registerProcess adds what every Go service exports, and which build it is.
+// registerProcess registers the standard Go and process metrics and the build info.
 func registerProcess(reg *prometheus.Registry, b Build) {
 	build := prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "narad_build_info", Help: "Constant 1, labelled by the build.",
@@ -47,7 +47,7 @@ func registerRenamed(reg prometheus.Registerer, name, deprecated, help string, v
 	)
 }
 
-// startPoller reads what may hang on a sick volume, so that a scrape never does.
+// startPoller reads in the background whatever may hang on a failing disk, so that a scrape never hangs.
 func (n *Node) startPoller() *telemetry.Poller {
 	gauge := func(name, help string) prometheus.Gauge {
 		g := prometheus.NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
@@ -79,7 +79,7 @@ func (n *Node) startPoller() *telemetry.Poller {
 	})
 }
 
-// treeBytes adds up the files below some directories that hold only a handful.
+// treeBytes sums the file sizes under directories that hold only a few files.
 func treeBytes(dirs ...string) (n int64, err error) {
 	for len(dirs) > 0 {
 		entries, err := disk.OS{}.List(dirs[0])

@@ -1,5 +1,5 @@
-// Package node puts the parts of a node together: in which order they start, in which they
-// stop, and what each asks of the others. What a part does is in its own package.
+// Package node assembles a node: it decides the order in which the parts start and stop, and connects them to each
+// other. Each part's logic is in its own package.
 package node
 
 import (
@@ -34,19 +34,19 @@ import (
 	"github.com/narad-mq/narad/internal/storage/identity"
 )
 
-// Secrets are no settings: nothing keeps them, and nothing shows them.
+// Secrets are kept apart from the configuration, so that they are never stored or shown.
 type Secrets struct {
-	Cluster       string // what nodes prove to each other; "" = none given
-	AdminPassword string // root's first; "" = one is made up
+	Cluster       string // authenticates nodes to each other; "" = not set
+	AdminPassword string // root's initial password; "" = generate one
 
-	PreviousCluster string // the Cluster before this one: it opens passwords of remotes, and proves nothing
-	madeUp          bool   // Cluster is of this process alone
+	PreviousCluster string // the previous Cluster; only decrypts the passwords of remotes
+	madeUp          bool   // Cluster was generated for this process
 }
 
-// Build names the program that runs.
+// Build identifies the running program.
 type Build struct{ Version, Commit string }
 
-// Node is a node that runs. A part is nil until its step of Start has opened it.
+// Node is a running node. A part is nil until its step of Start has opened it.
 type Node struct {
 	cfg     config.Config
 	secrets Secrets
@@ -56,9 +56,9 @@ type Node struct {
 	reg     *prometheus.Registry
 	memory  memory.Budget
 	began   time.Time
-	failed  chan error // why the node cannot go on; see fail
+	failed  chan error // why the node cannot continue; see fail
 
-	dir  identity.Identity // of the data directory; learn changes what is on disk alone
+	dir  identity.Identity // of the data directory at the start; learning the cluster id changes only the file
 	self membership.Self
 
 	api       *httpapi.API
@@ -68,7 +68,7 @@ type Node struct {
 	peers     *peer.Client
 
 	store    *metastore.Store
-	replica  rpcReplica // the same store, for what asks before there is one
+	replica  rpcReplica // the same store, for callers that exist before it does
 	members  *membership.Membership
 	owners   *router.Table
 	auth     *access.Authenticator
@@ -77,29 +77,29 @@ type Node struct {
 	seeder   *users.Seeder // nil with security off
 	lastLogs lastLogs      // of membership and metastore
 
-	copies     *replica.Node // of the partitions this node leads
+	copies     *replica.Node // replicates the partitions that this node leads
 	broker     *broker.Broker
 	reclaimer  *reclaim.Reclaimer
 	fanout     *fanout.Engine
 	ingress    *ingress.Ingress
 	controller *controller.Controller
-	purges     *reclaim.Broadcast // of deletes, to the other nodes
+	purges     *reclaim.Broadcast // tells the other nodes about deleted topics
 	router     *router.Router
 	backups    *backup.Service
-	poller     *telemetry.Poller // reads what a sick volume may hang on
+	poller     *telemetry.Poller // reads what may hang on a failing disk
 
 	raising       chan struct{} // held by the one request that raises the data format
 	stopFollowing func()        // ends followFormat and waits for it; nil if nothing runs
 
-	heir atomic.Uint64 // whose turn it is, see handOn
+	heir atomic.Uint64 // the next member to forward to; see handOn
 
-	recovered    atomic.Bool // this node serves the partitions it owns
-	stopRecovery func()      // and waits for it
+	recovered    atomic.Bool // this node serves the partitions it leads
+	stopRecovery func()      // also waits for the recovery to end
 	catchUp      *catchUp    // set before recovered
 }
 
-// Start brings a node up with settings that were validated, on a data directory that Lock has taken.
-// When it fails, or ctx ends first, what was opened is closed again.
+// Start starts a node with a validated configuration, on a data directory that Lock has locked. If it fails, or ctx
+// ends first, it closes whatever it has opened.
 func Start(ctx context.Context, cfg config.Config, secrets Secrets, build Build, log *slog.Logger) (*Node, error) {
 	n := &Node{
 		cfg: cfg, secrets: secrets, build: build, log: log, clk: clock.Real(), reg: prometheus.NewRegistry(),
@@ -107,23 +107,23 @@ func Start(ctx context.Context, cfg config.Config, secrets Secrets, build Build,
 	}
 	n.began = n.clk.Now()
 	for _, step := range []func(context.Context) error{
-		n.takeDataDir,    // before anything reads or writes data: whose it is
+		n.takeDataDir,    // checks the directory's identity before anything reads or writes data
 		n.openFormatMark, // before other nodes can send data
-		n.listen,         // health answers from here on, so that liveness never waits for a recovery
+		n.listen,         // health checks work from here on, so that liveness never waits for a recovery
 		n.openClient,     // before the metastore: an empty node asks its peers whether there is a cluster
 		n.introduce,      // before the metastore: a second process of a running node must not take part
-		n.openMetastore,  // everything below asks it who owns what
+		n.openMetastore,  // everything below asks it who leads what
 		n.followFormat,   // before anything writes messages
 		n.askSecurity,    // before anything is served
-		n.openMembership, // as early as it can: others may be waiting for this node's answer
-		n.openAccess,     // users are in the metastore; a first one is made in the background
+		n.openMembership, // as early as possible: other nodes may be waiting for this node's response
+		n.openAccess,     // users are in the metastore; the first one is created in the background
 		n.openRemotes,    // before whatever sends to them
 		n.openBroker,     // before whatever brings records to it
-		n.openRouter,     // before fan-out and ingress: it knows whom to bring records to
-		n.openIngress,    // it dispatches what the WAL still holds as soon as owners are known
-		n.openFanout,     // after ingress, which knows what room there is for copies; before the routes: they list its children
-		n.openRoutes,     // from here on the node answers requests
-		n.join,           // after the routes: once a member, others send it work
+		n.openRouter,     // before fan-out and ingress, which use it to find partition leaders
+		n.openIngress,    // dispatches what the WAL still holds as soon as leaders are known
+		n.openFanout,     // after ingress, which accounts for disk space; before the routes, which list children
+		n.openRoutes,     // from here on the node serves requests
+		n.join,           // after the routes, because other nodes send work to a member
 		n.recoverOwned,   // last: it may wait for a leader, and produces must not wait with it
 	} {
 		if err := step(ctx); err != nil {
@@ -133,7 +133,7 @@ func Start(ctx context.Context, cfg config.Config, secrets Secrets, build Build,
 	return n, nil
 }
 
-// Wait returns nil when ctx ends, or why the node cannot go on.
+// Wait returns nil when ctx ends, or the reason why the node cannot continue.
 func (n *Node) Wait(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
@@ -147,7 +147,7 @@ func (n *Node) Wait(ctx context.Context) error {
 	}
 }
 
-// fail has Wait return err, unless something else failed first.
+// fail makes Wait return err, unless something else failed first.
 func (n *Node) fail(err error) {
 	select {
 	case n.failed <- err:

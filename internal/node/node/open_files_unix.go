@@ -4,14 +4,14 @@ package node
 
 import "golang.org/x/sys/unix"
 
-// Files held open between their uses, at most: so many for consumer positions, and as many
-// for partition logs. The rest is for connections.
+// Limits on cached open files. They apply to consumer positions and to partition logs separately; the remaining
+// descriptors are for connections.
 const (
 	openFilesMax   = 4096
-	openFilesShare = 4 // one of so many of the process's descriptors
+	openFilesShare = 4 // divisor of the process's descriptor limit
 )
 
-// openFiles bounds the descriptors of each of the two kinds.
+// openFiles returns the descriptor limit for each of the two kinds.
 func openFiles() int {
 	var r unix.Rlimit
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &r); err != nil {

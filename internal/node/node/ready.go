@@ -12,26 +12,26 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// What /readyz says of a node that is not ready. Whoever asks there need not have signed in.
+// The reasons that /readyz gives for a node that is not ready. The endpoint needs no credentials.
 var (
 	// Its startup work is unfinished (H-5).
 	errStarting = errors.New("not ready: this node is recovering the partitions it leads")
-	// It may follow the leader's log and still be unknown to everybody: what it accepts would
-	// reach nobody.
+	// The node may follow the leader's log and still be unknown to the others, so what it accepts would reach
+	// nobody.
 	errUnregistered = errors.New("not ready: the raft leader has not accepted this node's registration since it started")
 	errWALFailed    = errors.New("the ingress WAL has failed: produces are rejected until a restart; check the log, repair the disk, then restart")
 	errLeaving      = errors.New("this node is being decommissioned and accepts no messages")
 	errRemoved      = errors.New("this node was decommissioned and removed: it accepts no messages, and can rejoin with an empty data directory")
-	// Whoever came now would be refused, with the right password too.
+	// Every request would be rejected, even with the right password.
 	errNoUser = errors.New("no user can sign in yet: the raft leader has not created the first user, or it has not replicated to this node. " +
 		"In a new cluster this resolves itself. If other nodes still run with security off, this node waits for a leader with security on: restart them with security on, without waiting for readiness")
 )
 
-// Ready returns nil, or why this node cannot do its part: its startup work first, then whether
-// it can accept messages, follows its cluster, is known to it, has anybody to let in, and has
-// brought its replicas in sync since it started.
+// Ready returns nil, or why this node is not ready. It checks that the node has finished its startup work, can
+// accept messages, follows its cluster, is registered, has a user, and has brought its replicas in sync since it
+// started.
 func (n *Node) Ready() error {
-	if n.members.Removed() { // first: its startup work would wait for ever
+	if n.members.Removed() { // first, because its startup work would wait forever
 		return errRemoved
 	}
 	if !n.recovered.Load() {
@@ -48,7 +48,7 @@ func (n *Node) Ready() error {
 	}
 	noUser := n.seeder != nil && !n.seeder.Known()
 	if len(n.cfg.Cluster.Peers) > 0 && !n.members.Registered() {
-		if noUser { // a leader with security off may have no secret, and takes no registration then
+		if noUser { // a leader with security off may have no secret, and then accepts no registration
 			return n.lastLogs.explain(fmt.Errorf("%w; %w", errUnregistered, errNoUser))
 		}
 		return n.lastLogs.explain(errUnregistered)
@@ -59,8 +59,8 @@ func (n *Node) Ready() error {
 	return n.catchUp.err()
 }
 
-// starting is why the metastore holds up a start, if it does: a node without peers opens its
-// routes only once it leads. It runs beside Start, so it may not read n.store.
+// starting returns why the metastore is delaying the start, if it is: a node without peers opens its routes only
+// once it leads. It runs concurrently with Start, so it must not read n.store.
 func (n *Node) starting() error {
 	if s := n.replica.store.Load(); s != nil {
 		return s.Ready()
@@ -68,15 +68,15 @@ func (n *Node) starting() error {
 	return nil
 }
 
-// Degraded names what is wrong and does not make the node not ready.
+// Degraded lists the problems that do not affect readiness.
 func (n *Node) Degraded() []string { return n.store.Degraded() }
 
 // recoveryStopMax is how long a stop waits for the partition that is being recovered.
 const recoveryStopMax = 5 * time.Second
 
-// recoverOwned recovers the partitions this node owns. It may take as long as there is no
-// leader, so it runs behind the open routes: produces are accepted meanwhile, and the node is
-// not ready. A node without peers waits for it.
+// recoverOwned recovers the partitions that this node leads. It blocks while there is no Raft leader, so it runs in
+// the background with the routes open: the node accepts produces meanwhile but is not ready. A node without peers
+// waits for it.
 func (n *Node) recoverOwned(ctx context.Context) error {
 	work, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
@@ -97,7 +97,7 @@ func (n *Node) recoverOwned(ctx context.Context) error {
 		if err == nil {
 			err = n.broker.Recover(work, n.store.Range)
 		}
-		if err == nil { // before it is ready: whoever waits for that trusts its copies
+		if err == nil { // before the node is ready, because whoever waits for readiness trusts its replicas
 			checked, cancel := context.WithTimeout(work, checkCopiesMax)
 			watch.Go(func() { defer cancel(); n.checkCopies(work) })
 			<-checked.Done()
@@ -106,13 +106,12 @@ func (n *Node) recoverOwned(ctx context.Context) error {
 		case err == nil:
 			n.catchUp = n.newCatchUp()
 			n.recovered.Store(true)
-			// Nobody waits for this: a removal goes by incarnation, so it cannot meet what a
-			// create has just made.
+			// Nothing waits for the sweep: it removes by incarnation, so it cannot touch a newly created topic.
 			n.reclaimer.SweepSoon()
 			n.log.Info("startup reconciled: this node serves its partitions")
 			n.warnOfLoss()
 			watch.Go(func() { n.catchUp.wait(work) })
-		case work.Err() == nil: // else it was told to stop
+		case work.Err() == nil: // otherwise it was told to stop
 			n.fail(fmt.Errorf("startup recovery: %w", err))
 		}
 	}()
@@ -130,7 +129,7 @@ func (n *Node) recoverOwned(ctx context.Context) error {
 // checkCopiesMax is how long readiness waits for checkCopies, which may wait for another node.
 const checkCopiesMax = 10 * time.Second
 
-// checkCopies has the copies looked at that may have lost files while this node was down (RS-3c).
+// checkCopies verifies the replicas that may have lost files while this node was down (RS-3c).
 func (n *Node) checkCopies(ctx context.Context) {
 	if n.broker.CheckCopies(ctx, n.store.Range) != nil {
 		return
@@ -140,8 +139,8 @@ func (n *Node) checkCopies(ctx context.Context) {
 	}
 }
 
-// warnOfLoss tells of partitions that this node had before its start, when it began with an
-// empty volume. One that is not mounted looks the same.
+// warnOfLoss warns if the node started with an empty data directory but led partitions before. A volume that is not
+// mounted looks the same.
 func (n *Node) warnOfLoss() {
 	if !n.self.Empty || n.self.Topics {
 		return

@@ -15,8 +15,8 @@ import (
 	"github.com/narad-mq/narad/internal/storage/identity"
 )
 
-// Recover makes the metadata of a stopped node a cluster of this node alone, once confirm has
-// returned nil for what that would lose. by is who decides it, for the record.
+// Recover turns the metadata of a stopped node into a single-node cluster. It first calls confirm with what would be
+// lost, and continues only if that returns nil. by names the operator for the audit record.
 func Recover(cfg *config.Config, by string, log *slog.Logger, confirm func(catalog.Recovery) error) (catalog.Recovery, error) {
 	if _, err := (disk.OS{}).List(filepath.Join(cfg.Storage.DataDir, datadir.Metastore)); err != nil {
 		return catalog.Recovery{}, fmt.Errorf("data directory: %w", err)

@@ -16,8 +16,8 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// rpcReplica is how far this node's metadata is, for its traffic with others, which begins
-// before there is any: noderpc.Replica.
+// rpcReplica reports this node's metadata progress to node RPC, which starts before the metastore. It implements
+// noderpc.Replica.
 type rpcReplica struct {
 	store atomic.Pointer[metastore.Store]
 	mark  *formatMark
@@ -49,7 +49,7 @@ func (r *rpcReplica) Reach(ctx context.Context, index uint64) bool {
 	return s == nil || s.Reach(ctx, index)
 }
 
-// Cluster is the one this node's replica is of, zero while it knows none.
+// Cluster returns the cluster id of this node's metadata, or zero while it is unknown.
 func (r *rpcReplica) Cluster() model.ID {
 	if s := r.store.Load(); s != nil {
 		return s.Cluster()
@@ -57,8 +57,8 @@ func (r *rpcReplica) Cluster() model.ID {
 	return model.ID{}
 }
 
-// rpcMembers says which node each address belongs to: by the member records, or by the configured peers until
-// there are records.
+// rpcMembers maps each address to its node, using the member records, or the configured peers until there are
+// records.
 func (n *Node) rpcMembers() []model.Member {
 	if s := n.replica.store.Load(); s != nil && len(s.Members()) > 0 {
 		return s.Members()
@@ -70,11 +70,11 @@ func (n *Node) rpcMembers() []model.Member {
 	return configured
 }
 
-// secretBytes is the length of a secret that a lone node makes up.
+// secretBytes is the length of the secret that a single node generates.
 const secretBytes = 32
 
-// setClusterSecret makes up what nodes prove to each other where none is given: nobody else has
-// it. With security off there is none (CFG-5).
+// setClusterSecret generates a cluster secret if none is given, so that no other process can use node RPC. With
+// security off there is no secret (CFG-5).
 func (n *Node) setClusterSecret() error {
 	switch {
 	case n.secrets.Cluster != "":
@@ -93,7 +93,7 @@ func (n *Node) setClusterSecret() error {
 	return nil
 }
 
-// listenRPC opens the port for other nodes: UDP, at the address the API was bound at.
+// listenRPC opens the node RPC port: UDP, at the address to which the API is bound.
 func (n *Node) listenRPC(addr string) (err error) {
 	resets, err := noderpc.KeepResetKey(disk.OS{}, path.Join(n.dataDir(), datadir.ResetKey))
 	if err != nil {
@@ -106,7 +106,7 @@ func (n *Node) listenRPC(addr string) (err error) {
 	return err
 }
 
-// openClient makes what asks other nodes; nothing is dialled yet.
+// openClient creates the node RPC client. It dials nothing yet.
 func (n *Node) openClient(context.Context) (err error) {
 	n.rpcClient, n.peers, err = n.newClient("main", noderpc.NewMetrics(n.reg))
 	return err
@@ -123,7 +123,7 @@ func (n *Node) newClient(name string, metrics *noderpc.Metrics) (*noderpc.Client
 	return rpc, peer.NewClient(peer.Options{RPC: rpc, Self: n.cfg.Cluster.NodeID, Clock: n.clk, Logger: n.log}), nil
 }
 
-// servePeers opens the operations of the data plane and of metadata writes.
+// servePeers registers the RPC handlers of the data plane and of metadata writes.
 func (n *Node) servePeers() {
 	s, queue := peer.Server{RPC: n.rpcServer, Leader: n.members.Hint}, n.router.Inbound()
 	s.ServeCommits(n.broker)

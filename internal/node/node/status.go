@@ -4,11 +4,11 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
 
-// status is what this node tells of itself.
+// status returns this node's status.
 func (n *Node) status() peer.NodeStatus {
 	who := n.self.Identity
-	draining := n.members.Draining() // first: after it no message is taken that the numbers lack
-	taking := n.ingress.InFlight()   // and these before those they become
+	draining := n.members.Draining() // read first: once draining, the node accepts no message that the counts below miss
+	taking := n.ingress.InFlight()   // read before the backlog that these produces become part of
 	s := peer.NodeStatus{
 		Node: n.self.ID, Instance: who.Instance, Process: who.Process, Cluster: n.store.Cluster(), Time: n.clk.Now().UTC(),
 		SecurityEnabled: n.cfg.Security.Enabled, RaftTLS: n.cfg.RaftTLS(),

@@ -25,7 +25,7 @@ func (c *checker) limits() {
 	}
 }
 
-// socketBuffer is what a socket gets that asks for socketBufferBytes.
+// socketBuffer returns the buffer size that a socket gets when it asks for socketBufferBytes.
 func socketBuffer() (int, error) {
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -38,7 +38,7 @@ func socketBuffer() (int, error) {
 	return unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF)
 }
 
-// fileSystem warns of those on which a sync is no promise.
+// fileSystem warns about file systems on which fsync does not guarantee durability.
 func (c *checker) fileSystem(dir string) {
 	var st unix.Statfs_t
 	if unix.Statfs(dir, &st) != nil {

@@ -19,15 +19,15 @@ import (
 
 const (
 	dialMax  = 2 * time.Second
-	skewWarn = time.Second // half of what partitions allow for when they look for a record that they may have
+	skewWarn = time.Second // half of the clock skew that the duplicate search of a partition tolerates
 )
 
-// answer is what a peer said.
+// answer is a peer's response.
 type answer struct {
 	config.Peer
 	raft, rpc error
 	status    peer.NodeStatus
-	skew      time.Duration // between its clock and this one, at least
+	skew      time.Duration // lower bound of the difference between its clock and this node's
 }
 
 func (c *checker) askPeers(ctx context.Context) {
@@ -67,8 +67,8 @@ func (c *checker) ask(ctx context.Context, client *peer.Client, p config.Peer) a
 	return a
 }
 
-// judgePeers fails a node that is refused and that nobody takes. If another peer does, the one that
-// refuses is more likely wrong, and must not keep this node down.
+// judgePeers fails the check if a peer rejects this node and no peer accepts it. If another peer accepts it, the
+// rejecting peer is more likely misconfigured and must not keep this node down.
 func (c *checker) judgePeers() {
 	refused, sec := Fail, &c.Config.Security
 	if slices.ContainsFunc(c.peers, func(a answer) bool { return a.rpc == nil && a.raft == nil && c.objection(a) == "" }) {
@@ -92,7 +92,7 @@ func (c *checker) judgePeers() {
 	}
 }
 
-// objection is why a peer and this node cannot be of one cluster; "" = none is known.
+// objection returns why a peer and this node cannot be in one cluster, or "" if no reason is known.
 func (c *checker) objection(a answer) string {
 	switch s := a.status; {
 	case errors.Is(a.rpc, noderpc.ErrProof):
@@ -109,7 +109,7 @@ func (c *checker) objection(a answer) string {
 	return ""
 }
 
-// clocks holds this one against the last write of the metadata, and against those of the peers.
+// clocks compares this node's clock with the last metadata write and with the peers' clocks.
 func (c *checker) clocks() {
 	written, err := c.FS.Stat(path.Join(c.dataDir(), datadir.Metastore, catalog.File))
 	if now := c.Clock.Now(); err == nil && written.ModTime.Sub(now) > skewWarn {

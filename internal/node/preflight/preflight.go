@@ -1,5 +1,5 @@
-// Package preflight finds out what would go wrong if a node started, by trying what a start does.
-// It leaves nothing behind, and disturbs no node that runs.
+// Package preflight finds out what would go wrong if a node started, by trying the steps of a start. It leaves no
+// files behind and does not disturb a running node.
 package preflight
 
 import (
@@ -22,20 +22,20 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// expiresSoon is from when on the end of a certificate is worth a warning.
+// expiresSoon is how long before a certificate expires the check warns.
 const expiresSoon = 14 * 24 * time.Hour
 
-// Status is how bad a finding is.
+// Status is the severity of a finding.
 type Status string
 
 // The statuses.
 const (
 	OK   Status = "ok"
 	Warn Status = "warn" // the node would serve, now or once its peers run
-	Fail Status = "fail" // it would not start, or be of no use
+	Fail Status = "fail" // the node would not start, or would be unusable
 )
 
-// Finding is one thing that was looked at.
+// Finding is the result of one check.
 type Finding struct {
 	Status Status `json:"status"`
 	Area   string `json:"area"`
@@ -46,13 +46,13 @@ type Finding struct {
 type Options struct {
 	Config  config.Config // not validated yet
 	Secret  string        // of the cluster
-	Unknown []string      // NARAD_* variables that are no settings
+	Unknown []string      // NARAD_* variables that are not settings
 	FS      disk.FS
 	Clock   clock.Clock
 
-	AdminPassword string // root's first; "" = one is made up
+	AdminPassword string // root's initial password; "" = generate one
 
-	OtherVariables []string // that are read besides those of settings; an Unknown one may be a misspelling
+	OtherVariables []string // variables that are read but are not settings; an Unknown one may be a misspelling
 	Warnings       []string // about the environment
 }
 
@@ -62,11 +62,11 @@ type checker struct {
 	findings []Finding
 
 	raft    *raftnet.Probe // nil = its files cannot be used
-	cluster model.ID       // that the data directory is of
+	cluster model.ID       // that the data directory belongs to
 	peers   []answer
 }
 
-// Check looks at all areas, or at the settings alone if they cannot be understood.
+// Check checks all areas, or only the settings if they are invalid.
 func Check(ctx context.Context, o Options) []Finding {
 	c := &checker{Options: o, area: "settings"}
 	if !c.settings() {
@@ -99,7 +99,8 @@ func (c *checker) settings() (understood bool) {
 	} else {
 		c.note(OK, "valid for node %s", c.Config.Cluster.NodeID)
 	}
-	// No failure: once there are users it has no effect, and only the metadata knows that.
+	// Only a warning: the password has no effect once there are users, and only the metadata knows whether there
+	// are.
 	if err := access.ValidatePassword("NARAD_ADMIN_PASSWORD", c.AdminPassword); err != nil && c.AdminPassword != "" && c.Config.Security.Enabled {
 		c.note(Warn, "%v: shorten it, or nobody can sign in to a new cluster", err)
 	}
@@ -133,7 +134,7 @@ func (c *checker) ports() {
 			c.note(Fail, "%v: stop the process that uses the port, or change %s", err, p.key)
 			continue
 		}
-		defer l.Close() // all at once, as a node has them
+		defer l.Close() // hold all ports at once, as a node does
 		c.note(OK, "%s %s is free (%s)", p.network, p.addr, p.key)
 	}
 }
@@ -175,7 +176,7 @@ func (c *checker) certificates() {
 	}
 }
 
-// namesListener only warns: clients may call the node by another name, or through a balancer.
+// namesListener only warns, because clients may use another name or a load balancer.
 func (c *checker) namesListener(cert *x509.Certificate) {
 	host, _, _ := net.SplitHostPort(c.Config.HTTP.Addr)
 	host, _, _ = strings.Cut(host, "%") // a certificate names no zone
@@ -200,7 +201,8 @@ func (c *checker) validity(what string, cert *x509.Certificate) {
 	}
 }
 
-// forServers reports whether a server may show a certificate. One that names no usage has all.
+// forServers reports whether a certificate is valid for a server. A certificate that names no usage is valid for
+// all.
 func forServers(cert *x509.Certificate) bool {
 	return len(cert.ExtKeyUsage)+len(cert.UnknownExtKeyUsage) == 0 ||
 		slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageServerAuth) || slices.Contains(cert.ExtKeyUsage, x509.ExtKeyUsageAny)

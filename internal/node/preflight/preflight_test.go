@@ -125,11 +125,11 @@ func TestCHK3OneWrongPeerKeepsNoNodeDown(t *testing.T) {
 		{[]answer{{raft: silent}}, Finding{Warn, "", "raft port"}},
 		{[]answer{{rpc: noderpc.ErrProof}, {rpc: silent}}, Finding{Fail, "", "SECRET"}},
 		{[]answer{{rpc: noderpc.ErrProof}, {}}, Finding{Warn, "", "SECRET"}},
-		{[]answer{{raft: raftnet.ErrHandshake}}, Finding{Fail, "", "one CA"}},
+		{[]answer{{raft: raftnet.ErrHandshake}}, Finding{Fail, "", "the same CA"}},
 		{[]answer{{status: peer.NodeStatus{RaftTLS: true}}}, Finding{Fail, "", "this node has none"}},
 		{[]answer{{status: peer.NodeStatus{Node: "n9"}}}, Finding{Fail, "", "is node n9"}},
 		{[]answer{{status: peer.NodeStatus{Cluster: model.NewID()}}}, Finding{Fail, "", "belongs to cluster"}},
-		{[]answer{{status: peer.NodeStatus{Cluster: model.NewID(), FormerClusters: []model.ID{cluster}}}}, Finding{OK, "", "answers"}},
+		{[]answer{{status: peer.NodeStatus{Cluster: model.NewID(), FormerClusters: []model.ID{cluster}}}}, Finding{OK, "", "responds"}},
 		{[]answer{{skew: skewWarn + 1}}, Finding{Warn, "", "NTP"}},
 	} {
 		k := checker{Options: sound(t), cluster: cluster, peers: c.peers}

@@ -18,7 +18,7 @@ import (
 
 const (
 	syncSlow = 100 * time.Millisecond // each produce waits for one
-	roomLow  = 1 << 30                // bytes besides the reserve
+	roomLow  = 1 << 30                // bytes above the reserve
 )
 
 func (c *checker) dataDir() string { return filepath.ToSlash(c.Config.Storage.DataDir) }
@@ -63,7 +63,7 @@ func (c *checker) trySync(dir string) (time.Duration, error) {
 	return c.Clock.Now().Sub(began).Round(time.Microsecond), cmp.Or(err, f.Close(), c.FS.Remove(name))
 }
 
-// whose looks whether the data directory is this node's to take, and in a format that it reads.
+// whose checks that the data directory belongs to this node and has a format that it reads.
 func (c *checker) whose() {
 	dir, check := c.dataDir(), checkFormats
 	if _, err := c.FS.Stat(path.Join(dir, datadir.Lock)); err == nil {

@@ -13,21 +13,22 @@ import (
 
 const (
 	checkTimeMax   = 12 * time.Second // of one node's check
-	briefTimeMax   = 3 * time.Second  // of its questions for the users and for zstd, which a proxy may leave unanswered
+	briefTimeMax   = 3 * time.Second  // of its probes for the user API and for zstd, which a proxy may never respond to
 	certWarnBefore = 14 * 24 * time.Hour
 )
 
-// mayBeAdmin is the one warning that a blind check gives too: it is only of a Narad that took the password.
+// mayBeAdmin is the only warning that a blind check also gives, because it requires a Narad that accepted the
+// password.
 const mayBeAdmin = "the remote's user API is not reachable, perhaps because of a proxy: make sure that the remote's user is not an admin there"
 
-// CheckRequest asks whether a topic of a remote can take records.
+// CheckRequest asks whether a topic on a remote can accept records.
 type CheckRequest struct {
 	Remote, Topic string
-	Source        string // the topic here that they come from; "" = none
-	Everywhere    bool   // from every member, even where any host may be a remote
+	Source        string // the local topic that they come from; "" = none
+	Everywhere    bool   // check from every member, even if any host may be a remote
 }
 
-// Verdict is what the members found together.
+// Verdict combines the reports of all members.
 type Verdict struct {
 	Remote       string        `json:"remote"`
 	Result       string        `json:"result"` // pass or fail
@@ -50,9 +51,9 @@ type Report struct {
 	Connection
 }
 
-// Check has the members that are not dead check a target, each with its own connection and
-// password. This node goes first and alone: a wrong password costs one failed login. A check that fails is
-// no error; those are model.ErrRemoteNotFound, ErrTopicNotFound for the source, and ErrInvalid.
+// Check makes every member that is not dead check a target, each with its own connection and password. This node
+// goes first and alone, so that a wrong password costs only one failed login. A failed check is not an error; the
+// errors are model.ErrRemoteNotFound, ErrTopicNotFound for the source, and ErrInvalid.
 func (r *Registry) Check(ctx context.Context, req CheckRequest) (Verdict, error) {
 	if err := model.ValidateTopicName(req.Topic); err != nil {
 		return Verdict{}, invalid("topic: %v", err)
@@ -88,7 +89,7 @@ func (r *Registry) Check(ctx context.Context, req CheckRequest) (Verdict, error)
 	return v, nil
 }
 
-// fold draws the verdict from its checks.
+// fold derives the verdict from its checks.
 func (v *Verdict) fold(rec model.Remote) {
 	v.Remote, v.RemoteID, v.TargetID = rec.Name, rec.ID, v.Checks[0].TargetID
 	for i := range v.Checks {
@@ -165,7 +166,7 @@ func (r *Registry) source(name string) (described, error) {
 	return described{Topic: view.Topic, Schema: doc}, err
 }
 
-// Answer serves the question of another member.
+// Answer serves another member's request.
 func (r *Registry) Answer(ctx context.Context, q peer.RemoteQuestion) (any, error) {
 	if q.Remote == "" {
 		return r.states(), nil
@@ -181,7 +182,7 @@ func (r *Registry) others() []model.Member {
 	return slices.DeleteFunc(slices.Clone(r.opts.Store.Members()), func(m model.Member) bool { return m.ID == r.opts.Node })
 }
 
-// reply is the answer of a member, or why there is none.
+// reply is a member's response, or why there is none.
 type reply[T any] struct {
 	node   string
 	value  T

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// Class says why a remote did not do what was asked, or was not asked. "" is no failure.
+// Class says why a request to a remote failed or was not sent. "" means no failure.
 type Class string
 
 // The classes; the table below says what each means.
@@ -48,7 +48,7 @@ type classRow struct {
 	advice string
 }
 
-// classes is ordered by what to mend first.
+// classes is ordered by what to fix first.
 var classes = [...]classRow{
 	{OldRelease, 412, "a member of this cluster runs a release without remotes; upgrade it"},
 	{Unreachable, 412, "a member of this cluster did not respond; retry when it is back or marked dead"},
@@ -80,28 +80,28 @@ var classes = [...]classRow{
 	{Encoding, 409, "the remote does not accept compressed requests; set its compression to none"},
 }
 
-// rank is the place of a class in the table; one of a later release counts as OldRelease.
+// rank is the index of a class in the table. A class from a later release counts as OldRelease.
 func (c Class) rank() int {
 	return max(0, slices.IndexFunc(classes[:], func(r classRow) bool { return r.class == c }))
 }
 
-// Status is what a request is answered that fails for this reason.
+// Status is the HTTP status of a request that fails for this reason.
 func (c Class) Status() int { return classes[c.rank()].status }
 
-// Advice tells a person what is wrong, and the way out.
+// Advice tells an operator what is wrong and how to fix it.
 func (c Class) Advice() string { return classes[c.rank()].advice }
 
-// Failure is the error of everything that asks a remote.
+// Failure is the error type of all requests to a remote.
 type Failure struct {
 	Class      Class
-	Status     int           // of the answer; 0 = there was none
-	Index      int           // of the message of a batch that was refused; -1 = none is named
+	Status     int           // of the response; 0 = there was none
+	Index      int           // of the rejected message in a batch; -1 = none is named
 	RetryAfter time.Duration // that the remote asks for; 0 = none
-	ByProxy    bool          // the answer is not Narad's, or there was none
+	ByProxy    bool          // the response is not from Narad, or there was none
 }
 
-// Cut reports whether something on the way may have ended the request for what it holds: there was no
-// answer, or a 5xx that is not Narad's. A 503 says that the trouble is elsewhere.
+// Cut reports whether a proxy may have ended the request because of its content: there was no response, or a 5xx
+// that is not from Narad. A 503 means that the problem is elsewhere.
 func (f *Failure) Cut() bool {
 	return f.Class == Unavailable && (f.Status == 0 || f.Status >= 500 && f.Status != 503 && f.ByProxy)
 }

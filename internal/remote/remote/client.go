@@ -16,14 +16,14 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// How much of an answer is read, in bytes.
+// How much of a response is read, in bytes.
 const (
 	batchAnswerMax = 64 << 10
 	readAnswerMax  = 4 << 20
 )
 
-// Client asks one revision of a remote as its user. Its errors are of type *Failure. When the remote is
-// changed or deleted its requests end as Unavailable. Safe for concurrent use.
+// Client sends requests to one revision of a remote, as its user. Its errors are of type *Failure. When the remote
+// is changed or deleted, its requests fail as Unavailable. Safe for concurrent use.
 type Client struct {
 	registry      *Registry
 	record        model.Remote
@@ -41,7 +41,7 @@ type Client struct {
 	lastError Class
 }
 
-// Remote is the record that the client was made of.
+// Remote returns the record from which the client was built.
 func (c *Client) Remote() model.Remote { return c.record }
 
 func (c *Client) close() {
@@ -49,7 +49,7 @@ func (c *Client) close() {
 	c.pool.close()
 }
 
-// Slot is the right to have one batch in flight. It is to be released.
+// Slot is the right to have one batch in flight. The holder must release it.
 type Slot struct{ c *Client }
 
 // Slot waits for one of max_in_flight.
@@ -66,8 +66,8 @@ func (c *Client) Slot(ctx context.Context) (Slot, error) {
 // Release lets the next batch have the slot.
 func (s Slot) Release() { s.c.slots.Release(1) }
 
-// Produce sends the body of a batch produce of n messages. nil means that the remote has them all.
-// The body is the caller's again afterwards.
+// Produce sends the body of a batch produce of n messages. nil means that the remote stored them all. The caller may
+// reuse the body afterwards.
 func (s Slot) Produce(ctx context.Context, topic string, body []byte, n int) error {
 	c := s.c
 	a, err := c.sendBatch(ctx, topic, body)
@@ -78,13 +78,13 @@ func (s Slot) Produce(ctx context.Context, topic string, body []byte, n int) err
 	if a.status == http.StatusAccepted && a.decode(&taken) && taken.Accepted == n {
 		return c.note(nil)
 	}
-	if a.unread() { // the remote may have gone back to an older release
+	if a.unread() { // the remote may have been rolled back to an older release
 		c.doubt()
 	}
 	return c.note(c.batchFailure(ctx, topic, a, n))
 }
 
-// sendBatch compresses a body where that is wanted, is understood, and spares a tenth.
+// sendBatch compresses a body if that is configured, the remote supports it, and it saves at least a tenth.
 func (c *Client) sendBatch(ctx context.Context, topic string, body []byte) (*answer, error) {
 	send := func(wire []byte, zstd bool) (*answer, error) {
 		c.registry.metrics.bodyBytes.WithLabelValues(c.record.Name).Add(float64(len(body)))
@@ -109,11 +109,11 @@ func (c *Client) sendBatch(ctx context.Context, topic string, body []byte) (*ans
 			c.remember(can, millis(c.record.Limits.CheckIntervalMS))
 		}
 	}
-	return send(bytes.Clone(body), false) // net/http may read on after an early answer
+	return send(bytes.Clone(body), false) // net/http may keep reading after an early response
 }
 
-// batchFailure is answer.failure that tells a Narad without the route from another server, and a proxy
-// that minds what a batch holds from one that lets none pass.
+// batchFailure refines answer.failure: it distinguishes a Narad without the route from another server, and a proxy
+// that rejects a batch's content from one that rejects every batch.
 func (c *Client) batchFailure(ctx context.Context, topic string, a *answer, messages int) error {
 	f := a.failure(messages)
 	switch {
@@ -131,7 +131,8 @@ func (c *Client) batchFailure(ctx context.Context, topic string, a *answer, mess
 	return f
 }
 
-// PassesEmpty sends a batch without a payload: Narad misses it if the request gets there and the user may produce.
+// PassesEmpty sends a batch without a payload. Narad reports the missing payload if the request reaches it and the
+// user may produce.
 func (c *Client) PassesEmpty(ctx context.Context, topic string) bool {
 	a, err := c.do(ctx, request{path: batchPath(topic), body: []byte(`{"messages":[{}]}`)})
 	return err == nil && a.says("message 0:")
@@ -160,7 +161,7 @@ type request struct {
 	anonymous bool
 }
 
-// do makes one request. Whatever its status, an answer is no error.
+// do makes one request. A response is not an error, whatever its status.
 func (c *Client) do(ctx context.Context, r request) (*answer, error) {
 	if c.life.Err() != nil {
 		return nil, failure(Unavailable)
@@ -180,7 +181,7 @@ func (c *Client) do(ctx context.Context, r request) (*answer, error) {
 		}
 		return a, nil
 	}
-	if c.life.Err() == nil { // else its series may be gone
+	if c.life.Err() == nil { // otherwise its series may have been deleted
 		m.requests.WithLabelValues(name, "error").Inc()
 	}
 	f := failure(ClassOf(err))
@@ -216,7 +217,7 @@ func (c *Client) roundTrip(ctx context.Context, r request) (*answer, error) {
 		return nil, err
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode < http.StatusOK { // the body of a 101 is the connection, which heeds no context
+	if resp.StatusCode < http.StatusOK { // the body of a 101 is the connection, which ignores the context
 		return &answer{status: resp.StatusCode, header: resp.Header}, nil
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, most))

@@ -2,5 +2,5 @@ package remote
 
 import "golang.org/x/sys/unix"
 
-// forbidDumps keeps the memory of this process out of core files, and from debuggers without privilege.
+// forbidDumps keeps this process's memory out of core files and away from unprivileged debuggers.
 func forbidDumps() error { return unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0) }

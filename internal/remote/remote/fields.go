@@ -28,7 +28,7 @@ func defaultLimits() model.RemoteLimits {
 	}
 }
 
-// Fields are what a request sets of a remote; nil leaves one as it is.
+// Fields are the fields of a remote that a request sets; nil leaves a field unchanged.
 type Fields struct {
 	URL      *string         `json:"url"`
 	Username *string         `json:"username"`
@@ -36,10 +36,10 @@ type Fields struct {
 	CAPEM    *string         `json:"ca_pem"`
 	Limits   json.RawMessage `json:"limits"` // some of model.RemoteLimits
 
-	Private bool `json:"-"` // nobody on a network could read the request
+	Private bool `json:"-"` // the request could not be read on the network
 }
 
-// applyTo checks the fields and sets them, but for the password. It answers where r is then.
+// applyTo validates the fields and sets all but the password. It returns r's resulting location.
 func (f *Fields) applyTo(r *model.Remote) (location, error) {
 	r.Username, r.CAPEM = *cmp.Or(f.Username, &r.Username), *cmp.Or(f.CAPEM, &r.CAPEM)
 	at, err := parseURL(*cmp.Or(f.URL, &r.URL))
@@ -64,8 +64,8 @@ func (f *Fields) applyTo(r *model.Remote) (location, error) {
 	return at, checkLimits(r.Limits)
 }
 
-// vouchFor refuses a password that would go where somebody other than its giver has said (REM-14). URL and CA
-// change only with the password, so whoever set that last has set them, or has passed here.
+// vouchFor rejects a password that would be sent to a destination chosen by another user (REM-14). The URL and CA
+// change only together with the password, so whoever last set the password has set them or passed this check.
 func (f *Fields) vouchFor(r *model.Remote, by string) error {
 	if f.Password == nil || r.PasswordSetBy == by || f.URL != nil && (f.CAPEM != nil || r.CAPEM == "") {
 		return nil
@@ -99,15 +99,15 @@ func checkLimits(l model.RemoteLimits) error {
 	return nil
 }
 
-// parseCA reads a CA bundle; none stands for the system's roots, as a nil pool does. The bundle is
-// stored in the clear, so it must not have a private key in it by mistake.
+// parseCA reads a CA bundle. An empty one means the system's roots and gives a nil pool. The bundle is stored
+// unencrypted, so it must not contain a private key by mistake.
 func parseCA(bundle string) (*x509.CertPool, error) {
 	if bundle == "" {
 		return nil, nil
 	}
 	refused := invalid("ca_pem must be 1 to %d PEM certificates and nothing else, in at most %d bytes", caCertificatesMax, caBytesMax)
 	const begin = "-----BEGIN"
-	blocks := strings.Split(bundle, begin) // pem.Decode would pass over what it cannot read
+	blocks := strings.Split(bundle, begin) // pem.Decode would skip what it cannot read
 	if len(bundle) > caBytesMax || len(blocks) < 2 || len(blocks)-1 > caCertificatesMax || strings.TrimSpace(blocks[0]) != "" {
 		return nil, refused
 	}

@@ -12,8 +12,8 @@ import (
 	"github.com/narad-mq/narad/internal/base/config"
 )
 
-// guard decides where this node may connect (REM-4), so that who may add a remote cannot reach
-// through it what listens on the machine itself, or a cloud's metadata service.
+// guard decides where this node may connect (REM-4), so that a user who may add a remote cannot use it to reach
+// local services or a cloud's metadata service.
 type guard struct {
 	hosts    []string // exact, or a suffix that begins with a dot; none = any
 	ports    []int
@@ -44,11 +44,11 @@ func newGuard(c config.Remotes, resolver *net.Resolver) (*guard, error) {
 	return g, nil
 }
 
-// blind reports whether any host may be a remote. Then nobody is told more of what one answers than
-// the class: else a node would be a scanner of its network.
+// blind reports whether any host may be a remote. Then users see only the class of a response; otherwise a node
+// could be used to scan its network.
 func (g *guard) blind() bool { return len(g.hosts) == 0 }
 
-// guardError is a refusal by the guard.
+// guardError says that the guard blocked an address.
 type guardError struct {
 	reason string // the label of the metric
 	text   string
@@ -95,7 +95,7 @@ const localNAT64 = "64:ff9b:1::/48"
 func inside(a netip.Addr) bool {
 	within := func(cidr string) bool { return netip.MustParsePrefix(cidr).Contains(a) }
 	if within(localNAT64) {
-		b := slices.Delete(a.AsSlice(), 8, 9) // the address goes around this byte (RFC 6052, 2.2)
+		b := slices.Delete(a.AsSlice(), 8, 9) // the address skips this byte (RFC 6052, 2.2)
 		for _, at := range [...]int{6, 7, 8} {
 			if b[at] != 0 && inside(netip.AddrFrom4([4]byte(b[at:]))) { // a zero is part of a longer prefix
 				return true
@@ -127,8 +127,7 @@ func (g *guard) admit(ctx context.Context, l location) error {
 	return nil
 }
 
-// dial connects. The address is checked between the lookup and the connect, so no answer of DNS
-// gets past it.
+// dial connects. The address is checked between the lookup and the connect, so no DNS response can bypass the guard.
 func (g *guard) dial(ctx context.Context, l location) (net.Conn, error) {
 	if err := g.checkName(l); err != nil {
 		return nil, err

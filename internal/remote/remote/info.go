@@ -12,7 +12,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
 
-// Info is a remote as admins are shown it: without its password, sealed or not.
+// Info is a remote as admins see it, without its password in any form.
 type Info struct {
 	Name              string             `json:"name"`
 	ID                string             `json:"id"`
@@ -34,7 +34,7 @@ func (i Info) Audit() []slog.Attr {
 	return []slog.Attr{slog.String("host", Endpoint(model.Remote{URL: i.URL})), slog.String("fingerprint", i.Password.Fingerprint)}
 }
 
-// PasswordInfo is what may be told of a password.
+// PasswordInfo is the metadata of a password that may be shown.
 type PasswordInfo struct {
 	Fingerprint string    `json:"fingerprint"`
 	SetAt       time.Time `json:"set_at"`
@@ -42,7 +42,7 @@ type PasswordInfo struct {
 	KeyVersion  string    `json:"key_version"`
 }
 
-// NodeState is how one member has a remote.
+// NodeState is the state of a remote on one member.
 type NodeState struct {
 	Node              string    `json:"node"`
 	State             string    `json:"state"` // ready, stale, credential_unreadable, node_insecure, missing, unknown
@@ -63,7 +63,7 @@ type List struct {
 	NotAnswering []string    `json:"not_answering,omitempty"`
 }
 
-// KeyInfo tells of the key that seals, once it has.
+// KeyInfo describes the current encryption key, once it has been used.
 type KeyInfo struct {
 	Version       string    `json:"key_version"`
 	FirstSealedAt time.Time `json:"first_sealed_at"`
@@ -76,7 +76,7 @@ type Lingering struct {
 	Holding []string `json:"holding"`
 }
 
-// Get shows a remote; with nodes also how every member has it.
+// Get returns a remote, and with nodes also its state on every member.
 func (r *Registry) Get(ctx context.Context, name string, nodes bool) (Info, error) {
 	rec, err := r.record(name)
 	if err != nil {
@@ -87,7 +87,7 @@ func (r *Registry) Get(ctx context.Context, name string, nodes bool) (Info, erro
 
 // List is Get of all remotes.
 func (r *Registry) List(ctx context.Context, nodes bool) (List, error) {
-	members := r.survey(ctx, nodes) // first: afterwards this replica is as far as theirs
+	members := r.survey(ctx, nodes) // first, so that this replica has caught up with theirs afterwards
 	c := r.current()
 	keys, err := r.opts.Store.RemoteKeys()
 	if err != nil {
@@ -147,7 +147,8 @@ func (r *Registry) info(rec model.Remote, members []reply[states]) Info {
 // states are the remotes of one node, by name.
 type states map[string]NodeState
 
-// survey asks all members, if wanted. The dead too: one that is only cut off from the leader sends on.
+// survey asks all members, if wanted. That includes the dead: one that is only cut off from the leader keeps
+// sending.
 func (r *Registry) survey(ctx context.Context, wanted bool) []reply[states] {
 	if !wanted {
 		return nil

@@ -37,14 +37,14 @@ type pool struct {
 	last    Connection
 }
 
-// Connection is what was seen when a remote was last connected to.
+// Connection describes the last connection to a remote.
 type Connection struct {
 	RTTMS        float64   `json:"rtt_ms,omitempty"` // lookup and TCP connect
 	CertNotAfter time.Time `json:"server_cert_not_after,omitzero"`
 }
 
-// transport is for one request. At the age limit all connections are replaced, busy ones when their
-// request ends, so that a change of DNS or of a balancer is noticed.
+// transport returns the transport for one request. At the age limit all connections are replaced, busy ones when
+// their request ends, so that a DNS or load balancer change takes effect.
 func (p *pool) transport() *http.Transport {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -96,7 +96,7 @@ func (p *pool) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	return conn, nil
 }
 
-// brokeOff reports whether a handshake ended with its connection, which needs nobody to mend it.
+// brokeOff reports whether a handshake failed because its connection ended, which is transient.
 func brokeOff(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
 	return ok && (op.Op == "read" || op.Op == "write") || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)

@@ -23,17 +23,17 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
 
-// Options is what a Registry is made of.
+// Options configures a Registry.
 type Options struct {
 	Config   config.Remotes
 	Security config.Security
 	Secret   string // the cluster secret as the operator gave it; "" = none
-	Previous string // the one before it, which only opens
+	Previous string // the previous secret, used only to decrypt
 	Node     string
 	Version  string // of this program
 	Store    *metastore.Store
 	Peers    *peer.Client
-	// Forward has the leader Decide, where that is another node.
+	// Forward calls Decide on the leader, if that is another node.
 	Forward  func(ctx context.Context, caller access.Identity, w Write) (Info, error)
 	Resolver *net.Resolver // nil = the system's
 	Clock    clock.Clock
@@ -41,7 +41,7 @@ type Options struct {
 	Registry prometheus.Registerer // nil = metrics are not exported
 }
 
-// Registry is the remotes as one node has them. Safe for concurrent use.
+// Registry is one node's view of the remotes. Safe for concurrent use.
 type Registry struct {
 	opts    Options
 	guard   *guard
@@ -58,22 +58,22 @@ type Registry struct {
 	watcher sync.WaitGroup
 }
 
-// cache is one version of the remotes; it is never written.
+// cache is an immutable version of the remotes.
 type cache struct {
 	version    uint64
 	keyVersion string // of this node's secret
 	entries    map[string]*entry
 }
 
-// entry is a remote with its client, or with why it has none.
+// entry is a remote with its client, or with the reason why it has none.
 type entry struct {
 	record model.Remote
 	client *Client
 	broken Class
 }
 
-// Open reads the remotes and follows their changes until Close. It refuses settings under which those
-// that there are could not be used (REM-12).
+// Open reads the remotes and follows their changes until Close. It rejects settings under which the existing remotes
+// could not be used (REM-12).
 func Open(o Options) (*Registry, error) {
 	r := &Registry{opts: o}
 	held, err := o.Store.Remotes()
@@ -101,7 +101,7 @@ func Open(o Options) (*Registry, error) {
 	return r, nil
 }
 
-// watch has a deleted remote forgotten even if nobody asks for it again.
+// watch drops a deleted remote even if nobody asks for it again.
 func (r *Registry) watch() {
 	for {
 		changed := r.Changed()
@@ -142,7 +142,7 @@ func (r *Registry) Client(name string) (*Client, error) {
 	}
 }
 
-// current brings the cache up to the replica. If that cannot be read the cache stays as it is.
+// current updates the cache from the replica. If the replica cannot be read, the cache is unchanged.
 func (r *Registry) current() *cache {
 	version := r.opts.Store.Version(catalog.DomainRemotes)
 	fresh := func(c *cache) bool { return c.entries != nil && c.version >= version }
@@ -177,7 +177,7 @@ func (r *Registry) build(version uint64, old *cache) (*cache, error) {
 	if err != nil {
 		return nil, err
 	}
-	keys, err := r.opts.Store.RemoteKeys() // after them: the salt comes with the first
+	keys, err := r.opts.Store.RemoteKeys() // after the remotes: the salt is created with the first one
 	if err != nil {
 		return nil, err
 	}
@@ -195,7 +195,7 @@ func (r *Registry) build(version uint64, old *cache) (*cache, error) {
 	return c, nil
 }
 
-// insecure reports whether this node's settings forbid it to seal and open passwords.
+// insecure reports whether this node's settings forbid it to encrypt and decrypt passwords.
 func (r *Registry) insecure() bool {
 	return !r.opts.Security.Enabled || r.opts.Security.AllowLegacyClusterAuth
 }
@@ -228,7 +228,7 @@ func (r *Registry) newEntry(rec model.Remote, salt []byte) *entry {
 	return &entry{record: rec, client: c}
 }
 
-// beginUse runs before this process opens its first password.
+// beginUse runs before this process decrypts its first password.
 func (r *Registry) beginUse() {
 	log := r.opts.Logger
 	if err := forbidDumps(); err != nil {

@@ -24,14 +24,14 @@ const (
 	secretBytesMin = 32 // of a cluster secret that seals, decoded
 )
 
-// Why a password does not open; the texts are those of a re-encrypt's answer.
+// Reasons why a password cannot be decrypted. The texts appear in the response to a re-encrypt.
 var (
 	errKeyUnknown = errors.New("key_unknown")
 	errOpenFailed = errors.New("open_failed")
 )
 
-// strong reports whether a secret looks like enough random bytes in hex or base64. A stolen disk lets
-// its thief guess at full speed, so a phrase will not do.
+// strong reports whether a secret looks like enough random bytes in hex or base64. A stolen disk allows offline
+// guessing, so a passphrase is not enough.
 func strong(secret string) bool {
 	if raw, err := hex.DecodeString(secret); err == nil {
 		return len(raw) >= secretBytesMin && strings.ContainsAny(secret, "0123456789") && strings.ContainsAny(secret, "abcdefABCDEF")
@@ -41,7 +41,7 @@ func strong(secret string) bool {
 		strings.ContainsAny(secret, "0123456789+/") && secret != strings.ToLower(secret) && secret != strings.ToUpper(secret)
 }
 
-// key is what one cluster secret gives.
+// key holds the keys derived from one cluster secret.
 type key struct {
 	version string
 	aead    cipher.AEAD
@@ -66,7 +66,7 @@ func deriveKey(secret string, salt []byte) (*key, error) {
 	return k, nil
 }
 
-// seal gives r a password, bound to what else r says.
+// seal stores an encrypted password in r, bound to r's other fields.
 func (k *key) seal(r *model.Remote, password []byte) {
 	sealed := k.aead.Seal(nil, nil, password, boundTo(r))
 	r.Sealed = model.Sealed{Version: sealFormat, KeyVersion: k.version, Nonce: sealed[:nonceBytes], Ciphertext: sealed[nonceBytes:]}
@@ -76,7 +76,7 @@ func (k *key) seal(r *model.Remote, password []byte) {
 	r.Fingerprint = hex.EncodeToString(mac.Sum(nil)[:6])
 }
 
-// unseal opens the password of r with the secret that it was sealed under.
+// unseal decrypts the password of r with the secret that it was sealed under.
 func unseal(r *model.Remote, salt []byte, secrets ...string) ([]byte, error) {
 	for _, secret := range secrets {
 		if secret == "" { // anybody could seal under it
@@ -95,7 +95,7 @@ func unseal(r *model.Remote, salt []byte, secrets ...string) ([]byte, error) {
 	return nil, errKeyUnknown
 }
 
-// boundTo is the associated data: all that decides who gets the password.
+// boundTo returns the associated data: every field that decides who receives the password.
 func boundTo(r *model.Remote) []byte {
 	data := []byte("narad-remote-aad-v1")
 	for _, field := range []string{r.Name, r.ID, r.URL, r.Username, cmp.Or(caDigest(r), "system-roots")} {
@@ -113,9 +113,9 @@ func caDigest(r *model.Remote) string {
 	return hex.EncodeToString(sum[:])
 }
 
-// Origin is what a target is told in place of the name of a stream: whoever knows an origin can have the
-// stream taken for repeats (RC-29). The key is the salt, which no answer shows and which, unlike the
-// cluster's id and secret, never changes.
+// Origin returns the id that a target sees in place of a stream's name. It is secret, because anyone who knows an
+// origin can make the stream's records look like duplicates (RC-29). The key is the salt, which no response shows
+// and which, unlike the cluster's id and secret, never changes.
 func (c *Client) Origin(stream string) string {
 	mac := hmac.New(sha512.New, c.salt)
 	mac.Write([]byte("narad origin v1\x00" + stream))

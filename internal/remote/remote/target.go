@@ -14,15 +14,15 @@ import (
 // olderBatchMax is how many messages a batch may have at older releases.
 const olderBatchMax = 100
 
-// Capabilities are what the batch produce of a remote takes.
+// Capabilities are the features of a remote's batch produce.
 type Capabilities struct {
 	MaxMessages int  `json:"max_messages"`
 	Zstd        bool `json:"zstd"`
-	Origins     bool `json:"origins"` // it stores nothing twice that comes with an origin
+	Origins     bool `json:"origins"` // it deduplicates records that come with an origin
 }
 
-// Capabilities asks the remote by batches that it has to refuse, and keeps the answer for a check interval.
-// Nobody waits for the question of another, whose topic may hang.
+// Capabilities probes the remote with batches that it must reject, and caches the result for one check interval. No
+// caller waits for another's probe, whose topic may hang.
 func (c *Client) Capabilities(ctx context.Context, topic string) (Capabilities, error) {
 	can, err := c.capabilities(ctx, topic)
 	if err != nil {
@@ -41,10 +41,9 @@ func (c *Client) capabilities(ctx context.Context, topic string) (Capabilities, 
 	return c.probe(ctx, topic, c.record.Limits.Compression == "zstd")
 }
 
-// probe sends messages without payloads: a remote that gets as far as to miss the first payload has
-// understood all else, and its user may produce. This release needs one request, and one more if zstd is
-// asked about. Only Narad's own word says that it lacks origins or large batches (RC-26): any other refusal
-// is a failure.
+// probe sends messages without payloads. A remote that reports the first missing payload has understood everything
+// else, and its user may produce. This release needs one request, and one more to probe for zstd. Only Narad's own
+// error shows that it lacks origins or large batches (RC-26); any other rejection is a failure.
 func (c *Client) probe(ctx context.Context, topic string, zstd bool) (can Capabilities, err error) {
 	takes := func(fields string, messages int) bool {
 		if err != nil {
@@ -79,8 +78,8 @@ func (c *Client) probe(ctx context.Context, topic string, zstd bool) (can Capabi
 	return can, nil
 }
 
-// readsZstd is asked once plain batches have got through, so whatever stops this one minds its encoding, unless
-// Narad itself wants no more requests.
+// readsZstd runs once plain batches have got through, so anything that stops this batch objects to its encoding,
+// unless Narad itself is rate limiting.
 func (c *Client) readsZstd(ctx context.Context, topic string) (bool, error) {
 	a, err := c.doBriefly(ctx, request{path: batchPath(topic), body: c.registry.zstd.EncodeAll(emptyBatch("", 1), nil), zstd: true})
 	if err != nil {
@@ -105,7 +104,7 @@ func (c *Client) remember(can Capabilities, d time.Duration) {
 	c.can, c.canUntil = can, c.registry.opts.Clock.Now().Add(d)
 }
 
-// doubt has the remote asked again. Until it answers, its release is taken for what it was.
+// doubt makes the next call probe the remote again. Until it responds, its release is assumed to be unchanged.
 func (c *Client) doubt() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -131,7 +130,7 @@ func (d *described) hasSchema() bool { return d.Schema != nil && string(d.Schema
 
 func (d *described) targetID() string { return model.TargetID(d.ID, d.RestoreID) }
 
-// listing is what matters here of the children of a topic.
+// listing is the part of a topic's list of children that checks need.
 type listing struct {
 	Parent   string
 	ParentID *model.Incarnation `json:"parent_id"` // older releases have none
@@ -158,10 +157,10 @@ func (c *Client) children(ctx context.Context, topic string) (l listing, err err
 	return l, err
 }
 
-// usersPath names no topic, needs credentials, and costs a Narad nothing to refuse.
+// usersPath names no topic, needs credentials, and is cheap for a Narad to reject.
 const usersPath = "/v1/users"
 
-// Ping asks what no topic can hold up. nil means that a Narad has taken the credentials.
+// Ping sends a request that no topic can block. nil means that a Narad accepted the credentials.
 func (c *Client) Ping(ctx context.Context) error {
 	a, err := c.do(ctx, request{path: usersPath})
 	if err != nil {
@@ -173,8 +172,7 @@ func (c *Client) Ping(ctx context.Context) error {
 	return nil
 }
 
-// Verify is the check of a link that runs: the topic is still the one with this id, and sends to no
-// remote itself.
+// Verify is the check of a running link: the topic still has this id and has no remote child itself.
 func (c *Client) Verify(ctx context.Context, topic, targetID string) error {
 	return c.note(c.verify(ctx, topic, targetID))
 }
@@ -192,7 +190,7 @@ func (c *Client) verify(ctx context.Context, topic, targetID string) error {
 	return c.identify(ctx, l, topic, targetID)
 }
 
-// Identify asks only whether the topic is still the one with this id, by the word of the remote's leader.
+// Identify only checks, with the remote's Raft leader, that the topic still has this id.
 func (c *Client) Identify(ctx context.Context, topic, targetID string) error {
 	var l listing
 	err := c.read(ctx, topicPath(topic)+"/children?confirmed=true", &l, &l.Parent)
@@ -216,9 +214,9 @@ func (c *Client) identify(ctx context.Context, l listing, topic, targetID string
 	return nil
 }
 
-// inspect is the check of a target (REM-9) but for noAdmin; it stores nothing there. source may be zero.
+// inspect checks a target (REM-9), except for noAdmin. It stores nothing there. source may be zero.
 func (c *Client) inspect(ctx context.Context, topic string, source described) (target described, can Capabilities, err error) {
-	// First, so that the password goes to nothing that does not ask for one.
+	// First, so that the password is never sent to a server that does not ask for one.
 	if err := c.wantsPassword(ctx, topic); err != nil {
 		return target, can, err
 	}
@@ -231,11 +229,11 @@ func (c *Client) inspect(ctx context.Context, topic string, source described) (t
 	if err := c.verify(ctx, topic, target.targetID()); err != nil {
 		return target, can, err
 	}
-	can, err = c.probe(ctx, topic, true) // a person is told whether compression would work
+	can, err = c.probe(ctx, topic, true) // so that the operator learns whether compression would work
 	return target, can, err
 }
 
-// wantsPassword makes a request without credentials, which has to be refused for that.
+// wantsPassword sends a request without credentials, which must be rejected for that reason.
 func (c *Client) wantsPassword(ctx context.Context, topic string) error {
 	a, err := c.do(ctx, request{path: topicPath(topic), anonymous: true})
 	if err != nil {
@@ -251,7 +249,7 @@ func (c *Client) wantsPassword(ctx context.Context, topic string) error {
 	}
 }
 
-// doBriefly is do for a question that a check can do without, and that a proxy may leave unanswered.
+// doBriefly is do with a short timeout, for an optional request that a proxy may never respond to.
 func (c *Client) doBriefly(ctx context.Context, r request) (*answer, error) {
 	brief, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -267,8 +265,8 @@ func (c *Client) doBriefly(ctx context.Context, r request) (*answer, error) {
 	return c.do(brief, r)
 }
 
-// noAdmin asks for what only an admin gets. It is not sure if a proxy answers in the remote's place, or
-// nothing does.
+// noAdmin requests something that only an admin may read. The result is uncertain if a proxy responds instead of the
+// remote, or nothing does.
 func (c *Client) noAdmin(ctx context.Context) (sure bool, err error) {
 	a, err := c.doBriefly(ctx, request{path: usersPath})
 	if ClassOf(err) == Unavailable && ctx.Err() == nil && c.life.Err() == nil {
@@ -289,7 +287,7 @@ func (c *Client) noAdmin(ctx context.Context) (sure bool, err error) {
 	}
 }
 
-// unfit says why a topic cannot take the records of another; "" = it can.
+// unfit returns why a topic cannot accept the records of another, or "" if it can.
 func unfit(source, target described) Class {
 	_, malformed := model.ParseIncarnation(string(target.ID))
 	switch {

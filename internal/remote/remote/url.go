@@ -27,14 +27,14 @@ var (
 
 var defaultPorts = map[string]int{"https": 443, "http": 80}
 
-// location is the URL of a remote, in the one form that it is stored and compared in.
+// location is the URL of a remote, in the canonical form in which it is stored and compared.
 type location struct {
 	scheme, host string
 	port         int
 	path         string // decoded, without a slash at its end
 }
 
-// invalid refuses a field. It never quotes a value: that might be a password in the wrong place.
+// invalid rejects a field. It never quotes the value, which might be a misplaced password.
 func invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", model.ErrInvalid, fmt.Sprintf(format, args...))
 }
@@ -79,7 +79,7 @@ func (l location) String() string {
 	return (&url.URL{Scheme: l.scheme, Host: host, Path: l.path}).String()
 }
 
-// Endpoint is host:port of a remote: the same for all remotes that name the same ones.
+// Endpoint returns a remote's canonical host:port.
 func Endpoint(r model.Remote) string {
 	l, _ := parseURL(r.URL) // it was checked before it was stored
 	return l.endpoint()

@@ -14,15 +14,15 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 )
 
-// Write is one change of remotes on its way to the leader, checked and sealed. One field is set.
+// Write is one validated and sealed change of remotes, to be sent to the leader. Exactly one field is set.
 type Write struct {
 	Create *catalog.CreateRemote `json:"create,omitempty"`
 	Change *catalog.ChangeRemote `json:"change,omitempty"`
 	Delete *catalog.DeleteRemote `json:"delete,omitempty"`
 }
 
-// MayManage is the right to all that concerns remotes. The methods that take a caller leave it to
-// theirs to ask; the leader asks again.
+// MayManage checks the permission for all operations on remotes. The methods that take a caller expect it to have
+// been checked; the leader checks again.
 func (r *Registry) MayManage(by *access.Caller) error {
 	if !r.opts.Security.Enabled {
 		return model.Forbidden("remotes require security")
@@ -50,7 +50,7 @@ func (r *Registry) Create(ctx context.Context, by *access.Caller, name string, f
 	return r.commit(ctx, by, Write{Create: &catalog.CreateRemote{Remote: rec, Salt: salt}})
 }
 
-// Update changes a remote. Whoever changes where its password goes has to know the password.
+// Update changes a remote. Changing where its password is sent requires the password.
 func (r *Registry) Update(ctx context.Context, by *access.Caller, name string, f Fields) (Info, error) {
 	switch {
 	case f.Password != nil:
@@ -76,7 +76,7 @@ func (r *Registry) Update(ctx context.Context, by *access.Caller, name string, f
 	return r.commit(ctx, by, Write{Change: ch})
 }
 
-// Delete removes a remote; one that remote children send through only by force.
+// Delete removes a remote. If remote children use it, that requires force.
 func (r *Registry) Delete(ctx context.Context, by *access.Caller, name string, force bool) error {
 	rec, err := r.record(name)
 	if err != nil {
@@ -100,7 +100,7 @@ func (r *Registry) record(name string) (model.Remote, error) {
 	return rec, err
 }
 
-// fill sets fields of a record. With a password it answers the salt of the key that sealed it.
+// fill sets the fields of a record. If it sets a password, it returns the salt of the key that sealed it.
 func (r *Registry) fill(ctx context.Context, rec *model.Remote, f Fields) (salt []byte, err error) {
 	at, err := f.applyTo(rec)
 	if err == nil && f.URL != nil {
@@ -156,14 +156,14 @@ type Reencrypted struct {
 	Failed         []NotReencrypted `json:"failed"`
 }
 
-// NotReencrypted is a remote that stays under its old key.
+// NotReencrypted is a remote that is still under its old key.
 type NotReencrypted struct {
 	Name   string `json:"name"`
 	Reason string `json:"reason"`
 }
 
-// Reencrypt seals under the cluster secret the passwords that are under the previous one. It can be
-// repeated, also after an error, and never undoes a change made meanwhile.
+// Reencrypt moves the passwords that are sealed under the previous cluster secret to the current one. It can be
+// repeated, also after an error, and never undoes a concurrent change.
 func (r *Registry) Reencrypt(ctx context.Context, by *access.Caller) (Reencrypted, error) {
 	out := Reencrypted{Reencrypted: []string{}, AlreadyCurrent: []string{}, Failed: []NotReencrypted{}}
 	records, err := r.opts.Store.Remotes()
@@ -195,7 +195,7 @@ func (r *Registry) Reencrypt(ctx context.Context, by *access.Caller) (Reencrypte
 	return out, nil
 }
 
-// commit is atLeader within this node's budget.
+// commit is atLeader with this node's rate limit.
 func (r *Registry) commit(ctx context.Context, by *access.Caller, w Write) (Info, error) {
 	now := r.opts.Clock.Now()
 	if !r.writes.take(now) {
@@ -215,8 +215,8 @@ func (r *Registry) atLeader(ctx context.Context, by *access.Caller, w Write) (In
 	return r.opts.Forward(ctx, by.Identity(), w)
 }
 
-// Decide commits a write on the leader, if the caller is an admin there. It answers the remote as it
-// is then; nothing after a delete.
+// Decide commits a write on the leader, if the caller is an admin there. It returns the resulting remote, or nothing
+// after a delete.
 func (r *Registry) Decide(ctx context.Context, caller access.Identity, w Write) (Info, error) {
 	store := r.opts.Store
 	if err := store.Writable(); err != nil {
@@ -244,8 +244,8 @@ func (r *Registry) Decide(ctx context.Context, caller access.Identity, w Write) 
 	return r.Get(ctx, name, false)
 }
 
-// writesMax is how many writes a node takes in a minute. Each breaks off the requests of all nodes to
-// a remote; and at this rate no key ever seals enough for random nonces to repeat.
+// writesMax is how many writes a node accepts per minute. Each one cancels all nodes' requests to a remote. At this
+// rate, no key ever seals enough passwords for random nonces to collide.
 const writesMax = 10
 
 // writeBudget counts the writes of the last minute that were committed or are under way.

@@ -13,8 +13,8 @@ import (
 
 // batch is the body of a batch produce.
 type batch struct {
-	origin  string // needs no escaping; "" = the target knows none
-	topicID string // the model.TargetID of the topic that alone may take it; "" = any
+	origin  string // needs no escaping; "" = the target does not support origins
+	topicID string // the model.TargetID of the only topic that may accept it; "" = any
 	opaque  bool   // payloads go in base64 even if they are JSON
 	body    []byte
 }

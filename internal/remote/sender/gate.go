@@ -14,16 +14,16 @@ import (
 	"github.com/narad-mq/narad/internal/remote/remote"
 )
 
-// gate is the circuit breaker of one remote, shared by this node's links to it. Until the remote has
-// answered, and from when it fails as a whole, it gets one probe at a time and one per backoff, however
-// many links and partitions wait.
+// gate is the circuit breaker of one remote, shared by this node's links to it. Before the remote's first response,
+// and after the whole remote fails, it allows one probe at a time and one per backoff period, however many links and
+// partitions are waiting.
 type gate struct {
 	opts    *Options
 	client  *remote.Client
 	ping    func(context.Context) error // the probe: it names no topic
 	lanes   *semaphore.Weighted         // that have records in memory
-	retries *semaphore.Weighted         // those of them whose last turn went unanswered
-	probe   *semaphore.Weighted         // held by the one who probes
+	retries *semaphore.Weighted         // those lanes whose last turn got no response
+	probe   *semaphore.Weighted         // held while probing
 
 	mu       sync.Mutex // guards the rest
 	open     bool
@@ -32,7 +32,8 @@ type gate struct {
 	backoff  clock.Backoff
 	closings atomic.Int64
 
-	// A check has passed after a proxy's 401 to the probe, and no probe since: that proxy goes by the path.
+	// byPath is set if a check has passed after a proxy's 401 to the probe, and no probe has since: that proxy
+	// decides by path.
 	byPath atomic.Bool
 }
 
@@ -42,8 +43,8 @@ func newGate(o *Options, c *remote.Client) *gate {
 	return &gate{opts: o, client: c, ping: c.Ping, lanes: lanes(lanesPerSlot * slots), retries: lanes(slots / 2), probe: semaphore.NewWeighted(1)}
 }
 
-// try runs a link's check, or returns what closed the gate if no probe is due. One that a person asked for is
-// always due.
+// try runs a link's check, or returns the error that closed the gate if no probe is due. A check that an operator
+// requested is always due.
 func (g *gate) try(ctx context.Context, asked bool, check func() error) error {
 	if !g.isOpen() {
 		if err := g.probe.Acquire(ctx, 1); err != nil {
@@ -52,12 +53,12 @@ func (g *gate) try(ctx context.Context, asked bool, check func() error) error {
 		if !g.isOpen() {
 			return g.reopen(ctx, asked, check)
 		}
-		g.probe.Release(1) // the probe before has opened it
+		g.probe.Release(1) // the previous probe has opened the gate
 	}
 	return g.judge(ctx, check())
 }
 
-// reopen is try for who holds the probe, and gives that back.
+// reopen is try for a caller that holds the probe. It releases the probe.
 func (g *gate) reopen(ctx context.Context, asked bool, check func() error) error {
 	release := func() { g.probe.Release(1) }
 	closings := g.closings.Load()
@@ -76,7 +77,8 @@ func (g *gate) reopen(ctx context.Context, asked bool, check func() error) error
 		release()
 		return g.judge(ctx, check())
 	}
-	// A proxy may have answered or hung up, and let topics through all the same. Only the check can tell, which may hang.
+	// A proxy may have responded or disconnected and still let topic requests through. Only the check can tell, and
+	// it may hang.
 	held := lend(g.opts.Clock, probeTurn, release)
 	probe := err
 	switch err = check(); {
@@ -96,7 +98,7 @@ func (g *gate) reopen(ctx context.Context, asked bool, check func() error) error
 	return err
 }
 
-// ask makes the probe.
+// ask sends the probe.
 func (g *gate) ask(ctx context.Context) error {
 	err := g.ping(ctx)
 	if err == nil {
@@ -105,12 +107,12 @@ func (g *gate) ask(ctx context.Context) error {
 	return err
 }
 
-// judge closes the gate if the failure of a check is the remote's, and returns it. Whether one without an
-// answer, or with a proxy's 401, is that or its topic's, a probe tells.
+// judge closes the gate if a check failed because of the remote, and returns the failure. After no response, or a
+// proxy's 401, a probe decides whether the remote or only the topic is at fault.
 func (g *gate) judge(ctx context.Context, err error) error {
 	if failsAll(err) {
 		g.close(err)
-	} else if isDown(err) && g.probe.TryAcquire(1) { // else another link is finding out
+	} else if isDown(err) && g.probe.TryAcquire(1) { // otherwise another link is probing
 		defer g.probe.Release(1)
 		if g.isOpen() {
 			g.closeIfDown(ctx, g.ask(ctx), err)
@@ -119,8 +121,8 @@ func (g *gate) judge(ctx context.Context, err error) error {
 	return err
 }
 
-// closeIfDown takes the outcomes of a probe and of a check that failed. What a proxy says to the probe may hold
-// for that path alone, so the check then gives the cause, and with it the backoff.
+// closeIfDown evaluates a probe and a failed check. A proxy's response to the probe may apply to that path only, so
+// the check then determines the cause and the backoff.
 func (g *gate) closeIfDown(ctx context.Context, probe, check error) {
 	switch {
 	case !isDown(probe) || ctx.Err() != nil:
@@ -137,7 +139,7 @@ func isDown(err error) bool {
 	return stateOf(err).ofRemote() || remote.ClassOf(err) == remote.Unavailable
 }
 
-// failsAll reports whether a failure for one topic is one for all. A proxy's 401 may be for that path alone.
+// failsAll reports whether a failure for one topic applies to all topics. A proxy's 401 may apply to that path only.
 func failsAll(err error) bool {
 	return stateOf(err).ofRemote() && !proxys401(err)
 }
@@ -164,14 +166,14 @@ func (g *gate) isOpen() bool {
 	return g.open
 }
 
-// closedFor is the time until the next probe and why; a nil cause says that nothing closed the gate.
+// closedFor returns the time until the next probe and the cause. A nil cause means that nothing closed the gate.
 func (g *gate) closedFor() (left time.Duration, cause error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.until.Sub(g.opts.Clock.Now()), g.cause
 }
 
-// close keeps requests from the remote for a while. Those that were under way together fail as one.
+// close blocks requests to the remote for a backoff period. Concurrent failures count as one.
 func (g *gate) close(cause error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -183,7 +185,7 @@ func (g *gate) close(cause error) {
 	wait := clock.Jitter(g.backoff.Next(backoffFirst, gateBackoffMax))
 	if f, ok := errors.AsType[*remote.Failure](cause); ok {
 		wait = max(wait, f.RetryAfter)
-		if f.Class == remote.AuthFailed { // the target's budget of failed logins is one for all our nodes
+		if f.Class == remote.AuthFailed { // all our nodes share the target's budget of failed logins
 			wait = stallRetry * time.Duration(max(len(g.opts.Replica.Members()), 1))
 		}
 	}

@@ -10,20 +10,20 @@ import (
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
-// lane is one ordered sequence of records, and one origin to the target: it has one request in flight,
-// and sends no record before all earlier ones are done with.
+// lane is one ordered sequence of records, which the target sees as one origin. It has one request in flight, and
+// sends no record before all earlier ones are done.
 type lane struct {
 	stream *Stream
-	name   string // of which its origin is made
+	name   string // its origin is derived from this
 	done   progress
 	size   batchSize
 	cuts   cuts
 }
 
-// progress is which records of a lane are done with. An offset alone names no record, for a log that was lost
-// gives it out again: what was committed later than all of them is none of them (RC-27).
+// progress says which records of a lane are done. An offset alone does not identify a record, because a log that was
+// lost reuses offsets: a record committed later than all the done ones is not one of them (RC-27).
 type progress struct {
-	next   int64 // behind the last one
+	next   int64 // the offset after the last one
 	latest int64 // of their commit times
 }
 
@@ -37,22 +37,22 @@ func (p *progress) add(recs []*commitlog.Stored) {
 	}
 }
 
-// cuts is the search for a record on which a proxy hangs up or fails. Such a request may take long, and may be
-// no more than an outage, so the search takes one step a turn.
+// cuts is the search for a record on which a proxy disconnects or fails. Such a request may be slow, and may be just
+// an outage, so the search takes one step per turn.
 type cuts struct {
 	at    int64 // the offset at which batches were cut
 	count int   // how many in a row
 	most  int   // records in a batch that begins before end
-	end   int64 // behind the last batch that was halved
+	end   int64 // the offset after the last batch that was halved
 }
 
 // outcome is what became of the records of a lane, or of all lanes, in one turn.
 type outcome struct {
 	accepted  int
-	stoppedAt *commitlog.Stored    // the first that is not done with; nil = all are
-	err       error                // the worst failure; nil also if the link said stop
+	stoppedAt *commitlog.Stored    // the first record that is not done; nil = all are done
+	err       error                // the worst failure; also nil if the link stopped the turn
 	failedAt  int64                // the highest offset at which a lane failed
-	blocked   *model.BlockedRecord // the first that the target refuses
+	blocked   *model.BlockedRecord // the first record that the target rejects
 }
 
 func (o *outcome) add(p outcome) {
@@ -96,8 +96,8 @@ func (ln *lane) send(ctx context.Context, r *route, recs []*commitlog.Stored) (o
 	return o
 }
 
-// sendBatch has the target accept some records from the first on, and returns how many. A batch that it
-// refuses is narrowed down, so an error that is about a record is about the first.
+// sendBatch sends a prefix of the records and returns how many the target accepted. A rejected batch is narrowed
+// down, so an error about a record is always about the first.
 func (ln *lane) sendBatch(ctx context.Context, r *route, recs []*commitlog.Stored) (int, error) {
 	l := ln.stream.link
 	b := l.s.batches.Get().(*batch)
@@ -135,15 +135,15 @@ func (ln *lane) sendBatch(ctx context.Context, r *route, recs []*commitlog.Store
 		case n > 1:
 			n /= 2
 		case f.Class == remote.RejectedRecord && !f.ByProxy && !b.opaque && isJSON(recs[0].Payload):
-			b.opaque = true // it may be the form that the target minds, such as its depth; a firewall is not to be tricked
+			b.opaque = true // the target may object to the JSON form, such as its depth; never use this to get past a firewall
 		default:
 			return 0, err
 		}
 	}
 }
 
-// narrowCut takes a batch that did not get through, and returns what that counts as. If it keeps being cut while
-// an empty one passes, the next is half of it; a single record is then refused by a proxy (RC-22).
+// narrowCut classifies a batch that did not get through. If it keeps being cut off while an empty batch passes, the
+// next batch is half its size; a single record then counts as rejected by a proxy (RC-22).
 func (ln *lane) narrowCut(ctx context.Context, r *route, sent []*commitlog.Stored, f *remote.Failure) error {
 	c, first := &ln.cuts, sent[0].Offset
 	if !f.Cut() || c.at != first {
@@ -164,9 +164,9 @@ func (ln *lane) narrowCut(ctx context.Context, r *route, sent []*commitlog.Store
 	return f
 }
 
-// mayBeItsSize reports whether a smaller batch might have got through. Over a slow link it is seldom this
-// node's time that runs out: the target or a proxy gives up first, by one status or another or by hanging
-// up. Only a 503 says that the trouble is elsewhere.
+// mayBeItsSize reports whether a smaller batch might have got through. On a slow link, this node's timeout rarely
+// expires first: the target or a proxy gives up, with some status or by disconnecting. Only a 503 means that the
+// problem is elsewhere.
 func mayBeItsSize(f *remote.Failure) bool {
 	if f.Class == remote.RecordTooLarge {
 		return f.Index < 0
@@ -174,7 +174,7 @@ func mayBeItsSize(f *remote.Failure) bool {
 	return f.Class == remote.RejectedRecord && f.ByProxy || stateOf(f) == State(remote.Unavailable) && f.Status != http.StatusServiceUnavailable
 }
 
-// skips reports whether an admin has given up a record that the target refuses, and counts it then.
+// skips reports whether an admin has skipped a record that the target rejects, and counts it if so.
 func (l *link) skips(b *model.BlockedRecord) bool {
 	if to, active := l.settings(); !active || !to.Skips(b) {
 		return false
@@ -184,7 +184,7 @@ func (l *link) skips(b *model.BlockedRecord) bool {
 	return true
 }
 
-// batchSize is the bytes of a lane's requests: fewer over a link that is too slow for them.
+// batchSize is the size in bytes of a lane's requests. It shrinks on a link that is too slow.
 type batchSize struct {
 	bytes int
 	run   int // batches accepted since it changed

@@ -15,7 +15,7 @@ import (
 // the target and tells them whether they may send (RC-24).
 type link struct {
 	s       *Sender
-	stub    *model.Topic // for what never changes; settings has the rest
+	stub    *model.Topic // for the fields that never change; see settings for the rest
 	counts  linkCounts
 	queue   *queue
 	streams int
@@ -30,16 +30,16 @@ type link struct {
 	now standing
 }
 
-// standing is the outcome of a link's last check.
+// standing is the result of a link's last check.
 type standing struct {
 	route    *route // nil = nothing may be sent
 	state    State
 	verified time.Time     // when a check last passed
-	mended   int           // counts the events after which a stalled stream tries again at once
+	mended   int           // counts the events after which a stalled stream retries at once
 	replaced chan struct{} // closed by the next check
 }
 
-// route is a way to a target that passed its check.
+// route is a connection to a target that passed its check.
 type route struct {
 	*gate
 	takes   remote.Capabilities
@@ -52,7 +52,7 @@ func (l *link) standing() standing {
 	return l.now
 }
 
-// settings are those of the stub now; false if it is paused or gone.
+// settings returns the stub's current settings, or false if it is paused or deleted.
 func (l *link) settings() (*model.RemoteChild, bool) {
 	v, ok := l.s.opts.Replica.Topic(l.stub.Name)
 	if !ok || v.AttachEpoch != l.stub.AttachEpoch {
@@ -61,8 +61,8 @@ func (l *link) settings() (*model.RemoteChild, bool) {
 	return v.Remote, !v.Remote.Paused
 }
 
-// usable reports whether a request may take a route. It asks the replica itself, so that none begins
-// once this node shows a pause or a changed remote. Where it says no, a check follows.
+// usable reports whether a request may use a route. It reads the metadata replica directly, so that no request
+// starts once this node has applied a pause or a changed remote. If it returns false, a check follows.
 func (l *link) usable(r *route) bool {
 	if _, active := l.settings(); !active || r == nil {
 		return false
@@ -74,11 +74,11 @@ func (l *link) usable(r *route) bool {
 	return l.standing().route != nil
 }
 
-// errWithdrawn: a batch was not sent, for its route is not usable any more.
+// errWithdrawn means that a batch was not sent because its route is no longer usable.
 var errWithdrawn = errors.New("the route is no longer valid")
 
-// produce sends a batch of n records. The wait for a slot may be long, so the route is looked at after it,
-// and a failure of the remote closes the gate before the slot goes to the next (RC-9, RC-25).
+// produce sends a batch of n records. The wait for a slot may be long, so the route is checked afterwards, and a
+// failure of the remote closes the gate before the slot is released (RC-9, RC-25).
 func (l *link) produce(ctx context.Context, r *route, body []byte, n int) error {
 	slot, err := r.client.Slot(ctx)
 	if err != nil {
@@ -136,7 +136,7 @@ func (l *link) watch(ctx context.Context) {
 	}
 }
 
-// check asks the target whether it is still the topic that was attached, and what it takes.
+// check asks the target whether it is still the topic that was attached, and what it supports.
 func (l *link) check(ctx context.Context, to *model.RemoteChild, asked bool) (r *route, again time.Duration, err error) {
 	g, err := l.s.gateOf(to.Name)
 	if err != nil {
@@ -159,7 +159,7 @@ func (l *link) check(ctx context.Context, to *model.RemoteChild, asked bool) (r 
 	l.counts.failedChecks.Inc()
 	if !made {
 		left, _ := g.closedFor()
-		return nil, min(max(left, 0), stallRetry), err // another link may open the gate before
+		return nil, min(max(left, 0), stallRetry), err // another link may open the gate earlier
 	}
 	if state := stateOf(err); state.NeedsPerson() && !state.ofRemote() {
 		return nil, stallRetry, err
@@ -171,7 +171,7 @@ func (l *link) check(ctx context.Context, to *model.RemoteChild, asked bool) (r 
 	return nil, again, err
 }
 
-// publish wakes the streams with a new standing, and returns the state before.
+// publish stores a check's result, wakes the streams, and returns the previous state.
 func (l *link) publish(r *route, state State, changed bool) (was State) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -187,7 +187,7 @@ func (l *link) publish(r *route, state State, changed bool) (was State) {
 	return was
 }
 
-// tell logs that the link, or one of its streams, has gone from a state to that of err.
+// tell logs that the link, or one of its streams, has changed from a state to that of err.
 func (l *link) tell(was State, err error, more ...any) {
 	state, log := stateOf(err), l.s.opts.Logger
 	if state == was {

@@ -7,7 +7,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/telemetry"
 )
 
-// metrics are the sender's counters. States and lags are the cursors' to tell: package fanout.
+// metrics are the sender's counters. Package fanout reports states and lags.
 type metrics struct {
 	failedChecks, skipped, resent *prometheus.CounterVec
 }

@@ -10,20 +10,20 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 )
 
-// queue is where the streams of one link wait for room at the gate. Only the first of them stands in the
-// gate's own line, so links take turns there however many partitions they have (RC-25).
+// queue is where the streams of one link wait for capacity at the gate. Only the first of them waits at the gate
+// itself, so links take turns there however many partitions they have (RC-25).
 type queue struct {
-	lanes, retries *semaphore.Weighted // held by that first one
+	lanes, retries *semaphore.Weighted // held by the first stream
 	recoveries     atomic.Int64        // turns that got through after an unavailable one
-	late           atomic.Int64        // slabs that are read, or have been, and have no room at the gate
+	late           atomic.Int64        // read batches, finished or not, that have lost their capacity at the gate
 }
 
 func newQueue() *queue {
 	return &queue{lanes: semaphore.NewWeighted(1), retries: semaphore.NewWeighted(1)}
 }
 
-// begin waits for room. Retries get only a share of it: a target whose partition is down takes seconds to
-// say so, and would keep all requests from the other links.
+// begin waits for capacity. Retries get only a share of it: a target whose partition is down takes seconds to
+// respond, and would starve the other links.
 func (t *turn) begin(ctx context.Context) bool {
 	q, n := t.stream.link.queue, int64(len(t.stream.lanes))
 	if t.retry && !t.joinRetries(ctx, q, n) {
@@ -40,8 +40,8 @@ func (t *turn) begin(ctx context.Context) bool {
 	return err == nil
 }
 
-// joinRetries waits for that share, unless another stream of the link has got through since this one failed:
-// then the trouble is likely over.
+// joinRetries waits for that share, unless another stream of the link has succeeded since this one failed, in which
+// case the problem is probably over.
 func (t *turn) joinRetries(ctx context.Context, q *queue, n int64) bool {
 	if q.retries.Acquire(ctx, 1) != nil {
 		return false
@@ -51,7 +51,7 @@ func (t *turn) joinRetries(ctx context.Context, q *queue, n int64) bool {
 	return !t.retry || t.route.retries.Acquire(ctx, n) == nil
 }
 
-// release gives the room back.
+// release returns the capacity.
 func (t *turn) release() {
 	n := int64(len(t.stream.lanes))
 	t.route.lanes.Release(n)
@@ -60,11 +60,12 @@ func (t *turn) release() {
 	}
 }
 
-// read runs the read of a slab in the turn's room, and reports whether the turn has room afterwards. A read
-// that takes long loses it to the other links, and its slab waits for it anew: to read that again might never end.
+// read reads a batch within the turn's capacity, and reports whether the turn still has capacity afterwards. A slow
+// read loses it to the other links, and its batch then waits for capacity again, because repeating the read might
+// never finish.
 func (t *turn) read(ctx context.Context, read func()) bool {
 	q := t.stream.link.queue
-	if q.late.Load() >= lateMax { // since it got in line
+	if q.late.Load() >= lateMax { // reached while it was waiting
 		t.release()
 		return false
 	}
@@ -79,8 +80,8 @@ func (t *turn) read(ctx context.Context, read func()) bool {
 	return t.begin(ctx)
 }
 
-// lend bounds how long one link keeps what all share: after d it is taken back, unless held was called
-// before. held is to be called once, and reports whether the link still has it.
+// lend bounds how long one link keeps a shared resource: after d it is released, unless held was called first. Call
+// held once; it reports whether the link still has the resource.
 func lend(clk clock.Clock, d time.Duration, takeBack func()) (held func() bool) {
 	timer, answer := clk.NewTimer(d), make(chan bool)
 	go func() {

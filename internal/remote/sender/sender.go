@@ -1,6 +1,6 @@
-// Package sender takes the records of remote children to their topics in other clusters. It is the
-// committer of a fan-out cursor: the cursor reads and keeps the position, a Stream says when to read
-// and how much of it the target has. DESIGN.md has the invariants.
+// Package sender replicates the records of remote children to their topics in other clusters. It commits for a
+// fan-out cursor: the cursor reads and keeps the position, and a Stream says when to read and how much of it the
+// target has stored. DESIGN.md has the invariants.
 package sender
 
 import (
@@ -31,8 +31,8 @@ type Options struct {
 	Registry prometheus.Registerer // nil = unregistered
 }
 
-// Sender has the streams of one node. Without any it runs nothing, so it needs no closing. Safe for
-// concurrent use.
+// Sender holds the streams of one node. Without streams it runs nothing, so it needs no closing. Safe for concurrent
+// use.
 type Sender struct {
 	opts    Options
 	limiter *telemetry.Limiter
@@ -52,7 +52,7 @@ func New(o Options) *Sender {
 	}
 }
 
-// TopicChanged is to be told of every change of a topic: a pause, a resume and a skip take effect by it.
+// TopicChanged must be called for every change of a topic. It makes a pause, a resume and a skip take effect.
 func (s *Sender) TopicChanged(_ string, v *model.TopicView) {
 	if v == nil || v.Remote == nil {
 		return
@@ -106,7 +106,7 @@ func (s *Sender) leave(l *link) (last bool) {
 	return true
 }
 
-// gateOf is the gate of a remote as it is configured now: a changed remote gets a fresh one.
+// gateOf returns the gate for a remote's current configuration; a changed remote gets a new one.
 func (s *Sender) gateOf(name string) (*gate, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

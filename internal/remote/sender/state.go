@@ -6,19 +6,19 @@ import (
 	"github.com/narad-mq/narad/internal/remote/remote"
 )
 
-// State is how a remote child, or one partition of it, stands: a remote.Class, or one of those below.
+// State is the state of a remote child or one of its partitions: a remote.Class, or one of the constants below.
 type State string
 
-// The states that are no failure of a request.
+// The states that are not request failures.
 const (
 	Running State = "running" // sending, or nothing to send
 	Paused  State = "paused"
-	Unknown State = "unknown" // the partition's owner did not report
+	Unknown State = "unknown" // the partition's leader did not report
 
-	SourceFailing State = "source_failing" // the cursor keeps failing on that owner
+	SourceFailing State = "source_failing" // the cursor keeps failing on that leader
 )
 
-// harmless are the states that end by themselves or were asked for, best first.
+// harmless lists the states that are transient or were requested, best first.
 var harmless = []State{Running, State(remote.Throttled), State(remote.Unavailable), Unknown, Paused}
 
 // stateOf is the state that the outcome of a request leads to.
@@ -26,17 +26,17 @@ func stateOf(err error) State {
 	switch class := remote.ClassOf(err); class {
 	case "":
 		return Running
-	case remote.Edge: // a proxy answered in the target's place
+	case remote.Edge: // a proxy responded instead of the target
 		return State(remote.Unavailable)
 	default:
 		return State(class)
 	}
 }
 
-// NeedsPerson reports whether the state lasts until somebody mends its cause.
+// NeedsPerson reports whether the state lasts until an operator fixes its cause.
 func (s State) NeedsPerson() bool { return !slices.Contains(harmless, s) }
 
-// Advice says what is wrong and the way out; "" where nothing is.
+// Advice says what is wrong and how to fix it, or "" if nothing is.
 func (s State) Advice() string {
 	switch s {
 	case Running, Paused:
@@ -49,12 +49,12 @@ func (s State) Advice() string {
 	return remote.Class(s).Advice()
 }
 
-// ofRecord reports whether the target refuses one record, not the link.
+// ofRecord reports whether the target rejects one record rather than the link.
 func (s State) ofRecord() bool {
 	return s == State(remote.RejectedRecord) || s == State(remote.RecordTooLarge)
 }
 
-// ofRemote reports whether every request to the remote would fare the same.
+// ofRemote reports whether every request to the remote would fail the same way.
 func (s State) ofRemote() bool {
 	return s == State(remote.AuthFailed) || s == State(remote.Throttled) || s == State(remote.TLSFailed)
 }
@@ -69,7 +69,7 @@ func (s State) rank() int {
 	return slices.Index(harmless, s)
 }
 
-// Worse is the one of two states that a person should hear of first; of equals, a.
+// Worse returns the more severe of two states, or a if they are equal.
 func Worse(a, b State) State {
 	if b.rank() > a.rank() {
 		return b

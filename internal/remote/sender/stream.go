@@ -14,17 +14,17 @@ import (
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
-// Stream sends one partition of a parent to the target of one remote child. It keeps no record between
-// two turns. Report and SourceHangs are for anybody; the rest belongs to one goroutine.
+// Stream sends one partition of a parent to the target of one remote child. It keeps no record between turns. Any
+// goroutine may call Report and SourceHangs; the other methods belong to one goroutine.
 type Stream struct {
 	link      *link
 	partition int
 	lanes     []lane
-	topicID   string // the life of the target that the lanes have sent to
+	topicID   string // the incarnation of the target that the lanes have sent to
 
 	backoff    clock.Backoff // between failed turns
 	failedAt   int64         // see outcome
-	retryAt    time.Time     // no turn before, unless something was mended
+	retryAt    time.Time     // no turn before this time, unless the link has recovered
 	mended     int           // the link's count at the last turn
 	recoveries int64         // the queue's count at the last failure
 
@@ -32,11 +32,11 @@ type Stream struct {
 	state    State      // of the last turn
 	blocked  *model.BlockedRecord
 	accepted time.Time // when the target last took a batch
-	failing  time.Time // since when the cursor fails on this node; zero = it does not
-	busy     time.Time // since when it works on this node; zero = it waits, for records or for the target
+	failing  time.Time // since when the cursor has been failing on this node; zero = it is not
+	busy     time.Time // since when it has been working; zero = it is waiting for records or for the target
 }
 
-// Open begins the stream of a parent's partition to the target of a stub. It is to be closed.
+// Open starts the stream from a parent's partition to the target of a stub. The caller must close it.
 func (s *Sender) Open(stub *model.Topic, parent model.Incarnation, partition int) *Stream {
 	st := &Stream{link: s.join(stub), partition: partition, lanes: make([]lane, stub.Remote.Lanes), state: Running}
 	for i := range st.lanes {
@@ -54,7 +54,7 @@ func (st *Stream) Close() {
 	}
 }
 
-// Report tells how the stream stands.
+// Report returns the stream's state.
 func (st *Stream) Report() model.StreamReport {
 	link := st.link.standing()
 	st.mu.Lock()
@@ -72,20 +72,21 @@ func (st *Stream) Report() model.StreamReport {
 	return r
 }
 
-// Unopened is the report of a stream that should have been open for so long (RC-28).
+// Unopened returns the report of a stream that should have been open for the given time (RC-28).
 func Unopened(lasted time.Duration) model.StreamReport {
 	return failingFor(model.StreamReport{State: string(Running)}, lasted)
 }
 
 func failingFor(r model.StreamReport, lasted time.Duration) model.StreamReport {
-	r.LagSeconds = lasted.Truncate(time.Millisecond).Seconds() // for the age of a record that nobody has read
+	r.LagSeconds = lasted.Truncate(time.Millisecond).Seconds() // stands in for the age of a record that was never read
 	if lasted >= sourceGrace {
 		r.State = string(SourceFailing)
 	}
 	return r
 }
 
-// SourceHangs reports whether the cursor's disk does not answer: who asks it more waits as well.
+// SourceHangs reports whether the cursor's disk is unresponsive, in which case further calls to the cursor block
+// too.
 func (st *Stream) SourceHangs() bool {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -96,7 +97,7 @@ func (st *Stream) hangs(now time.Time) bool {
 	return !st.busy.IsZero() && now.Sub(st.busy) >= sourceGrace
 }
 
-// SetSourceFailing is to be told whether the cursor fails to read its log or to keep its position (RC-28).
+// SetSourceFailing records whether the cursor is failing to read its log or to save its position (RC-28).
 func (st *Stream) SetSourceFailing(failing bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -107,8 +108,8 @@ func (st *Stream) SetSourceFailing(failing bool) {
 	}
 }
 
-// SetSourceBusy is to be told when the cursor begins to work and to wait: a disk that hangs returns no error.
-// Send counts as waiting, but for its read.
+// SetSourceBusy records when the cursor starts to work or to wait, because a hung disk returns no error. Send counts
+// as waiting, except for its read.
 func (st *Stream) SetSourceBusy(busy bool) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -118,17 +119,17 @@ func (st *Stream) SetSourceBusy(busy bool) {
 	}
 }
 
-// turn is the right to have one slab in memory and to send it.
+// turn is the right to hold one read batch in memory and to send it.
 type turn struct {
 	stream *Stream
 	route  *route
 	retry  bool // it counts among the retries of the gate
 }
 
-// Send waits for the stream's next turn, for a while. If that comes, it sends what read gives: records of
-// ascending offsets, each lane until it fails. It returns how many of them from the first on are done with:
-// accepted by the target, or skipped by an admin. The others are to come again in the next turn, which leaves
-// out those that the target has. accepted counts what it took in this one.
+// Send waits a bounded time for the stream's next turn. It then sends the records that read returns, in ascending
+// offsets, each lane until it fails. It returns the length of the prefix that is done: accepted by the target, or
+// skipped by an admin. The caller passes the other records again in the next turn, which leaves out those that the
+// target has. accepted counts the records that the target stored in this turn.
 func (st *Stream) Send(ctx context.Context, read func() []commitlog.Stored) (done, accepted int) {
 	st.SetSourceBusy(false)
 	defer st.SetSourceBusy(true)
@@ -144,7 +145,7 @@ func (st *Stream) Send(ctx context.Context, read func() []commitlog.Stored) (don
 	return t.send(ctx, recs)
 }
 
-// await waits for a turn, which is to be released; false = it has not come yet, or ctx ended.
+// await waits for a turn, which the caller must release. false means that it has not come yet, or ctx ended.
 func (st *Stream) await(ctx context.Context) (turn, bool) {
 	clk, now := st.link.s.opts.Clock, st.link.standing()
 	wait := st.retryAt.Sub(clk.Now())
@@ -169,13 +170,13 @@ func (st *Stream) await(ctx context.Context) (turn, bool) {
 	return turn{}, false
 }
 
-// unanswered reports whether the last turn failed in a way that may take long, whether or not a record is blamed.
+// unanswered reports whether the last turn failed in a way that may be slow, whether or not a record is blamed.
 func (st *Stream) unanswered() bool {
 	return st.state == State(remote.Unavailable) ||
 		st.state.ofRecord() && slices.ContainsFunc(st.lanes, func(ln lane) bool { return ln.cuts.count > 0 })
 }
 
-// Passed is to be told where the position has moved: a stall ends when its record has aged out.
+// Passed must be called when the position moves: a stall ends when its record has aged out.
 func (st *Stream) Passed(next int64) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
@@ -185,8 +186,8 @@ func (st *Stream) Passed(next int64) {
 	}
 }
 
-// Forget is to be told when the cursor begins again: its log may be another by now, so all ends that stands
-// for an offset (RC-27). What tells of the target, and how long the cursor has failed, stays.
+// Forget must be called when the cursor restarts. Its log may have been replaced, so all state tied to offsets is
+// dropped (RC-27). State about the target, and how long the cursor has been failing, is kept.
 func (st *Stream) Forget() {
 	for i := range st.lanes {
 		st.lanes[i].done, st.lanes[i].cuts = progress{}, cuts{}
@@ -201,7 +202,7 @@ func (st *Stream) Forget() {
 
 func (t *turn) send(ctx context.Context, recs []commitlog.Stored) (done, accepted int) {
 	st := t.stream
-	if st.topicID != t.route.topicID { // a target that was made again has nothing of what the old one took
+	if st.topicID != t.route.topicID { // a recreated target has none of the old one's records
 		st.topicID = t.route.topicID
 		for i := range st.lanes {
 			st.lanes[i].done = progress{}
@@ -234,18 +235,18 @@ func (t *turn) send(ctx context.Context, recs []commitlog.Stored) (done, accepte
 	return done, all.accepted
 }
 
-// laneOf is the lane of a record. It must never change: the target knows repeats by their lane.
+// laneOf returns the lane of a record. It must never change, because the target deduplicates by lane.
 func laneOf(r *commitlog.Stored, lanes int) int {
 	if len(r.Key) == 0 {
 		return int(r.Offset / keylessRun % int64(lanes))
 	}
 	h := fnv.New32a()
 	_, _ = h.Write(r.Key) // it never fails
-	// By the upper bits, mixed: the keys of one partition may well agree in the lower ones.
+	// Use the mixed upper bits: the keys of one partition are likely to agree in the lower ones.
 	return int(uint64(h.Sum32()*0x9e3779b1) * uint64(lanes) >> 32)
 }
 
-// settle notes how a turn went, and when the next may be.
+// settle records the outcome of a turn and schedules the next.
 func (st *Stream) settle(r *route, o outcome) {
 	now, state := st.link.s.opts.Clock.Now(), stateOf(o.err)
 	delay := st.backoff.Next(backoffFirst, streamBackoffMax)
@@ -270,7 +271,7 @@ func (st *Stream) settle(r *route, o outcome) {
 		st.accepted = now
 	}
 	if o.err == nil && o.stoppedAt != nil {
-		return // interrupted: what was wrong may still be
+		return // interrupted: the problem may persist
 	}
 	if b := o.blocked; b != nil && (st.blocked == nil || *st.blocked != *b) {
 		st.link.s.opts.Logger.Warn("remote child blocked on a record that the target rejects", st.link.attrs("partition", b.Partition, "offset", b.Offset, "state", b.State)...)

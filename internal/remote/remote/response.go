@@ -12,23 +12,23 @@ import (
 // retryAfterMax is the longest pause that a remote can ask for, in seconds.
 const retryAfterMax = 60
 
-// answer is what came back from a remote's URL.
+// answer is the HTTP response from a remote's URL.
 type answer struct {
 	status int
 	header http.Header
 	body   []byte
-	older  bool // the remote is known to run a release whose refusals have no code
+	older  bool // the remote is known to run a release whose errors have no code
 }
 
-// decode reports whether the answer is JSON that fits v.
+// decode reports whether the response is JSON that fits v.
 func (a *answer) decode(v any) bool {
 	return strings.HasPrefix(a.header.Get("Content-Type"), "application/json") && json.Unmarshal(a.body, v) == nil
 }
 
-// served reports whether the answer is a document that was asked for.
+// served reports whether the response is the requested document.
 func (a *answer) served() bool { return a.status == http.StatusOK && a.decode(new(json.RawMessage)) }
 
-// refusal is text and code of what has the form of a refusal; no text = the answer is none.
+// refusal returns the text and code of an API error. The text is empty if the response is not one.
 func (a *answer) refusal() (text, code string) {
 	var r struct{ Error, Code string }
 	if !a.decode(&r) {
@@ -37,13 +37,14 @@ func (a *answer) refusal() (text, code string) {
 	return r.Error, r.Code
 }
 
-// byNarad reports whether a refusal is Narad's own. Gateways have an error field too, but no code with it (BODY-3).
+// byNarad reports whether an error response comes from Narad. Gateways have an error field too, but no code
+// (BODY-3).
 func (a *answer) byNarad() bool {
 	text, code := a.refusal()
 	return text != "" && (code != "" || a.older)
 }
 
-// says reports whether Narad refuses a request as malformed, by a text that begins so.
+// says reports whether Narad rejected the request as malformed, with a text that starts with prefix.
 func (a *answer) says(prefix string) bool {
 	text, _ := a.refusal()
 	return a.status == http.StatusBadRequest && strings.HasPrefix(text, prefix)
@@ -59,7 +60,7 @@ func (a *answer) noRoute() bool {
 	return a.status == http.StatusNotFound && strings.TrimSpace(string(a.body)) == "404 page not found"
 }
 
-// failure is what an answer means that is not the one wanted. messages is how many were sent.
+// failure classifies an unexpected response. messages is how many were sent.
 func (a *answer) failure(messages int) *Failure {
 	f := failure(a.class())
 	f.Status, f.ByProxy = a.status, !a.byNarad()

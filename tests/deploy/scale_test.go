@@ -34,7 +34,7 @@ func TestDEP5_DEP6_OutAndInAgain(t *testing.T) {
 	for i := range messages {
 		check(t, cl.Produce(t.Context(), "orders", client.Message{Payload: []byte(strconv.Itoa(i)), Pin: client.Partition(i % 10)}))
 	}
-	refuses(t, c.guard("replicaCount=1,initialClusterSize=1,allowScaleInTo=1"), "2 voters would be left")
+	refuses(t, c.guard("replicaCount=1,initialClusterSize=1,allowScaleInTo=1"), "2 voters would remain")
 	succeeds(t, c.guard("replicaCount=5"))
 	c.start(c.pods[3:]...)
 	c.awaitReady(c.pods[3:]...)

@@ -2,9 +2,10 @@ package cluster
 
 import (
 	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"net/http"
@@ -17,94 +18,112 @@ import (
 
 	"github.com/narad-mq/narad/client"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/storage/identity"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
-// The whole life of a new data format, with the last release, this tree and a rehearsal of the next.
+const formatTopic = "attributes"
+
+// The whole life of data format 3, with this tree and the release before it.
 func TestFMT21ANewFormatWaitsForEveryMemberAndThenShutsOutOlderReleases(t *testing.T) {
 	c := newCluster(t, 3)
-	released, current, next := testutil.ReleaseBinary(t, testutil.ReleaseFormat2), testutil.Binary(t), rehearsalBuild(t)
+	released, current := testutil.ReleaseBinary(t, testutil.ReleaseFormat2), testutil.Binary(t)
 	n1, n2, n3 := c.nodes[0], c.nodes[1], c.nodes[2]
-	n1.Binary, n2.Binary, n3.Binary = next, current, released
+	n1.Binary, n2.Binary, n3.Binary = current, released, released
 	c.start(c.nodes...)
 	testutil.Eventually(t, patience, func() bool {
-		_, err := n1.client().EnsureTopic(t.Context(), client.CreateTopic{Name: nextFormatTopic, Replicas: 3})
+		_, err := n1.client().EnsureTopic(t.Context(), client.CreateTopic{Name: formatTopic, Replicas: 3})
 		return err == nil
 	}, "the topic")
 	n1.isHeldBackBy(n2, n3)
+	n1.rejectsUnknownBatchFields() // without an origin
 	n3.rejectsUnknownBatchFields()
 
 	// Until a request needs the format, a node can be rolled back.
-	n2.switchTo(next)
+	n2.switchTo(current)
 	n1.isHeldBackBy(n3)
-	n3.switchTo(next)
-	n1.seesMemberRead(n3, nextFormat)
+	n3.switchTo(current)
+	n1.seesMemberRead(n3, model.DataFormat3)
 	n2.switchTo(released)
 	n1.isHeldBackBy(n2)
-	n2.switchTo(next)
+	n2.switchTo(current)
 
-	follower, payloads := c.followers()[0], map[string]bool{}
 	for _, n := range c.nodes {
-		n.seesMemberRead(n2, nextFormat)
+		n.seesMemberRead(n2, model.DataFormat3)
+	}
+	follower, payloads := c.followers()[0], map[string]bool{}
+	if err := follower.produceWithAttributes("invalid", "\xf0\x00"); err == nil || !strings.Contains(err.Error(), "attribute 30 is unknown") {
+		t.Fatalf("an unknown attribute: %v", err)
+	}
+	beforeRaise := n1.backUpWith(current)
+	for _, n := range c.nodes {
 		n.isMarked(model.DataFormat2)
 	}
 	for i := range 10 {
 		payload := fmt.Sprint("message-", i)
 		payloads[payload] = true
-		testutil.Eventually(t, patience, func() bool { return follower.needNextFormat(payload) == nil }, payload+" to be accepted")
+		testutil.Eventually(t, patience, func() bool { return follower.produceWithAttributes(payload, attributesOf(payload)) == nil }, payload+" to be accepted")
 	}
 	for _, n := range c.nodes {
-		n.isMarked(nextFormat)
+		n.isMarked(model.DataFormat3)
 	}
-	archive := n1.backUpWith(next)
+	archive := n1.backUpWith(current)
 
-	for _, older := range []string{released, current} {
-		joiner := c.add()
-		joiner.Binary = older
-		c.launch(joiner)
-		testutil.Eventually(t, patience, func() bool { return joiner.Logged("this node runs an older release than the cluster") }, "the join to be rejected")
-		joiner.Kill()
-	}
+	joiner := c.add()
+	joiner.Binary = released
+	c.launch(joiner)
+	testutil.Eventually(t, patience, func() bool { return joiner.Logged("this node runs an older release than the cluster") }, "the join to be rejected")
+	joiner.Kill()
 
 	c.kill(n1, n2, n3)
 	for _, n := range c.initial {
-		n.isRejectedBy(released, fmt.Sprintf("version %d", nextFormat))
-		n.isRejectedBy(current, fmt.Sprintf("written by a newer release (data format %d", nextFormat))
+		n.isRejectedBy(released, "version 3")
 	}
 	c.start(n1, n2, n3)
-	n3.delivers(nextFormatTopic, payloads)
+	n3.delivers(formatTopic, payloads)
 	c.kill(n1, n2, n3)
+	c.storesAttributesOf(payloads)
 
-	restoreInNextFormat(c.beside(3), archive, payloads, released, current, next)
+	// This release treats the next format as the last one treats format 3.
+	id, err := identity.Read(disk.OS{}, n1.Dir, n1.ID)
+	id.Format = model.NewestDataFormat + 1
+	if err := errors.Join(err, id.Save(disk.OS{}, n1.Dir)); err != nil {
+		t.Fatal(err)
+	}
+	n1.isRejectedBy(current, fmt.Sprintf("written by a newer release (data format %d", id.Format))
+
+	restoreInFormat3(c.beside(3), beforeRaise, archive, payloads, released, current)
 }
 
-// restoreInNextFormat checks that the format follows a backup, and a snapshot to a new member.
-func restoreInNextFormat(c *cluster, archive string, payloads map[string]bool, released, current, next string) {
+// restoreInFormat3 checks that the format follows a backup, and a snapshot to a new member (FMT-25).
+func restoreInFormat3(c *cluster, beforeRaise, archive string, payloads map[string]bool, released, current string) {
 	t, first := c.t, c.nodes[0]
-	restore := []string{"restore", archive, "--token", "rehearsal"}
-	for _, older := range []string{released, current} {
-		if out, err := first.runOffline(older, restore...); err == nil || !strings.Contains(out, "newer release") {
-			t.Fatalf("restore with an older release: %v\n%s", err, out)
+	for file, restores := range map[string]bool{beforeRaise: true, archive: false} {
+		out, err := first.runOffline(released, "restore", file, "--token", "format")
+		if (err == nil) != restores || !restores && !strings.Contains(out, "newer release") {
+			t.Fatalf("the older release restores a backup: %v, want %t\n%s", err, restores, out)
 		}
 		if err := os.RemoveAll(first.Dir); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for _, n := range c.initial {
-		if out, err := n.runOffline(next, restore...); err != nil {
+		if out, err := n.runOffline(current, "restore", archive, "--token", "format"); err != nil {
 			t.Fatalf("restore: %v\n%s", err, out)
 		}
-		n.Binary = next
-		n.isRejectedBy(released, fmt.Sprintf("version %d", nextFormat))
+		n.Binary = current
+		n.isRejectedBy(released, "version 3")
 	}
 	c.start(c.initial...)
 	joiner := c.add() // the log of a restored cluster starts after a snapshot, so a joiner gets that
-	joiner.Binary = next
+	joiner.Binary = current
 	c.start(joiner)
-	joiner.isMarked(nextFormat)
-	joiner.delivers(nextFormatTopic, payloads)
+	joiner.isMarked(model.DataFormat3)
+	joiner.delivers(formatTopic, payloads)
 	c.kill(c.nodes...)
-	joiner.isRejectedBy(released, fmt.Sprintf("version %d", nextFormat))
+	c.storesAttributesOf(payloads)
+	joiner.isRejectedBy(released, "version 3")
 
 	// The released build suggests removing an identity file that it cannot read. That gets it no further.
 	if err := os.Remove(filepath.Join(first.Dir, "identity")); err != nil {
@@ -124,8 +143,45 @@ func (n *node) switchTo(binary string) {
 	n.c.start(n)
 }
 
-func (n *node) needNextFormat(payload string) error {
-	return n.client().Produce(n.c.t.Context(), nextFormatTopic, client.Message{Payload: []byte(payload)})
+func attributesOf(payload string) string {
+	return string(model.Attributes(nil).With(model.TagTest, []byte("attribute of "+payload)))
+}
+
+// produceWithAttributes sends a message as a remote child does. The error has the status and the response.
+func (n *node) produceWithAttributes(payload, attrs string) error {
+	return n.postBatch(fmt.Sprintf(`{"origin":%q,"messages":[{"source_offset":0,"source_time_ms":0,"payload_encoding":"base64","payload":%q,"attributes":%q}]}`,
+		payload, base64.StdEncoding.EncodeToString([]byte(payload)), base64.StdEncoding.EncodeToString([]byte(attrs))))
+}
+
+func (n *node) postBatch(body string) error {
+	resp, err := http.Post(n.url+"/v1/topics/"+formatTopic+"/produce/batch", "application/json", strings.NewReader(body))
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	var rejection struct{ Code, Error string }
+	if err := json.NewDecoder(resp.Body).Decode(&rejection); err != nil || resp.StatusCode == http.StatusAccepted {
+		return err
+	}
+	return fmt.Errorf("%d %s: %s", resp.StatusCode, rejection.Code, rejection.Error)
+}
+
+// storesAttributesOf checks that the logs of the stopped cluster hold the attributes of each message.
+func (c *cluster) storesAttributesOf(payloads map[string]bool) {
+	c.t.Helper()
+	var logs []byte
+	for _, n := range c.initial {
+		segments, _ := filepath.Glob(filepath.Join(n.Dir, "topics", formatTopic, "*", "*.log"))
+		for _, name := range segments {
+			b, _ := os.ReadFile(name)
+			logs = append(logs, b...)
+		}
+	}
+	for payload := range payloads {
+		if n := strings.Count(string(logs), attributesOf(payload)+payload); n < 2 {
+			c.t.Errorf("%d replicas of %s have its attributes, want at least 2", n, payload)
+		}
+	}
 }
 
 func (n *node) seesMemberRead(member *node, format model.DataFormat) {
@@ -144,7 +200,7 @@ func (n *node) awaitFormat(series string, format model.DataFormat) {
 		fmt.Sprintf("%s of %s to be %d", series, n.ID, format))
 }
 
-// isHeldBackBy checks that a request for the next format is rejected with the names of exactly these members.
+// isHeldBackBy checks that a request for format 3 is rejected with the names of exactly these members.
 func (n *node) isHeldBackBy(members ...*node) {
 	t := n.c.t
 	t.Helper()
@@ -153,32 +209,26 @@ func (n *node) isHeldBackBy(members ...*node) {
 		names = append(names, fmt.Sprintf("%q", m.ID))
 	}
 	for _, m := range n.c.nodes {
-		format := nextFormat
+		format := model.DataFormat3
 		if slices.Contains(members, m) {
 			format--
 		}
 		n.seesMemberRead(m, format)
 	}
-	err := n.needNextFormat("too early")
-	e, ok := errors.AsType[*client.Error](err)
-	if !ok || e.Status != http.StatusPreconditionFailed || e.Code != "old_release" || !strings.Contains(e.Message, "remove "+strings.Join(names, ", ")+":") {
+	err := n.produceWithAttributes("too early", attributesOf("too early"))
+	if text := fmt.Sprint(err); !strings.HasPrefix(text, "412 old_release:") || !strings.Contains(text, "remove "+strings.Join(names, ", ")+":") {
 		t.Fatalf("got %v, want 412 old_release that names %s", err, names)
 	}
-	t.Log(e.Message)
+	t.Log(err)
 }
 
 // rejectsUnknownBatchFields checks that the node, as the target of a remote child, would not drop a new field (FMT-27).
 func (n *node) rejectsUnknownBatchFields() {
 	t := n.c.t
 	t.Helper()
-	for _, body := range []string{`{"messages":[{"payload":1,"later":1}]}`, `{"later":1,"messages":[{"payload":1}]}`} {
-		resp, err := http.Post(n.url+"/v1/topics/"+nextFormatTopic+"/produce/batch", "application/json", strings.NewReader(body))
-		if err != nil {
-			t.Fatal(err)
-		}
-		text, _ := io.ReadAll(resp.Body)
-		if _ = resp.Body.Close(); resp.StatusCode != http.StatusBadRequest || !strings.Contains(string(text), "later") {
-			t.Fatalf("%s: %d %s", body, resp.StatusCode, text)
+	for _, body := range []string{`{"messages":[{"payload":1,"attributes":"AgA="}]}`, `{"attributes":1,"messages":[{"payload":1}]}`} {
+		if text := fmt.Sprint(n.postBatch(body)); !strings.HasPrefix(text, "400 ") || !strings.Contains(text, "attributes") {
+			t.Fatalf("%s: %s", body, text)
 		}
 	}
 }

@@ -142,6 +142,7 @@ func (n *node) start() {
 		FS: n.fs, Dir: dataDir + "/ingress/produce", Node: n.id, Clock: clock.Real(), Logger: w.log,
 		Directory: w, Schemas: w, Placement: placement{n}, Confirmer: w, ReserveBytes: reserve,
 		Draining: n.draining.Load, HandOn: wire{n}.handOn,
+		RequireFormat: func(context.Context, model.DataFormat) error { return nil },
 	})
 	must(w.t, err)
 	e, err := fanout.Open(fanout.Options{
@@ -365,7 +366,7 @@ func (r remote) commit(ctx context.Context, b model.Batch) (receipt model.Receip
 	for i, rec := range recs {
 		copies[i] = rec
 		size += peer.CommitSize(&rec)
-		copies[i].Key, copies[i].Payload = slices.Clone(rec.Key), slices.Clone(rec.Payload)
+		copies[i].Content = rec.Clone()
 	}
 	if size > peer.CommitBytesMax {
 		r.from.w.t.Errorf("a commit of %d bytes and %d records to another node, more than %d", size, len(recs), peer.CommitBytesMax)

@@ -11,35 +11,35 @@ import (
 	"time"
 )
 
-// Depth is how many messages of a topic or a partition are not settled, and for how long.
+// Depth is the backlog of a topic or partition: the number and age of its unacked messages.
 type Depth struct {
 	Ready              int64         `json:"ready"`
 	Leased             int64         `json:"leased"`
-	OldestReadyAge     time.Duration `json:"-"` // since its commit; 0 = there is none
-	OldestUnsettledAge time.Duration `json:"-"` // the same, ready or leased
+	OldestReadyAge     time.Duration `json:"-"` // time since it was committed; 0 if no message is ready
+	OldestUnsettledAge time.Duration `json:"-"` // the same for the oldest message that is ready or leased
 
 	// Pending is how many messages are accepted and not yet visible to consumers. It is set for
 	// a topic as a whole, not for its partitions.
 	Pending int64 `json:"pending,omitempty"`
 }
 
-// PeekOptions narrow a Peek. The zero value looks at the ready messages of the whole topic.
+// PeekOptions configure Peek. The zero value selects the ready messages of all partitions.
 type PeekOptions struct {
-	Pin          Pin  // the only partition to look at
-	Leased       bool // those that consumers hold instead
-	PreviewBytes int  // of each payload, up to 1 MiB; 0 = 1,024
+	Pin          Pin  // restricts the peek to one partition
+	Leased       bool // selects leased messages instead of ready ones
+	PreviewBytes int  // bytes to return of each payload, up to 1 MiB; 0 = 1,024
 }
 
-// Peeked is a message that was looked at. It has no Handle, its DeliveryCount is that of its
-// deliveries so far, and its Payload is cut where Size is larger.
+// Peeked is a message returned by Peek. It has no Handle, and DeliveryCount is the number of deliveries so
+// far. Payload is truncated if it is shorter than Size.
 type Peeked struct {
 	Delivery
 	Size        int
-	Age         time.Duration // since its commit
-	LeaseEndsIn time.Duration // 0 = it is ready
+	Age         time.Duration // time since the message was committed
+	LeaseEndsIn time.Duration // 0 if the message is ready
 }
 
-// UnmarshalJSON reads the API's form.
+// UnmarshalJSON implements json.Unmarshaler.
 func (p *Peeked) UnmarshalJSON(b []byte) (err error) {
 	if p.Delivery, err = decodeMessage(append([]byte(nil), b...), ""); err != nil {
 		return err
@@ -54,8 +54,8 @@ func (p *Peeked) UnmarshalJSON(b []byte) (err error) {
 // peekPageSize is how many messages one request of a Peek asks for.
 const peekPageSize = 100
 
-// Peek yields unsettled messages by partition and offset, and takes none. After a *MissingError it
-// goes on with the other partitions; any other error is the last thing it yields.
+// Peek yields unacked messages in order of partition and offset, without leasing them. After a [*MissingError]
+// it continues with the other partitions; any other error ends the sequence.
 func (c *Client) Peek(ctx context.Context, topic string, o PeekOptions) iter.Seq2[Peeked, error] {
 	return func(yield func(Peeked, error) bool) {
 		q := o.Pin.query()
@@ -90,35 +90,36 @@ func (c *Client) Peek(ctx context.Context, topic string, o PeekOptions) iter.Seq
 	}
 }
 
-// MissingError names the partitions that an answer lacks, as when their owner is down.
+// MissingError lists the partitions that are missing from a result, for example because their leader is down.
 type MissingError struct{ Partitions []int }
 
 func (e *MissingError) Error() string {
-	return fmt.Sprintf("partitions %v did not answer", e.Partitions)
+	return fmt.Sprintf("partitions %v did not respond", e.Partitions)
 }
 
-// Moment is a place in every partition of a topic: Oldest, Newest, or what At returns.
+// Moment selects a position in every partition of a topic: [Oldest], [Newest], or a result of [At].
 type Moment string
 
-// The ends of what a topic retains.
+// The two ends of a topic's retained messages.
 const (
 	Oldest Moment = "oldest"
-	Newest Moment = "newest" // behind the last message
+	Newest Moment = "newest" // after the last message
 )
 
-// At is before the first message that was committed at t or later, to the millisecond.
+// At returns the position of the first message committed at or after t, with millisecond precision.
 func At(t time.Time) Moment { return Moment(t.UTC().Format(time.RFC3339Nano)) }
 
-// Offsets finds a moment in each partition, or in the pinned one. With a *MissingError come the
-// places in the others.
+// Offsets returns the offset of a moment in each partition, or in the pinned partition. If the error is a
+// [*MissingError], the result still has the offsets of the other partitions.
 func (c *Client) Offsets(ctx context.Context, topic string, at Moment, pin Pin) ([]Place, error) {
 	q := pin.query()
 	q.Set("at", string(at))
 	return c.offsets(ctx, &request{op: opRead, method: http.MethodGet, path: topicPath(topic, "/offsets"), query: q, want: http.StatusOK}, nil)
 }
 
-// Seek has a topic, or its pinned partition, deliver everything from a moment on, acked or not, and
-// nothing before. Leases end. An error that is Uncertain may have left it done in part.
+// Seek moves the delivery position of a topic, or of its pinned partition. Every message from that moment on
+// is delivered, even if it was acked, and no earlier message is. All leases end. If the error is [Uncertain],
+// the seek may be partly applied.
 func (c *Client) Seek(ctx context.Context, topic string, to Moment, pin Pin) ([]Place, error) {
 	r := request{op: opChange, method: http.MethodPost, path: topicPath(topic, "/seek"), query: pin.query(), want: http.StatusOK}
 	return c.offsets(ctx, &r, map[string]Moment{"to": to})
@@ -136,24 +137,24 @@ func (c *Client) offsets(ctx context.Context, r *request, in any) ([]Place, erro
 	return out.Offsets, err
 }
 
-// PurgeOptions say what a Purge does. The zero value settles all that is ready, and keeps it for replay.
+// PurgeOptions configure Purge. The zero value acks all ready messages and keeps them on disk for replay.
 type PurgeOptions struct {
-	Pin       Pin  // the only partition to purge
-	Storage   bool // also remove what is settled from the disks
-	AckedOnly bool // do only that: what is ready stays
+	Pin       Pin  // restricts the purge to one partition
+	Storage   bool // also deletes acked and purged messages from disk
+	AckedOnly bool // only deletes acked messages from disk, and keeps the ready ones
 }
 
-// Purged is what a Purge did.
+// Purged is the result of Purge.
 type Purged struct {
 	Messages   int64 `json:"purged"`
-	FreedBytes int64 `json:"freed_bytes"` // of one copy
-	// Kept counts what stays on the disks all the same: all from the file of the first message on that
-	// is not settled, or that a child has not copied.
+	FreedBytes int64 `json:"freed_bytes"` // on one replica
+	// Kept is the number of messages that could not be deleted from disk. Deletion stops at the first segment
+	// file with a message that is unacked or not yet copied to a child.
 	Kept int64 `json:"kept"`
 }
 
-// Purge empties a topic of all that is not leased. An error that is Uncertain may have left it
-// done in part; it is not repeated by itself, for it would take newer messages too.
+// Purge discards every message of a topic that is not leased. If the error is [Uncertain], the purge may be
+// partly applied. The client does not retry it then, because a retry would also discard newer messages.
 func (c *Client) Purge(ctx context.Context, topic string, o PurgeOptions) (Purged, error) {
 	q := o.Pin.query()
 	q.Set("storage", strconv.FormatBool(o.Storage))
@@ -163,7 +164,7 @@ func (c *Client) Purge(ctx context.Context, topic string, o PurgeOptions) (Purge
 	return out, err
 }
 
-// query is a new one that names the partition, if any.
+// query returns a new query with the pinned partition, if there is one.
 func (p Pin) query() url.Values {
 	if !p.set() {
 		return url.Values{}

@@ -10,18 +10,18 @@ import (
 	"time"
 )
 
-// backupSilenceMax is how long a node may send nothing of a backup. It looks at every partition
-// before it sends the first.
+// backupSilenceMax is how long a backup stream may stall. The node inspects every partition before it sends
+// the first one.
 const backupSilenceMax = 10 * time.Minute
 
-var errBackupSilent = errors.New("narad client: the node sends nothing of the backup")
+var errBackupSilent = errors.New("narad client: timed out waiting for backup data")
 
-// Backup takes a backup of the whole cluster, for "narad restore"; admins only. The caller reads
-// the archive and closes it: it is whole if reading ends with io.EOF. The client's timeout bounds
-// the wait for its beginning alone.
+// Backup streams a backup of the whole cluster, in the format that "narad restore" reads. The caller must
+// close the stream. The backup is complete only if reading ends with io.EOF. The client's timeout applies only
+// to the start of the response. Admins only.
 //
-// A member that is down fails the backup, unless without names it: then what it has accepted and
-// not handed on is left out.
+// The backup fails if a member is down, unless without lists that member. The backup then omits the messages
+// that the member accepted but has not forwarded.
 func (c *Client) Backup(ctx context.Context, without ...string) (io.ReadCloser, error) {
 	r := &request{op: opRead, method: http.MethodPost, path: "/v1/cluster/backup", want: http.StatusOK}
 	if len(without) > 0 {

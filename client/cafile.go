@@ -14,7 +14,7 @@ import (
 // caFileBytesMax bounds a CA file. A system's whole bundle is about 200 KiB, twice that in UTF-16.
 const caFileBytesMax = 4 << 20
 
-// loadCAFile makes the file of WithCAFile a part of the TLS settings.
+// loadCAFile adds the certificates of WithCAFile to the TLS settings.
 func (o *options) loadCAFile() error {
 	if o.caFile == nil {
 		return nil

@@ -18,23 +18,23 @@ import (
 	"time"
 )
 
-// request is one call: what to send, and how long it may take beyond the timeout.
+// request describes one API call.
 type request struct {
 	op           op
 	method, path string
 	query        url.Values
 	body         []byte
 	contentType  string
-	wait         time.Duration
-	want         int  // the status of a success
-	orEmpty      bool // 204 is a success too
-	limit        int  // attempts; 0 = what the options say
+	wait         time.Duration // added to the client's timeout
+	want         int           // the status of a success
+	orEmpty      bool          // 204 is a success too
+	limit        int           // maximum attempts; 0 = the client's setting
 
 	idempotencyKey string
-	once           bool // it takes effect once, however often it is sent
+	once           bool // idempotent: a retry cannot store anything twice
 }
 
-// reply is the answer to a request.
+// reply is the response to a request.
 type reply struct {
 	status   int
 	body     []byte
@@ -42,11 +42,11 @@ type reply struct {
 	unsure   bool // an earlier attempt may have taken effect
 }
 
-// longPause is a pause between attempts that somebody may wonder about.
+// longPause is the retry delay from which a retry is logged as a warning.
 const longPause = time.Second
 
-// do sends r to one node after the other until one serves it, at most as often as the
-// options allow, and only while repeating is safe.
+// do sends r to the nodes in turn until one serves it. It stops at the attempt limit, or when a retry is not
+// safe.
 func (c *Client) do(ctx context.Context, r *request) (reply, error) {
 	var (
 		last   *node
@@ -77,7 +77,7 @@ func (c *Client) do(ctx context.Context, r *request) (reply, error) {
 			if d >= longPause {
 				level = slog.LevelWarn
 			}
-			c.opt.log.Log(ctx, level, "waiting to try again", "for", d, "method", r.method, "path", r.path, "err", err)
+			c.opt.log.Log(ctx, level, "waiting to retry", "for", d, "method", r.method, "path", r.path, "err", err)
 		}
 		if !ok || !pause(ctx, d) {
 			return reply{attempts: attempt, unsure: unsure}, wrap(err, r.op, attempt, unsure)
@@ -85,8 +85,8 @@ func (c *Client) do(ctx context.Context, r *request) (reply, error) {
 	}
 }
 
-// attempt sends r to n once and notes what that says about n. A settlement, which is harmless to
-// repeat and has a lease at stake, leaves half of its call's time for another node.
+// attempt sends r to n once and updates the health of n. An ack, nack or extend is safe to retry and has a
+// lease at stake, so it leaves half of the call's remaining time for another node.
 func (c *Client) attempt(ctx context.Context, n *node, r *request) (reply, error) {
 	limit := c.opt.timeout + r.wait
 	if end, ok := ctx.Deadline(); ok && r.op == opSettle && len(c.nodes.all) > 1 {
@@ -107,7 +107,7 @@ func (c *Client) attempt(ctx context.Context, n *node, r *request) (reply, error
 	return rep, err
 }
 
-// judge notes what a refusal says about the node it came from.
+// judge updates the health of a node from its error response.
 func (c *Client) judge(n *node, e *Error, o op) {
 	about := aboutNode(e, o)
 	if e.RetryAfter > 0 && about {
@@ -121,9 +121,9 @@ func (c *Client) judge(n *node, e *Error, o op) {
 	}
 }
 
-// delay is how long to wait before the next attempt: a random share of a pause that
-// doubles, or what the server asked for. That does not matter if it spoke of itself
-// and another node is there. False = longer than any call waits.
+// delay returns how long to wait before the next attempt: the backoff, or the server's Retry-After if that is
+// longer. Retry-After is ignored if it concerns only that node and another node is usable. The result is false
+// if Retry-After exceeds retryAfterMax.
 func (c *Client) delay(err error, o op, n *node, attempt int) (time.Duration, bool) {
 	d := c.backoff(attempt)
 	var e *Error
@@ -136,7 +136,8 @@ func (c *Client) delay(err error, o op, n *node, attempt int) (time.Duration, bo
 	return max(d, e.RetryAfter), e.RetryAfter <= retryAfterMax
 }
 
-// backoff is the pause after the attempt-th failure in a row: full jitter.
+// backoff returns the delay after the given number of consecutive failures: exponential, with full jitter.
+// Every retry in this package uses it.
 func (c *Client) backoff(attempt int) time.Duration {
 	limit := c.opt.backoffMax
 	if shift := attempt - 1; shift < 32 && c.opt.backoff<<shift < limit {
@@ -145,7 +146,8 @@ func (c *Client) backoff(attempt int) time.Duration {
 	return rand.N(limit) + 1
 }
 
-// pause waits d; false means the context ended first, or will before d is over.
+// pause sleeps for d. It returns false if ctx ends first, and does so at once if its deadline is nearer than
+// d.
 func pause(ctx context.Context, d time.Duration) bool {
 	if end, ok := ctx.Deadline(); ok && time.Until(end) < d {
 		return false
@@ -170,12 +172,12 @@ func (c *Client) send(ctx context.Context, base string, r *request) (reply, erro
 	defer resp.Body.Close()
 	b, err := readBody(resp)
 	if err != nil {
-		return reply{}, &ConnError{Node: base, Sent: true, Err: fmt.Errorf("read answer: %w", err)}
+		return reply{}, &ConnError{Node: base, Sent: true, Err: fmt.Errorf("read response: %w", err)}
 	}
 	return reply{status: resp.StatusCode, body: b}, nil
 }
 
-// open is send up to the body of a success, which the caller closes.
+// open sends a request and returns a successful response, whose body the caller must close.
 func (c *Client) open(ctx context.Context, base string, r *request) (*http.Response, error) {
 	target := base + r.path
 	if len(r.query) > 0 {
@@ -218,7 +220,7 @@ func (c *Client) open(ctx context.Context, base string, r *request) (*http.Respo
 	return resp, nil
 }
 
-// unsent reports whether err came before a connection stood.
+// unsent reports whether err occurred before a connection was established.
 func unsent(err error) bool {
 	var e *net.OpError
 	var untrusted *tls.CertificateVerificationError
@@ -231,7 +233,7 @@ func readBody(resp *http.Response) ([]byte, error) {
 	case n == 0 || resp.StatusCode == http.StatusNoContent:
 		return nil, nil
 	case n > responseBytesMax:
-		return nil, fmt.Errorf("%d bytes, at most %d are read", n, responseBytesMax)
+		return nil, fmt.Errorf("%d bytes, over the limit of %d", n, responseBytesMax)
 	case n > 0:
 		b := make([]byte, n)
 		_, err := io.ReadFull(resp.Body, b)
@@ -262,7 +264,7 @@ func refusal(resp *http.Response, base string) *Error {
 	return e
 }
 
-// retryAfter reads the header's value: seconds, or a date as balancers send it.
+// retryAfter parses a Retry-After header: seconds, or a date as some load balancers send it.
 func retryAfter(v string) time.Duration {
 	if v == "" {
 		return 0
@@ -278,8 +280,7 @@ func retryAfter(v string) time.Duration {
 
 const jsonType = "application/json"
 
-// doJSON sends in (nil = no body) as JSON and decodes the answer into out (nil =
-// ignore it).
+// doJSON sends in as the JSON body and decodes the response into out. Either may be nil.
 func (c *Client) doJSON(ctx context.Context, r *request, in, out any) error {
 	if in != nil {
 		b, err := json.Marshal(in)
@@ -293,7 +294,7 @@ func (c *Client) doJSON(ctx context.Context, r *request, in, out any) error {
 		return err
 	}
 	if err := json.Unmarshal(rep.body, out); err != nil {
-		return unreadable(fmt.Errorf("narad client: %s %s: answer: %w", r.method, r.path, err), r.op)
+		return unreadable(fmt.Errorf("narad client: %s %s: decode response: %w", r.method, r.path, err), r.op)
 	}
 	return nil
 }

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// ChildStatus is one child of a parent and how far behind its copy is.
+// ChildStatus describes a child topic and its lag behind the parent.
 type ChildStatus struct {
 	Name  string        `json:"name"`
 	Delay time.Duration `json:"-"`
-	// LagMessages counts the parent's committed messages that are not in the child yet.
-	// For a delay child those that are not due are among them.
+	// LagMessages is the number of committed parent messages that the child does not have yet. For a child
+	// with a delay it includes the messages that are not due.
 	LagMessages int64 `json:"lag_messages"`
-	LagComplete bool  `json:"lag_complete"` // false: some partition did not report, LagMessages is a lower bound
+	LagComplete bool  `json:"lag_complete"` // false if a partition did not report, so LagMessages is a lower bound
 
 	RemoteStatus
 
@@ -22,17 +22,17 @@ type ChildStatus struct {
 	DelayMS int64 `json:"-"`
 }
 
-// Children are the children of a parent, in the order they were attached.
+// Children lists the children of a parent topic, in the order they were attached.
 type Children struct {
 	Parent          string        `json:"parent"`
-	ParentID        string        `json:"parent_id"`                   // changes when the parent is deleted and made again
+	ParentID        string        `json:"parent_id"`                   // changes when the parent is deleted and recreated
 	ParentRestoreID string        `json:"parent_restore_id,omitempty"` // see Topic.RestoreID
 	Children        []ChildStatus `json:"children"`
 }
 
-// Attach makes child a child of parent: from here on it gets a copy of everything
-// committed to parent, after delay. Nothing that is in the parent already is copied. It
-// returns the parent. A link the two cannot have is ErrConflict.
+// Attach makes child a child of parent, and returns the parent. From then on, every message committed to the
+// parent is copied to the child after delay. Earlier messages are not copied. It returns [ErrConflict] if the
+// two topics cannot be linked.
 func (c *Client) Attach(ctx context.Context, parent, child string, delay time.Duration) (Topic, error) {
 	in := struct {
 		Child string `json:"child"`
@@ -43,8 +43,8 @@ func (c *Client) Attach(ctx context.Context, parent, child string, delay time.Du
 	return out, err
 }
 
-// Detach ends a link. The child keeps what it has. A remote child whose target lacks something is
-// ErrConflict: see Abandon.
+// Detach stops copying messages to a child, which keeps the messages it has. It returns [ErrConflict] for a
+// remote child with unsent messages; see [Client.Abandon].
 func (c *Client) Detach(ctx context.Context, parent, child string) error {
 	return c.detach(ctx, parent, child, nil)
 }
@@ -57,8 +57,7 @@ func childPath(parent, child string) string {
 	return topicPath(parent, "/children/"+url.PathEscape(child))
 }
 
-// Children lists a parent's children with their lag. Asking opens nothing on the server
-// and costs little.
+// Children lists a parent's children with their lag. The call is cheap: the server opens no log for it.
 func (c *Client) Children(ctx context.Context, parent string) (Children, error) {
 	return c.children(ctx, parent, nil)
 }

@@ -1,16 +1,22 @@
-// Package client is the Go client of Narad: a durable work queue over HTTP.
+// Package client is the Go client for Narad, a durable work queue over HTTP.
 //
-// A Client speaks to one cluster through any number of base URLs. It spreads
-// requests over them, leaves out nodes that keep failing, and repeats what is safe to
-// repeat (see Retryable, Uncertain and WithCautiousRetries). It is safe for
-// concurrent use; make one per process.
+// A [Client] talks to one cluster through one or more base URLs. It spreads requests over the nodes, avoids
+// nodes that keep failing, and retries requests when that is safe (see [Retryable], [Uncertain] and
+// [WithCautiousRetries]). It is safe for concurrent use; create one per process.
 //
-// Producing: Produce and ProduceBatch send one request; a Producer gathers messages
-// into batches in the background. Consuming: Consume runs a pool of workers over a
-// topic and settles what they return; Receive, Ack, Extend and Nack are its parts.
-// Replay reads what is stored again, without leases.
+// # Producing
 //
-// Delivery is at least once: a handler must do no harm when it meets a message twice.
+// [Client.Produce] and [Client.ProduceBatch] send one request. A [Producer] collects messages into batches in
+// the background.
+//
+// # Consuming
+//
+// A received message is leased: other consumers do not get it until the topic's visibility timeout ends.
+// [Client.Consume] runs a handler in a pool of workers, extends the leases, and acks or nacks each message.
+// For manual control use [Client.Receive], [Client.Ack], [Client.Extend] and [Client.Nack]. [Client.Replay]
+// reads stored messages without leasing them.
+//
+// Delivery is at least once, so handlers must be idempotent.
 package client
 
 import (
@@ -33,12 +39,12 @@ type Client struct {
 	auth  string // Authorization header, "" = none
 
 	closed       atomic.Bool
-	noBatchReads atomic.Pointer[time.Time] // when a server last turned out to have none
+	noBatchReads atomic.Pointer[time.Time] // when a server last turned out not to support batch reads
 }
 
-// New makes a client for a list of base URLs separated by commas, such as
-// "http://10.0.0.1:7942,http://10.0.0.2:7942"; the scheme defaults to http, with WithTLS or
-// WithCAFile to https. It opens no connection. An empty list is ErrNoNodes.
+// New returns a client for a comma-separated list of base URLs, such as
+// "http://10.0.0.1:7942,http://10.0.0.2:7942". The default scheme is http, or https with [WithTLS] or
+// [WithCAFile]. New opens no connection. It returns [ErrNoNodes] if the list is empty.
 func New(addrs string, opts ...Option) (*Client, error) {
 	o := defaults()
 	for _, set := range opts {
@@ -88,7 +94,7 @@ func newTransport(o options, nodes int) *http.Transport {
 	}
 }
 
-// baseURL checks an address and brings it into the form scheme://host[:port][/path].
+// baseURL validates an address and normalizes it to scheme://host[:port][/path].
 func (o *options) baseURL(addr string) (string, error) {
 	switch {
 	case strings.Contains(addr, "://"):
@@ -106,24 +112,23 @@ func (o *options) baseURL(addr string) (string, error) {
 		return "", fmt.Errorf("narad client: base URL: %w", err)
 	}
 	if u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.RawQuery != "" || u.Fragment != "" || u.User != nil {
-		return "", fmt.Errorf("narad client: base URL %q: want http(s)://host[:port][/path]; credentials go into WithBasicAuth", u.Redacted())
+		return "", fmt.Errorf("narad client: base URL %q: want http(s)://host[:port][/path]; pass credentials with WithBasicAuth", u.Redacted())
 	}
 	return strings.TrimRight(u.String(), "/"), nil
 }
 
-// Close drops the idle connections; later calls fail with ErrClosed. Requests under
-// way go on. Close a Producer, and end the context of a Consume, before.
+// Close closes the idle connections. Requests in flight continue, and later calls fail with [ErrClosed]. Close
+// every Producer and cancel every Consume first.
 func (c *Client) Close() {
 	c.closed.Store(true)
 	c.http.CloseIdleConnections()
 }
 
-// Nodes are the base URLs of the client, in the order given.
+// Nodes returns the client's base URLs, in the order given to New.
 func (c *Client) Nodes() []string { return c.nodes.bases() }
 
-// Ping asks one node, by its base URL, whether it would take requests now; the error
-// is its reason. It asks once, and what it learns does not change how the client
-// routes.
+// Ping checks whether the node with the given base URL is ready for requests, and returns the reason if it is
+// not. It makes one attempt, and the result does not affect which nodes the client uses.
 func (c *Client) Ping(ctx context.Context, node string) error {
 	base, err := c.opt.baseURL(node)
 	if err != nil {

@@ -13,49 +13,48 @@ import (
 const (
 	DefaultWait  = 10 * time.Second
 	DefaultGrace = 30 * time.Second
-	// pollersMax bounds the receives of one Consume that are under way at once.
+	// pollersMax bounds the concurrent receive requests of one Consume.
 	pollersMax = 8
-	// messagesPerPoller is how many messages in flight justify one more of them.
+	// messagesPerPoller is how many messages in flight justify one more poller.
 	messagesPerPoller = ReceiveMax
-	// workersMax and inFlightMax bound what one Consume holds.
+	// workersMax and inFlightMax bound Workers and InFlight.
 	workersMax  = 1 << 16
 	inFlightMax = 1 << 20
-	// lingerMax is how long a finished message waits for others to be acked with.
+	// lingerMax is how long a finished message waits for others to share an ack request.
 	lingerMax = 2 * time.Millisecond
-	// stubbornWait is what handlers get to return once their context ended.
+	// stubbornWait is how long handlers have to return after their contexts are canceled.
 	stubbornWait = time.Second
-	// pollPatience is what receives under way get to bring what the server hands over
-	// just then: an answer that nobody reads leases its messages for nothing.
+	// pollPatience is how long receive requests in flight may continue after a shutdown begins. A response
+	// that nobody reads would leave its messages leased until they time out.
 	pollPatience = 100 * time.Millisecond
-	// settleWait is what the last settlements of a shutdown get at least.
+	// settleWait is the minimum time that a shutdown allows for the last acks and nacks.
 	settleWait = 5 * time.Second
 )
 
-// Handler works on one message. Its context ends when the lease is lost (the cause is
-// ErrLeaseLost then: stop, somebody else may have the message) and when a shutdown
-// runs out of patience. Returning nil acks the message. After an error or a panic it is
-// nacked, and handed out again to anybody, behind those that wait; but first it rests, the
-// longer the more often it was delivered (see WithBackoff). With ErrLetLapse it is neither
-// acked nor nacked.
+// Handler processes one message. Returning nil acks the message. An error or a panic nacks it after a delay
+// that grows with its delivery count (see [WithBackoff]); it is then redelivered to any consumer, after the
+// messages that are already waiting. Returning [ErrLetLapse] neither acks nor nacks it.
+//
+// The context is canceled when the grace period of a shutdown ends, and when the lease is lost. In the second
+// case its cause is [ErrLeaseLost], and the handler should stop because another consumer may have the message.
 type Handler func(ctx context.Context, d Delivery) error
 
-// ErrLetLapse is returned by a Handler, as it is or wrapped, to leave a message to its lease: it
-// comes again once the visibility timeout is over, also if this process ends meanwhile.
-var ErrLetLapse = errors.New("narad client: the lease is left to lapse")
+// ErrLetLapse, returned or wrapped by a Handler, lets the message's lease expire. The message is redelivered
+// after the visibility timeout, even if this process exits in the meantime.
+var ErrLetLapse = errors.New("narad client: the lease is left to expire")
 
-var errGoexit = errors.New("the handler ended its goroutine")
+var errGoexit = errors.New("the handler called runtime.Goexit")
 
-// ConsumeOptions shape a Consume; a zero field takes its default.
+// ConsumeOptions configure Consume. A zero field selects its default.
 type ConsumeOptions struct {
-	Workers int // handlers that run at once; default 1
-	// InFlight is how many messages are leased at once: in a handler, waiting for
-	// one, or on their way to be acked. More than Workers hides the network from the
-	// handlers; messages that wait are kept from other consumers. The default is
-	// twice Workers.
+	Workers int // number of concurrent handlers; default 1
+	// InFlight is the maximum number of leased messages: those in a handler, waiting for a worker, or waiting
+	// to be acked. A value above Workers hides network latency from the handlers, but prefetched messages are
+	// unavailable to other consumers. The default is twice Workers.
 	InFlight int
-	Wait     time.Duration // of one long poll; default DefaultWait
-	Grace    time.Duration // for running handlers once the context ended; default DefaultGrace
-	Pin      Pin           // the only partition to take from
+	Wait     time.Duration // duration of one long poll; default DefaultWait
+	Grace    time.Duration // time for running handlers to finish at shutdown; default DefaultGrace
+	Pin      Pin           // restricts the consumer to one partition
 }
 
 func (o *ConsumeOptions) fill() error {
@@ -75,25 +74,24 @@ func (o *ConsumeOptions) fill() error {
 	case o.Workers < 1 || o.Workers > workersMax:
 		return fmt.Errorf("narad client: consume: %d workers: want 1 to %d", o.Workers, workersMax)
 	case o.InFlight < o.Workers || o.InFlight > inFlightMax:
-		return fmt.Errorf("narad client: consume: %d in flight with %d workers: want at least as many, at most %d", o.InFlight, o.Workers, inFlightMax)
+		return fmt.Errorf("narad client: consume: InFlight %d with %d workers: want at least Workers, at most %d", o.InFlight, o.Workers, inFlightMax)
 	case min(o.Wait, o.Grace) < time.Millisecond:
 		return fmt.Errorf("narad client: consume: wait %v, grace %v: want 1ms or more, with a unit as in 30 * time.Second", o.Wait, o.Grace)
 	}
 	return nil
 }
 
-// Consume runs h on the messages of a topic until ctx ends, and returns nil then. It
-// takes messages in batches by long polls, keeps their leases alive while they wait
-// and while h runs, acks and nacks in batches behind h's back, and repeats what
-// fails on the way. It returns early with an error that more tries will not cure:
-// no such topic, no right to it, or at its start a certificate that is not trusted.
+// Consume runs h on the messages of a topic until ctx ends, and then returns nil. It receives batches by long
+// polling, extends the leases of waiting and running messages, sends acks and nacks in batches in the
+// background, and retries transient failures. It returns early only for a permanent error: the topic does not
+// exist, the user may not consume it, or, at the start, the server's certificate is not trusted.
 //
-// When ctx ends it takes no more messages, gives back those no handler has begun, and
-// waits for the running handlers: Grace long, then it ends their contexts. It returns
-// when all messages are settled, or no node takes that. A handler that does not return
-// even then is left behind, and is an error.
+// When ctx ends, Consume stops receiving and nacks the messages that no handler has started. It waits for
+// running handlers for o.Grace and then cancels their contexts. It returns once every message is acked or
+// nacked, or the attempts to do so have timed out. If a handler ignores the cancellation, Consume abandons it
+// and returns an error.
 //
-// The visibility timeout is asked for at the start, and again when a lease was lost: it can be altered.
+// Consume reads the topic's visibility timeout at the start, and again after a lost lease in case it changed.
 func (c *Client) Consume(ctx context.Context, topic string, h Handler, o ConsumeOptions) error {
 	if err := o.fill(); err != nil {
 		return err
@@ -108,7 +106,7 @@ func (c *Client) Consume(ctx context.Context, topic string, h Handler, o Consume
 	return newConsumer(c, topic, h, o, visibility).run(ctx)
 }
 
-// consumer is one Consume under way.
+// consumer is the state of one Consume call.
 type consumer struct {
 	c          *Client
 	topic      string
@@ -117,15 +115,15 @@ type consumer struct {
 	visibility *visibility
 
 	slots   *slots
-	work    chan *lease // leased, for the next free worker; room for all slots
+	work    chan *lease // leased messages for the next free worker; has room for every slot
 	leases  *leases
 	ackers  *settler
 	nackers *settler
 
-	rests   sync.WaitGroup // messages whose handler failed, until they go back
-	resting atomic.Int64   // of these
+	rests   sync.WaitGroup // failed messages that are waiting to be nacked
+	resting atomic.Int64   // their number
 
-	base   context.Context // of handlers and settlements: outlives the caller's
+	base   context.Context // for handlers, acks and nacks; outlives the caller's context
 	cancel context.CancelCauseFunc
 	busy   atomic.Int64 // handlers running
 }
@@ -141,11 +139,11 @@ func newConsumer(c *Client, topic string, h Handler, o ConsumeOptions, visibilit
 	return k
 }
 
-// run is the life of the consumer: each stage is stopped after the one that feeds it.
+// run starts the consumer's stages, and stops each one after the stage that feeds it.
 func (k *consumer) run(ctx context.Context) error {
 	k.base, k.cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	defer k.cancel(context.Canceled)
-	polling, stop := context.WithCancelCause(ctx) // also ended by a poller that gives up
+	polling, stop := context.WithCancelCause(ctx) // also canceled by a poller's permanent error
 	defer stop(nil)
 	receiving, abort := context.WithCancel(k.base)
 	defer abort()
@@ -169,7 +167,7 @@ func (k *consumer) run(ctx context.Context) error {
 		})
 	}
 	pollers.Wait()
-	close(k.work) // workers give back what is left
+	close(k.work) // the workers nack what is left
 	began := time.Now()
 	stubborn := k.drain(&workers)
 	k.rests.Wait()
@@ -188,7 +186,7 @@ func (k *consumer) run(ctx context.Context) error {
 	return stubborn
 }
 
-// drain waits for the handlers: Grace, then with their contexts ended.
+// drain waits for the handlers: first for Grace, then briefly after canceling their contexts.
 func (k *consumer) drain(workers *sync.WaitGroup) error {
 	done := make(chan struct{})
 	go func() { workers.Wait(); close(done) }()
@@ -202,11 +200,11 @@ func (k *consumer) drain(workers *sync.WaitGroup) error {
 			k.leases.cancelAll(context.Canceled)
 		}
 	}
-	return fmt.Errorf("consume %s: %d handlers do not return", k.topic, k.busy.Load())
+	return fmt.Errorf("consume %s: %d handlers did not return after their contexts were canceled", k.topic, k.busy.Load())
 }
 
-// poll takes messages while slots are free. It returns nil when ctx ended, and the
-// error that more polls will not cure. receiving ends a little after ctx.
+// poll receives messages while slots are free. It returns nil when ctx ends, or a permanent error. The
+// requests use receiving, which ends shortly after ctx.
 func (k *consumer) poll(ctx, receiving context.Context) error {
 	for fails := 0; ; {
 		n := k.slots.take(ctx, ReceiveMax)
@@ -229,7 +227,7 @@ func (k *consumer) poll(ctx, receiving context.Context) error {
 			return err
 		default:
 			fails++
-			k.c.opt.log.Warn("cannot receive; trying again", "topic", k.topic, "err", err)
+			k.c.opt.log.Warn("receive failed; retrying", "topic", k.topic, "err", err)
 			if !pause(ctx, k.c.backoff(fails)) {
 				return nil
 			}
@@ -237,8 +235,7 @@ func (k *consumer) poll(ctx, receiving context.Context) error {
 	}
 }
 
-// worker runs the handler on one message after the other. Once ctx ended it gives
-// them back instead.
+// worker runs the handler on one message at a time. After ctx ends it nacks the messages instead.
 func (k *consumer) worker(ctx context.Context) {
 	for l := range k.work {
 		k.slots.taken()
@@ -251,8 +248,7 @@ func (k *consumer) worker(ctx context.Context) {
 	}
 }
 
-// one runs the handler on one message and hands it on to be settled. polling ends when the
-// consumer does.
+// one runs the handler on one message and queues the ack or nack. polling ends when the consumer stops.
 func (k *consumer) one(polling context.Context, l *lease) {
 	ctx, ok := k.leases.begin(k.base, l)
 	if !ok { // its lease was lost while it waited
@@ -268,7 +264,7 @@ func (k *consumer) one(polling context.Context, l *lease) {
 	err = k.call(ctx, l.d)
 }
 
-// conclude does with a message what its handler's result says.
+// conclude acks, nacks or abandons a message according to its handler's result.
 func (k *consumer) conclude(polling context.Context, l *lease, err error) {
 	if err == nil {
 		k.leases.drop(l)
@@ -277,18 +273,18 @@ func (k *consumer) conclude(polling context.Context, l *lease, err error) {
 	}
 	about := []any{"topic", k.topic, "partition", l.d.Partition, "offset", l.d.Offset, "delivery", l.d.DeliveryCount, "err", err}
 	if errors.Is(err, ErrLetLapse) {
-		k.c.opt.log.Info("message comes back when its lease ends", about...)
+		k.c.opt.log.Info("message will be redelivered when its lease expires", about...)
 		k.leases.drop(l)
 		k.slots.give(l.slots)
 		return
 	}
-	k.c.opt.log.Warn("handler failed: message goes back", about...)
+	k.c.opt.log.Warn("handler failed; message will be redelivered", about...)
 	k.rest(polling, l)
 }
 
-// rest gives a message back whose handler failed, after a pause that grows with its
-// deliveries. Meanwhile it takes no slot from the others; only when as many rest as may be in
-// flight do more keep theirs, so that a consumer for which everything fails slows down.
+// rest nacks a failed message after a delay that grows with its delivery count. The message frees its slot
+// during the delay, unless InFlight messages are already delayed. That slows down a consumer for which
+// everything fails.
 func (k *consumer) rest(polling context.Context, l *lease) {
 	k.leases.end(l)
 	if polling.Err() != nil {
@@ -313,11 +309,10 @@ func (k *consumer) rest(polling context.Context, l *lease) {
 	})
 }
 
-// idle reports whether no message is on its way to be settled: batches need not wait
-// for more.
+// idle reports whether no message is in a handler or waiting for one, so that an ack batch need not linger.
 func (k *consumer) idle() bool { return k.busy.Load() == 0 && k.slots.waiting.Load() <= 0 }
 
-// call is the handler with a panic turned into an error.
+// call runs the handler and turns a panic into an error.
 func (k *consumer) call(ctx context.Context, d Delivery) (err error) {
 	defer func() {
 		if p := recover(); p != nil {

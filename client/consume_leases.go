@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// extendEvery is the least time between two rounds of extending leases.
+// extendEvery is the minimum time between two rounds of extending leases.
 const extendEvery = 10 * time.Millisecond
 
 // lease is a message a consumer holds.
@@ -16,37 +16,36 @@ type lease struct {
 	d Delivery
 
 	// Guarded by the mutex of leases.
-	taken  time.Time // when the lease began, or was last extended, at the latest
+	taken  time.Time // when the lease began or was last extended
 	lost   bool
-	cancel context.CancelCauseFunc // of the running handler; nil = none runs
+	cancel context.CancelCauseFunc // cancels the running handler; nil if none is running
 
-	slots  int  // it holds: 1, or 0 once it rested without
-	unsure bool // an attempt to settle it may have been applied; its settler's only
+	slots  int  // slots held: 1, or 0 if it was freed during the nack delay
+	unsure bool // an earlier ack or nack may have been applied; used only by its settler
 }
 
-// leases are the messages a consumer holds, until they are about to be settled. Those that
-// wait or are worked on are extended before a third of the visibility timeout is over, and
-// the handlers of those that were lost are ended.
+// leases tracks the messages that a consumer holds until they are queued for an ack or nack. It extends each
+// lease before a third of the visibility timeout has passed, and cancels the handlers of lost leases.
 //
-// An owner that does not answer holds up its own partitions only: each has its requests,
-// one at a time, so that at most as many are under way as the topic has partitions.
+// Each partition has at most one extend request in flight, so an unresponsive leader delays only its own
+// partitions.
 type leases struct {
 	k        *consumer
 	requests sync.WaitGroup
 
 	mu        sync.Mutex // guards below and the fields of leases
 	held      map[*lease]struct{}
-	extending map[int]bool // partitions with a request under way
+	extending map[int]bool // partitions with a request in flight
 }
 
 func newLeases(k *consumer) *leases {
 	return &leases{k: k, held: map[*lease]struct{}{}, extending: map[int]bool{}}
 }
 
-// every is how often leases are looked at.
+// every returns the interval at which leases are checked.
 func (q *leases) every() time.Duration { return max(q.k.visibility.get()/6, extendEvery) }
 
-// add keeps leases that were taken at now.
+// add tracks leases that began at now.
 func (q *leases) add(ds []Delivery, now time.Time) []*lease {
 	ls := make([]*lease, len(ds))
 	q.mu.Lock()
@@ -58,7 +57,7 @@ func (q *leases) add(ds []Delivery, now time.Time) []*lease {
 	return ls
 }
 
-// alive reports whether l may still hold, by this side's clock.
+// alive reports whether l may still be valid according to the local clock.
 func (q *leases) alive(l *lease) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -78,7 +77,7 @@ func (q *leases) begin(base context.Context, l *lease) (context.Context, bool) {
 	return ctx, true
 }
 
-// end ends the context of l's handler, which has returned; the lease is kept.
+// end cancels the context of l's handler, which has returned. The lease is still extended.
 func (q *leases) end(l *lease) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -88,7 +87,7 @@ func (q *leases) end(l *lease) {
 	}
 }
 
-// drop stops keeping l: it is about to be settled.
+// drop stops tracking l, which is about to be acked or nacked.
 func (q *leases) drop(l *lease) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -98,7 +97,7 @@ func (q *leases) drop(l *lease) {
 	}
 }
 
-// lose ends what goes on under a lease that is gone.
+// lose marks a lease as lost and cancels its handler.
 func (q *leases) lose(l *lease) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -114,7 +113,7 @@ func (q *leases) lose(l *lease) {
 	q.k.c.opt.log.Warn("lease lost", "topic", q.k.topic, "partition", l.d.Partition, "offset", l.d.Offset)
 }
 
-// cancelAll ends the contexts of all running handlers.
+// cancelAll cancels the contexts of all running handlers.
 func (q *leases) cancelAll(cause error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -144,8 +143,8 @@ func (q *leases) run(ctx context.Context) {
 	}
 }
 
-// due are the leases that would be older than a third of the visibility timeout at the next
-// round, by partition; they are extend's then. Those that ran out are lost.
+// due returns, by partition, the leases that would be older than a third of the visibility timeout at the next
+// round. The caller must call extend for each partition. Expired leases are marked as lost.
 func (q *leases) due(now time.Time) map[int][]*lease {
 	out := map[int][]*lease{}
 	var over []*lease
@@ -168,7 +167,7 @@ func (q *leases) due(now time.Time) map[int][]*lease {
 	return out
 }
 
-// extend extends leases of one partition. What fails is tried again in the next round.
+// extend extends leases of one partition. Failures are retried in the next round.
 func (q *leases) extend(ctx context.Context, partition int, ls []*lease) {
 	defer func() {
 		q.mu.Lock()
@@ -181,7 +180,7 @@ func (q *leases) extend(ctx context.Context, partition int, ls []*lease) {
 		now := time.Now()
 		errs, err := q.k.c.ExtendBatch(ctx, q.k.topic, handlesOf(batch))
 		if err != nil {
-			q.k.c.opt.log.Warn("cannot extend leases; trying again", "topic", q.k.topic, "partition", partition, "leases", len(ls), "err", err)
+			q.k.c.opt.log.Warn("failed to extend leases; retrying", "topic", q.k.topic, "partition", partition, "leases", len(ls), "err", err)
 			return
 		}
 		for i, l := range batch {

@@ -7,19 +7,18 @@ import (
 	"time"
 )
 
-// settlersMax is how many batches of acks may be under way at once, beside those that
-// are tried again.
+// settlersMax bounds the ack batches in flight, not counting retries.
 const settlersMax = 4
 
-// settler acks, or nacks, finished messages in batches: whatever is there when the
-// last batch is answered, and after a short wait what came meanwhile.
+// settler acks or nacks finished messages in batches. A batch has the messages that are queued when the
+// previous request returns, and those that arrive within the linger time.
 type settler struct {
 	k      *consumer
 	mode   mode
 	linger time.Duration
 	queue  chan *lease
-	done   chan struct{}  // closed when no worker puts any more
-	retry  sync.WaitGroup // batches being tried again
+	done   chan struct{}  // closed when no worker will call put again
+	retry  sync.WaitGroup // batches being retried
 
 	gathering sync.Mutex // held by the goroutine that fills a batch
 }
@@ -34,8 +33,7 @@ func (s *settler) start(wg *sync.WaitGroup) {
 	}
 }
 
-// put hands l over. Once the settler was told to end, by a shutdown that lost its
-// patience, it drops l: its lease will run out.
+// put queues l. After a shutdown has timed out it drops l, whose lease then expires.
 func (s *settler) put(l *lease) {
 	select {
 	case s.queue <- l:
@@ -56,9 +54,9 @@ func (s *settler) run() {
 	}
 }
 
-// gather waits for a finished message and adds what else is queued, or is queued
-// within the linger; empty = there will be none. One goroutine gathers at a time, so
-// that batches are full before they are many.
+// gather waits for a finished message, and adds those that arrive within the linger time. An empty result
+// means that the settler is done. Only one goroutine gathers at a time, which favors full batches over many
+// small ones.
 func (s *settler) gather(batch []*lease) []*lease {
 	s.gathering.Lock()
 	defer s.gathering.Unlock()
@@ -78,7 +76,7 @@ func (s *settler) gather(batch []*lease) []*lease {
 	return batch
 }
 
-// next waits for a finished message, until over; nil = there is none.
+// next waits for a finished message until over fires, and returns nil if there is none.
 func (s *settler) next(over <-chan time.Time) *lease {
 	select {
 	case l := <-s.queue:
@@ -103,8 +101,7 @@ func (s *settler) next(over <-chan time.Time) *lease {
 	}
 }
 
-// settle sends one batch and frees the slots of what is settled or cannot be. It
-// returns what is worth another try.
+// settle sends one batch and returns the leases to retry. It frees the slots of all others.
 func (s *settler) settle(ls []*lease) (again []*lease) {
 	ctx, cancel := context.WithTimeout(s.k.base, s.k.visibility.get())
 	defer cancel()
@@ -126,7 +123,7 @@ func (s *settler) settle(ls []*lease) (again []*lease) {
 			if errors.Is(e, ErrLeaseLost) {
 				s.k.visibility.doubt()
 			}
-			s.k.c.opt.log.Warn("cannot settle: message comes back", "topic", s.k.topic,
+			s.k.c.opt.log.Warn("ack or nack failed; message will be redelivered", "topic", s.k.topic,
 				"partition", l.d.Partition, "offset", l.d.Offset, "ack", s.mode == modeAck, "err", e)
 		}
 	}
@@ -134,9 +131,8 @@ func (s *settler) settle(ls []*lease) (again []*lease) {
 	return again
 }
 
-// persist tries leases again until they are settled or ran out. Each batch has a
-// goroutine of its own, so that one owner that is down holds nobody else up; there
-// are never more of them than messages in flight.
+// persist retries leases until they are settled or expire. Each batch has its own goroutine, so that one
+// leader that is down does not delay the others. There are never more such goroutines than messages in flight.
 func (s *settler) persist(ls []*lease) {
 	for fails := 1; len(ls) > 0; fails++ {
 		if !pause(s.k.base, min(s.k.c.backoff(fails), s.k.visibility.get()/4)) {

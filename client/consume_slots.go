@@ -8,11 +8,11 @@ import (
 	"sync/atomic"
 )
 
-// slots bound how many messages a consumer holds. A poller takes slots before it asks
-// for messages; they are given back when a message is settled.
+// slots is a semaphore that bounds how many messages a consumer holds. A poller takes slots before it asks for
+// messages, and a slot is freed when its message is acked or nacked.
 type slots struct {
 	total   int
-	waiting atomic.Int64 // messages no worker has begun
+	waiting atomic.Int64 // messages that no worker has started
 
 	mu   sync.Mutex // guards free
 	cond sync.Cond  // free grew, or waiting reached zero
@@ -25,9 +25,8 @@ func newSlots(n int) *slots {
 	return s
 }
 
-// take waits until a receive is worth its request: until a quarter of the slots are
-// free, or some are and no message is waiting for the workers. It takes at most max;
-// 0 means ctx ended.
+// take waits until a receive request is worthwhile: a quarter of the slots are free, or some are free and no
+// message is waiting for a worker. It takes at most max slots, and returns 0 if ctx ended.
 func (s *slots) take(ctx context.Context, max int) int {
 	defer context.AfterFunc(ctx, func() {
 		s.mu.Lock()
@@ -51,7 +50,7 @@ func (s *slots) take(ctx context.Context, max int) int {
 	return n
 }
 
-// give returns slots.
+// give frees n slots.
 func (s *slots) give(n int) {
 	if n == 0 {
 		return
@@ -62,15 +61,15 @@ func (s *slots) give(n int) {
 	s.cond.Signal()
 }
 
-// taken notes that a worker began a message.
+// taken records that a worker has started a message.
 func (s *slots) taken() {
 	if s.waiting.Add(-1) > 0 {
 		return
 	}
-	s.mu.Lock() // a poller that just looked is in Wait by now
+	s.mu.Lock() // ensures that a poller that just checked is in Wait
 	defer s.mu.Unlock()
 	s.cond.Signal()
 }
 
-// panicked is what a handler's panic becomes.
+// panicked converts a handler's panic to an error.
 func panicked(p any) error { return fmt.Errorf("handler panicked: %v\n%s", p, debug.Stack()) }

@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// visibilityRest is the shortest time between two looks of a consumer at its topic.
+// visibilityRest is the minimum time between two refreshes of the visibility timeout.
 const visibilityRest = 5 * time.Second
 
-// visibility is a topic's visibility timeout as a consumer knows it. One that went on with a longer
-// one than the topic has would extend too late, and lose every slow message again and again.
+// visibility caches a topic's visibility timeout. If the topic's timeout were shortened and the consumer kept
+// the old value, it would extend too late and lose every slow message repeatedly.
 type visibility struct {
 	timeout          atomic.Int64
 	doubted, changed chan struct{} // one slot each
@@ -27,7 +27,7 @@ func newVisibility(timeout time.Duration) *visibility {
 
 func (v *visibility) get() time.Duration { return time.Duration(v.timeout.Load()) }
 
-// doubt has the timeout asked for again. It never blocks.
+// doubt requests a refresh of the timeout. It never blocks.
 func (v *visibility) doubt() { nudge(v.doubted) }
 
 func nudge(c chan<- struct{}) {
@@ -37,7 +37,8 @@ func nudge(c chan<- struct{}) {
 	}
 }
 
-// followVisibility answers doubts until ctx ends. After an error the next lost lease asks again.
+// followVisibility refreshes the timeout on request until ctx ends. After an error, the next lost lease
+// requests it again.
 func (k *consumer) followVisibility(ctx context.Context) {
 	for more := true; more; more = pause(ctx, visibilityRest) {
 		select {
@@ -52,22 +53,23 @@ func (k *consumer) followVisibility(ctx context.Context) {
 	}
 }
 
-// awaitVisibility is visibilityOf for the start of a consumer, which may come before that of the nodes.
+// awaitVisibility retries visibilityOf, because a consumer may start before the nodes do.
 func (c *Client) awaitVisibility(ctx context.Context, topic string, pin Pin) (time.Duration, error) {
 	for fails := 1; ; fails++ {
 		timeout, err := c.visibilityOf(ctx, topic, pin)
 		if !Retryable(err) || ctx.Err() != nil || errors.As(err, new(*tls.CertificateVerificationError)) {
 			return timeout, err
 		}
-		c.opt.log.Warn("cannot begin to consume; trying again", "topic", topic, "err", err)
+		c.opt.log.Warn("failed to start consuming; retrying", "topic", topic, "err", err)
 		if !pause(ctx, c.backoff(fails)) {
-			<-ctx.Done() // a pause that would outlast it is not begun
+			<-ctx.Done() // pause returns early if the deadline is near
 			return 0, err
 		}
 	}
 }
 
-// visibilityOf asks for a topic's timeout, and so that only one owner is asked.
+// visibilityOf fetches a topic's visibility timeout. It describes one partition, so that only one leader is
+// contacted.
 func (c *Client) visibilityOf(ctx context.Context, topic string, pin Pin) (time.Duration, error) {
 	t, err := c.describe(ctx, topic, Partition(max(pin.number(), 0)))
 	if err == nil && t.VisibilityTimeout <= 0 {

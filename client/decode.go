@@ -10,17 +10,17 @@ import (
 	"time"
 )
 
-// answerDepthMax bounds the nesting of an answer: the deepest payload a server hands
-// out as JSON, and what is around it.
+// answerDepthMax bounds the nesting of a response: the deepest payload that a server returns as JSON, plus the
+// envelope.
 const answerDepthMax = 10_000 + 8
 
 var (
-	errNotJSON  = errors.New("not the JSON that was expected")
+	errNotJSON  = errors.New("unexpected JSON")
 	errEncoding = errors.New("unknown encoding")
 )
 
-// members calls f with each member of the object p, and nothing around it. The value
-// comes with the white space around it: that of a payload may belong to it.
+// members calls f with each member of the object p, which must be all of p. The value includes its surrounding
+// white space, because that may be part of a payload.
 func members(p []byte, f func(name, value []byte) error) error {
 	return each(p, '{', '}', func(i int) (int, error) {
 		if i >= len(p) || p[i] != '"' {
@@ -52,7 +52,7 @@ func elements(p []byte, f func(value []byte) error) error {
 	})
 }
 
-// each walks the list p between its brackets; item passes over one of its items.
+// each walks the object or array p. item skips one item and returns where it ends.
 func each(p []byte, first, last byte, item func(i int) (int, error)) error {
 	i := skipSpace(p, 0)
 	if i >= len(p) || p[i] != first {
@@ -125,9 +125,8 @@ func integer(p []byte) (int64, error) {
 	return n, nil
 }
 
-// decodeMessages reads the answer to a batch receive from topic. What it returns
-// shares the memory of body. The error of a message that cannot be decoded is in bad;
-// the others are returned.
+// decodeMessages decodes the response to a batch receive. The messages share the memory of body. Messages that
+// cannot be decoded are omitted and reported in bad.
 func decodeMessages(body []byte, topic string) (out []Delivery, bad, err error) {
 	err = members(body, func(name, value []byte) error {
 		if string(name) != "messages" {
@@ -146,8 +145,7 @@ func decodeMessages(body []byte, topic string) (out []Delivery, bad, err error) 
 	return out, bad, err
 }
 
-// decodeMessage reads a message object. topic saves making a string of the name that
-// is expected.
+// decodeMessage decodes a message object. Passing the expected topic avoids allocating its name.
 func decodeMessage(p []byte, topic string) (Delivery, error) {
 	var (
 		d                   Delivery
@@ -202,8 +200,8 @@ func decodeMessage(p []byte, topic string) (Delivery, error) {
 	return d, err
 }
 
-// payloadOf is the stored bytes behind a payload of an answer: JSON as it stands, but a
-// string only when it is marked as such; others carry text, or base64.
+// payloadOf returns the stored bytes of a payload in a response. A JSON value is the payload itself, except
+// that a string holds text or base64 unless its encoding is "json".
 func payloadOf(raw []byte, encoding string) ([]byte, error) {
 	if encoding == "json" {
 		return raw, nil
@@ -216,7 +214,7 @@ func payloadOf(raw []byte, encoding string) ([]byte, error) {
 		return decodeText(s, encoding)
 	}
 	if encoding != "" {
-		return nil, fmt.Errorf("%w %q of what is no string", errEncoding, encoding)
+		return nil, fmt.Errorf("%w %q for a value that is not a string", errEncoding, encoding)
 	}
 	return raw, nil
 }

@@ -8,20 +8,20 @@ import (
 	"time"
 )
 
-// Every length of time in this package is a time.Duration. The API has numbers, and so has
-// the JSON of these types: this file is where the two meet.
+// The API represents durations as numbers, and this package as time.Duration. This file converts between the
+// two.
 
-// Forever is the retention of a topic that keeps its messages without end.
+// Forever is the retention of a topic that never deletes messages by age.
 const Forever time.Duration = math.MaxInt64
 
-// millis is a duration that JSON has as a number of milliseconds.
+// millis is a duration that is encoded as a number of milliseconds.
 type millis time.Duration
 
-// IsZero is what omitzero asks.
+// IsZero supports the omitzero tag.
 func (m *millis) IsZero() bool { return *m == 0 }
 
-// MarshalJSON refuses less than a millisecond, which is a number without its unit. Rounded down it
-// would be "default" or "forever" to the API; rounded up, a lease that ends at once.
+// MarshalJSON rejects less than a millisecond, which is usually a number without its unit. Rounded down it
+// would mean "default" or "forever" to the API, and rounded up a lease that ends at once.
 func (m millis) MarshalJSON() ([]byte, error) {
 	ms := time.Duration(m).Milliseconds()
 	if ms == 0 && m != 0 {
@@ -30,7 +30,7 @@ func (m millis) MarshalJSON() ([]byte, error) {
 	return strconv.AppendInt(nil, ms, 10), nil
 }
 
-// UnmarshalJSON reads what is too long for a duration as the longest there is.
+// UnmarshalJSON clamps a value that is too large for a duration.
 func (m *millis) UnmarshalJSON(b []byte) error {
 	var ms int64
 	err := json.Unmarshal(b, &ms)
@@ -41,7 +41,7 @@ func (m *millis) UnmarshalJSON(b []byte) error {
 // retention is millis with 0 for Forever.
 type retention time.Duration
 
-// IsZero is what omitzero asks.
+// IsZero supports the omitzero tag.
 func (r *retention) IsZero() bool { return *r == 0 }
 
 // MarshalJSON implements json.Marshaler.
@@ -61,7 +61,7 @@ func (r *retention) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// seconds is a duration that JSON has as a number of seconds, with a fraction.
+// seconds is a duration that is encoded as a fractional number of seconds.
 type seconds time.Duration
 
 // MarshalJSON implements json.Marshaler.
@@ -75,9 +75,9 @@ func (s *seconds) UnmarshalJSON(b []byte) error {
 	return err
 }
 
-// fieldsOnly, embedded beside another type, hides the JSON methods of that one: a name that two
-// embedded types have is promoted from neither. So each wire below is the fields of its type, and
-// its durations under the API's names.
+// fieldsOnly hides the JSON methods of a type that is embedded next to it, because Go does not promote a name
+// that two embedded types share. Each wire method below thus returns its type's plain fields, plus its
+// durations under the API's names.
 type fieldsOnly struct {
 	MarshalJSON, UnmarshalJSON struct{} `json:"-"`
 }
@@ -109,7 +109,7 @@ func (c ChildStatus) MarshalJSON() ([]byte, error) {
 
 // UnmarshalJSON reads the API's form.
 func (c *ChildStatus) UnmarshalJSON(b []byte) error {
-	c.Headroom = Forever // unless it says
+	c.Headroom = Forever // unless the response has the field
 	err := json.Unmarshal(b, c.wire())
 	c.DelayMS = c.Delay.Milliseconds()
 	if c.Remote == nil {

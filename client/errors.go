@@ -8,42 +8,42 @@ import (
 	"time"
 )
 
-// Sentinels that a refusal matches with errors.Is: by its status, and where a status
-// has several causes by its code (docs/errors.md lists the codes).
+// Errors that a server's error response matches with errors.Is, by its status and, if a status has several
+// causes, by its code. docs/errors.md lists the codes.
 var (
 	ErrBadRequest      = errors.New("narad: bad request")             // 400, 405, 415, 431
 	ErrUnauthenticated = errors.New("narad: not authenticated")       // 401
 	ErrForbidden       = errors.New("narad: not allowed")             // 403
 	ErrNotFound        = errors.New("narad: not found")               // 404
 	ErrConflict        = errors.New("narad: conflict")                // 409, whatever the cause
-	ErrExists          = errors.New("narad: exists already")          // 409 on a create
+	ErrExists          = errors.New("narad: already exists")          // 409 on a create
 	ErrNameTaken       = errors.New("narad: name is taken")           // 409: a name differs by case only; also ErrExists
-	ErrTopicChanged    = errors.New("narad: topic changed")           // 409: recreated or grown meanwhile
-	ErrLeaseLost       = errors.New("narad: lease is gone")           // 410 on ack, extend, nack
+	ErrTopicChanged    = errors.New("narad: topic changed")           // 409: recreated or given more partitions during the request
+	ErrLeaseLost       = errors.New("narad: lease is lost")           // 410 on ack, extend, nack
 	ErrOffsetGone      = errors.New("narad: offset cannot be read")   // 410 on a replay
 	ErrUnreadable      = errors.New("narad: record is damaged")       // 410 on a replay; also ErrOffsetGone
-	ErrTooLarge        = errors.New("narad: too large")               // 413, or found out before sending
+	ErrTooLarge        = errors.New("narad: too large")               // 413, or detected before sending
 	ErrThrottled       = errors.New("narad: throttled")               // 429
 	ErrUnavailable     = errors.New("narad: temporarily unavailable") // 421, 503
 	ErrOverloaded      = errors.New("narad: overloaded")              // 503: nothing was stored, slow down; also ErrUnavailable
 	ErrServer          = errors.New("narad: server failed")           // other 5xx
 )
 
-// Sentinels of the client's own.
+// Errors that the client itself returns.
 var (
 	ErrClosed    = errors.New("narad client: closed")
 	ErrNoNodes   = errors.New("narad client: no base URL given")
-	ErrNoLease   = errors.New("narad client: message has no lease") // a replayed message cannot be settled
+	ErrNoLease   = errors.New("narad client: message has no lease") // a replayed message cannot be acked, nacked or extended
 	ErrBatchFull = errors.New("narad client: batch is over its limit")
 )
 
-// Error is a refusal by a server.
+// Error is an error response from a server.
 type Error struct {
 	Status     int           // HTTP status
-	Code       string        // stable machine name, "" when the answer had none
-	Message    string        // for people
-	Node       string        // base URL of the node that answered
-	RetryAfter time.Duration // what the server asked to wait; 0 = nothing
+	Code       string        // stable code for programs; "" if the response had none
+	Message    string        // human-readable; may change between releases
+	Node       string        // base URL of the responding node
+	RetryAfter time.Duration // the server's Retry-After; 0 if there was none
 
 	reasons *[]Blocker // a pointer, so that Error stays comparable
 }
@@ -64,7 +64,7 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("narad: %d: %s", e.Status, e.Message)
 }
 
-// Is matches the sentinels of the error's status and code.
+// Is reports whether target is a sentinel error for this status and code.
 func (e *Error) Is(target error) bool {
 	switch e.Status {
 	case 400, 405, 415, 431:
@@ -111,20 +111,21 @@ func (e *Error) gone(target error) bool {
 	return target == ErrLeaseLost
 }
 
-// ConnError says that a node gave no answer: it could not be reached, the connection
-// broke, or time ran out.
+// ConnError reports that a node did not respond: it was unreachable, the connection broke, or the request
+// timed out.
 type ConnError struct {
 	Node string // base URL
 	Sent bool   // some of the request may have reached the node
 	Err  error
 }
 
-func (e *ConnError) Error() string { return fmt.Sprintf("narad: %s gave no answer: %v", e.Node, e.Err) }
+func (e *ConnError) Error() string {
+	return fmt.Sprintf("narad: %s did not respond: %v", e.Node, e.Err)
+}
 
 func (e *ConnError) Unwrap() error { return e.Err }
 
-// callError is what a call returns: the last attempt's error, and what is known of
-// all of them.
+// callError is the error of a call: the last attempt's error, and a summary of all attempts.
 type callError struct {
 	err       error // usually an *Error or a *ConnError
 	attempts  int
@@ -141,37 +142,35 @@ func (e *callError) Error() string {
 
 func (e *callError) Unwrap() error { return e.err }
 
-// Retryable reports whether the same call may succeed later: nothing in the request
-// is wrong, the cluster was not able to serve it. The client has by then used up its
-// own attempts, or was not sure that repeating is safe (see Uncertain).
+// Retryable reports whether the call that returned err may succeed later: the request was valid, but the
+// cluster could not serve it. The client has already used up its own attempts, or stopped because a retry
+// might not be safe (see [Uncertain]).
 func Retryable(err error) bool {
 	var e *callError
 	return errors.As(err, &e) && e.retryable
 }
 
-// Uncertain reports whether the call behind err may have taken effect although it
-// failed: some attempt got no answer, or the server failed while working on it. Only
-// what changes something is ever uncertain; reads are not, nor is what a node refused
-// before it began.
+// Uncertain reports whether the call that returned err may have taken effect anyway, because an attempt got no
+// response or the server failed while processing it. Reads are never uncertain, and neither are requests that
+// a node rejected before processing them.
 func Uncertain(err error) bool {
 	var e *callError
 	return errors.As(err, &e) && e.uncertain
 }
 
-// op is what a call does; it decides what may be repeated.
+// op is the kind of a call, which decides when it may be retried.
 type op uint8
 
 const (
 	opRead    op = iota // changes nothing
-	opReceive           // leases, which lapse by themselves when their answer is lost
-	opSettle            // acks, extends, nacks: harmless to repeat
-	opProduce           // stores messages: a repeat may store them twice
-	opChange            // topics, schemas, users: read back before repeating
+	opReceive           // takes leases, which expire by themselves if the response is lost
+	opSettle            // acks, extends, nacks: safe to retry
+	opProduce           // stores messages: a retry may store them twice
+	opChange            // changes topics, schemas or users: retried only if it had no effect
 )
 
-// wrap makes the error of a call. err is nil, an *Error, a *ConnError or a mistake
-// found before it was sent, which it returns as it is unless an earlier attempt may have
-// taken effect.
+// wrap returns the error of a call. err is nil, an *Error, a *ConnError, or an error found before sending. The
+// last kind is returned unchanged unless an earlier attempt may have taken effect.
 func wrap(err error, o op, attempts int, unsure bool) error {
 	if err == nil {
 		return nil
@@ -185,12 +184,12 @@ func wrap(err error, o op, attempts int, unsure bool) error {
 	return &callError{err: err, attempts: attempts, uncertain: unsure, retryable: transient(err)}
 }
 
-// unreadable makes the error of a call that succeeded with a response that cannot be understood.
+// unreadable returns the error of a call that succeeded but whose response cannot be decoded.
 func unreadable(err error, o op) error {
 	return &callError{err: err, uncertain: o != opRead && o != opReceive}
 }
 
-// transient reports whether the cause of err may pass.
+// transient reports whether the cause of err may be temporary.
 func transient(err error) bool {
 	var e *Error
 	if !errors.As(err, &e) {
@@ -219,16 +218,16 @@ func mayHaveApplied(err error, o op) bool {
 	case e.Status == http.StatusServiceUnavailable && o == opSettle:
 		return false // not applied
 	case e.Status < 300:
-		return true // another success than expected, as from an older release that does not wait for commits
+		return true // an unexpected success status, as from an older release that does not wait for commits
 	case e.Status == http.StatusServiceUnavailable:
-		// A node's own refusal carries a code; one without is from something between,
-		// which may have passed the request on.
+		// A node's own error has a code. One without a code comes from a proxy, which may have forwarded the
+		// request.
 		return e.Code == "" || e.Code == codeOutcomeUnknown || e.Code == codeIncomplete || e.Code == codeKeyUnsettled
 	}
 	return e.Status >= 500
 }
 
-// safeToRepeat reports whether an attempt that failed with err may be made again.
+// safeToRepeat reports whether an attempt that failed with err may be retried.
 func safeToRepeat(err error, o op, cautious bool) bool {
 	if !transient(err) {
 		return false
@@ -254,15 +253,15 @@ const (
 	codeTopicNotFound  = "topic_not_found"
 )
 
-// aboutNode reports whether a refusal speaks of the node that answered, so that
-// another one may well serve the same request.
+// aboutNode reports whether an error concerns only the responding node, so that another node may serve the
+// same request.
 func aboutNode(e *Error, o op) bool {
 	switch e.Code {
 	case "not_ready", "shutting_down", "disk_reserve", "batch_body_budget", "too_many_in_flight", "authentication_busy", "node_draining":
 		return true
-	case "not_enough_replicas", codeOverloaded: // moving on at once would only spread the load
+	case "not_enough_replicas", codeOverloaded: // retrying on another node at once would only spread the load
 		return false
 	}
-	// Every node accepts a produce, whoever owns the partition.
+	// Every node accepts a produce, whichever node leads the partition.
 	return o == opProduce
 }

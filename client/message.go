@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Bounds the server sets to messages and requests.
+// The server's limits on messages and requests.
 const (
 	MessageBytesMax  = 1 << 20  // payload of one message
 	BatchMessagesMax = 1000     // messages of one batch produce
@@ -13,14 +13,14 @@ const (
 	ReceiveMax       = 100      // messages of one Receive, handles of one batch ack
 )
 
-// AnyPartition leaves the choice of a partition to the server: by key, or in turn.
+// AnyPartition lets the server choose the partition: by key, or round-robin without a key.
 const AnyPartition = -1
 
-// Pin ties a request to one partition. The zero Pin ties it to none.
+// Pin restricts a request to one partition. The zero Pin does not restrict it.
 type Pin struct{ next int } // the partition's number plus one
 
-// Partition pins to the partition with number p; AnyPartition pins to none. The server refuses
-// any other number that the topic has no partition of.
+// Partition returns a Pin for partition p, or the zero Pin for [AnyPartition]. The server rejects a partition
+// that the topic does not have.
 func Partition(p int) Pin { return Pin{p + 1} }
 
 func (p Pin) set() bool { return p.next != 0 }
@@ -31,22 +31,21 @@ func (p Pin) number() int { return p.next - 1 }
 type Message struct {
 	Key     []byte // nil or empty = no key
 	Payload []byte // 1 byte to MessageBytesMax, stored byte for byte
-	Pin     Pin    // the partition to store it in; wins over Key
+	Pin     Pin    // the partition to store it in; overrides Key
 
-	// IdempotencyKey names the message, in 1 to 256 bytes of text: it is stored once, however often it
-	// is produced within 10 minutes. "" = it has none.
+	// IdempotencyKey is an optional deduplication id of 1 to 256 bytes of text. A message that is produced
+	// again with the same key within 10 minutes is stored only once.
 	IdempotencyKey string
 }
 
-// Place is where a message is stored: what a replay names.
+// Place is the position of a stored message.
 type Place struct {
 	Partition int   `json:"partition"`
 	Offset    int64 `json:"offset"`
 }
 
-// Delivery is a message handed out: leased (Handle set) or replayed (Handle empty). Its
-// Payload may share the memory of the answer it came in with the messages that
-// came with it; copy what is kept for long.
+// Delivery is a message that was received (Handle is set) or replayed (Handle is empty). Payload may share
+// memory with the other messages of the same response, so copy it if you keep it for long.
 type Delivery struct {
 	Topic         string
 	Partition     int
@@ -54,8 +53,8 @@ type Delivery struct {
 	Key           []byte    // nil = no key
 	Payload       []byte    // the stored bytes
 	Timestamp     time.Time // commit time, to the second
-	Handle        string    // names this lease; "" on a replay
-	DeliveryCount int       // 1 for the first delivery by the owner process; 0 on a replay
+	Handle        string    // receipt handle for Ack, Nack and Extend; "" on a replay
+	DeliveryCount int       // 1 for the first delivery by the current leader process; 0 on a replay
 
 	// Raw is the payload as the response carried it: a JSON value.
 	//

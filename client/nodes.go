@@ -5,24 +5,24 @@ import (
 	"time"
 )
 
-// node is one base URL and what recent requests learned about it.
+// node is one base URL and its recent health.
 type node struct {
 	base     string
-	failures int       // in a row
+	failures int       // consecutive
 	failedAt time.Time // the last one
-	open     bool      // left out: failures reached the limit, nothing succeeded since
-	probeAt  time.Time // when open: the next request may try it from here on
-	pausedTo time.Time // it asked for a pause (Retry-After)
+	open     bool      // the circuit breaker is open: failures reached the limit
+	probeAt  time.Time // while open: when the next probe request may be sent
+	pausedTo time.Time // the end of its last Retry-After
 }
 
-// usable reports whether a request may go to n now. A node that was left out takes
-// one request each time its pause is over; the first success takes it back.
+// usable reports whether a request may go to n now. A node with an open breaker gets one probe request per
+// cooldown, and the first success closes the breaker.
 func (n *node) usable(now time.Time) bool {
 	return !now.Before(n.pausedTo) && (!n.open || !now.Before(n.probeAt))
 }
 
-// nodes spreads requests: in turn over all that work, one trying request at a time to
-// one that failed too often, and when none works to the one that failed longest ago.
+// nodes balances requests round-robin over the usable nodes. If none is usable, it picks the node that failed
+// longest ago.
 type nodes struct {
 	opt *options
 
@@ -47,8 +47,8 @@ func (ns *nodes) bases() []string {
 	return out
 }
 
-// pick chooses the node of the next attempt, not avoid (the last one tried) if
-// another is usable.
+// pick chooses the node for the next attempt. It returns avoid, the last node tried, only if no other node is
+// usable.
 func (ns *nodes) pick(now time.Time, avoid *node) *node {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -71,7 +71,7 @@ func (ns *nodes) pick(now time.Time, avoid *node) *node {
 	return ns.chosen(ns.leastBad(), now)
 }
 
-// chosen notes that n gets a request; with mu held.
+// chosen records that n gets a request. The caller holds mu.
 func (ns *nodes) chosen(n *node, now time.Time) *node {
 	if n.open {
 		n.probeAt = now.Add(ns.opt.breakFor)
@@ -79,8 +79,7 @@ func (ns *nodes) chosen(n *node, now time.Time) *node {
 	return n
 }
 
-// leastBad is, with every node left out or paused, the one whose failure is longest
-// ago; with mu held.
+// leastBad returns the node that failed longest ago. The caller holds mu.
 func (ns *nodes) leastBad() *node {
 	best := ns.all[0]
 	for _, n := range ns.all[1:] {
@@ -103,18 +102,18 @@ func (ns *nodes) other(n *node, now time.Time) bool {
 	return false
 }
 
-// ok notes an answer of n that shows it working.
+// ok records a response that shows that n is healthy.
 func (ns *nodes) ok(n *node) {
 	ns.mu.Lock()
 	back := n.open
 	n.failures, n.open = 0, false
 	ns.mu.Unlock()
 	if back {
-		ns.opt.log.Info("node answers again", "node", n.base)
+		ns.opt.log.Info("node is responding again", "node", n.base)
 	}
 }
 
-// failed notes that n failed, and leaves it out once it did so too often in a row.
+// failed records a failure of n, and opens its breaker after too many consecutive ones.
 func (ns *nodes) failed(n *node, now time.Time, err error) {
 	ns.mu.Lock()
 	n.failures++
@@ -125,16 +124,16 @@ func (ns *nodes) failed(n *node, now time.Time, err error) {
 	}
 	ns.mu.Unlock()
 	if opened {
-		ns.opt.log.Warn("node keeps failing: left out", "node", n.base, "failures", ns.opt.breakAfter, "err", err)
+		ns.opt.log.Warn("node keeps failing; avoiding it", "node", n.base, "failures", ns.opt.breakAfter, "err", err)
 	}
 }
 
-// pause keeps requests from n for a while, as it asked for.
+// pause keeps requests away from n until its Retry-After ends.
 func (ns *nodes) pause(n *node, until time.Time) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	if until.After(n.pausedTo) {
 		n.pausedTo = until
-		n.failedAt = until // among paused nodes the first to be free counts as the least bad
+		n.failedAt = until // leastBad then prefers the node whose pause ends first
 	}
 }

@@ -10,35 +10,34 @@ import (
 
 // Defaults of the options.
 const (
-	DefaultTimeout         = 10 * time.Second      // of one attempt; a long poll adds its wait
-	DefaultRetries         = 4                     // attempts of one call, the first included
-	DefaultBackoff         = 50 * time.Millisecond // mean of the first pause doubles from here
-	DefaultBackoffMax      = 5 * time.Second       // longest pause between attempts
-	DefaultBreakerFailures = 5                     // in a row, until a node is left out
-	DefaultBreakerOpen     = 2 * time.Second       // how long it is left out
+	DefaultTimeout         = 10 * time.Second      // per attempt; a long poll adds its wait
+	DefaultRetries         = 4                     // attempts per call, including the first
+	DefaultBackoff         = 50 * time.Millisecond // upper bound of the first retry delay; doubles with each attempt
+	DefaultBackoffMax      = 5 * time.Second       // longest retry delay
+	DefaultBreakerFailures = 5                     // consecutive failures before a node is avoided
+	DefaultBreakerOpen     = 2 * time.Second       // how long the node is then avoided
 	DefaultIdleConnections = 64                    // kept alive per node
 )
 
-// Bounds of the client side.
+// Limits of the client.
 const (
-	// responseBytesMax bounds an answer read into memory: the server's 8 MiB of
-	// encoded records, with room for the envelope.
+	// responseBytesMax bounds a response that is read into memory: the server's 8 MiB of encoded records, with
+	// room for the envelope.
 	responseBytesMax = 9 << 20
-	// errorBytesMax bounds the body read of a refusal.
+	// errorBytesMax bounds how much of an error response is read.
 	errorBytesMax = 64 << 10
-	// waitMargin is what a long poll gets beyond its own wait.
+	// waitMargin is the extra timeout of a long poll, beyond its wait.
 	waitMargin = 5 * time.Second
 	// writeBufferBytes is the buffer of a connection: a batch of 100 messages of 1 KiB
 	// goes out with one system call.
 	writeBufferBytes = 128 << 10
 	// dialTimeout bounds connecting to a node, and the TLS handshake after it.
 	dialTimeout = 5 * time.Second
-	// retryAfterMax is the longest Retry-After that is waited for; a node that wants
-	// more gets no second attempt in the same call.
+	// retryAfterMax is the longest Retry-After that the client waits for. After a longer one the call fails.
 	retryAfterMax = 30 * time.Second
 )
 
-// options are what New can be told.
+// options are the settings of a Client.
 type options struct {
 	name            string
 	user, password  string
@@ -77,65 +76,62 @@ func (o *options) validate() error {
 	case o.idleConnections < 1:
 		return fmt.Errorf("narad client: %d idle connections: want 1 or more", o.idleConnections)
 	case o.name == "":
-		return fmt.Errorf("narad client: empty name: batch consumes need one")
+		return fmt.Errorf("narad client: the name is empty; batch consumes require one")
 	}
 	return nil
 }
 
-// Option changes a Client being made.
+// Option configures a Client in [New].
 type Option func(*options)
 
-// WithTimeout bounds one attempt of a request, its answer included; a long poll gets
-// its wait on top. A call as a whole is bounded by its context.
+// WithTimeout sets the timeout of one attempt, including reading the response. A long poll adds its wait. Use
+// the context to bound a whole call.
 func WithTimeout(d time.Duration) Option { return func(o *options) { o.timeout = d } }
 
-// WithRetries sets how often a call is tried, the first time included; 1 = never
-// again.
+// WithRetries sets the maximum number of attempts per call, including the first. 1 disables retries.
 func WithRetries(attempts int) Option { return func(o *options) { o.retries = attempts } }
 
-// WithBackoff sets the pause between attempts, and before a message goes back whose handler
-// failed: a random share of first, which doubles up to longest. A Retry-After of the
-// server lengthens it.
+// WithBackoff sets the delay between attempts, and before a message is nacked after its handler failed. The
+// delay is random, up to a bound that starts at first and doubles up to longest. A server's Retry-After can
+// lengthen it.
 func WithBackoff(first, longest time.Duration) Option {
 	return func(o *options) { o.backoff, o.backoffMax = first, longest }
 }
 
-// WithBreaker sets how many failures in a row take a node out, and for how long; then
-// one request tries it.
+// WithBreaker configures the per-node circuit breaker. After that many consecutive failures the client avoids
+// a node for the duration open, and then probes it with one request.
 func WithBreaker(failures int, open time.Duration) Option {
 	return func(o *options) { o.breakAfter, o.breakFor = failures, open }
 }
 
-// WithCautiousRetries stops the client from repeating a produce whose outcome is
-// unknown: it returns an error that is Uncertain instead of storing, perhaps, the
-// message twice. What a node refused without storing it is repeated all the same.
+// WithCautiousRetries disables retries of a produce whose outcome is unknown. The call returns an [Uncertain]
+// error instead of risking a duplicate. A produce that a node rejected without storing it is still retried.
 func WithCautiousRetries() Option { return func(o *options) { o.cautious = true } }
 
-// WithBasicAuth sends HTTP Basic credentials with every request. Over plain HTTP
-// anybody on the way can read them.
+// WithBasicAuth sends HTTP Basic credentials with every request. Without TLS, anyone on the network path can
+// read them.
 func WithBasicAuth(user, password string) Option {
 	return func(o *options) { o.user, o.password = user, password }
 }
 
-// WithTLS sets how https base URLs are verified and which certificate is shown.
+// WithTLS sets the TLS configuration for https base URLs, such as trusted CAs and a client certificate.
 func WithTLS(cfg *tls.Config) Option { return func(o *options) { o.tls = cfg } }
 
-// WithCAFile has https base URLs verified against the certificates of a PEM file in place of the
-// system's, or those of WithTLS. New reads the file, which is UTF-8 or UTF-16 and at most 4 MiB.
-// An empty path keeps those certificates, and still makes https the default scheme.
+// WithCAFile verifies https servers against the certificates in a PEM file, instead of those of the system or
+// of [WithTLS]. New reads the file, which must be UTF-8 or UTF-16 and at most 4 MiB. An empty path keeps the
+// existing certificates, but still makes https the default scheme.
 func WithCAFile(path string) Option { return func(o *options) { o.caFile = &path } }
 
-// WithName sets the X-Narad-Client header, by which the server tells programs from
-// browsers, and its operators tell one program from another.
+// WithName sets the X-Narad-Client header. The server uses it to distinguish programs from browsers, and
+// operators use it to identify programs.
 func WithName(name string) Option { return func(o *options) { o.name = name } }
 
-// WithIdleConnections sets how many connections are kept alive per node; at least the
-// number of goroutines that use the client at once avoids reconnecting.
+// WithIdleConnections sets how many idle connections are kept per node. To avoid reconnects, set it to at
+// least the number of goroutines that use the client concurrently.
 func WithIdleConnections(n int) Option { return func(o *options) { o.idleConnections = n } }
 
-// WithLogger sets where the client says what it does on its own: handlers that failed,
-// leases lost, attempts repeated, nodes left out and taken back. The default is
-// slog.Default().
+// WithLogger sets the logger for background events: failed handlers, lost leases, retries, and circuit breaker
+// changes. The default is slog.Default().
 func WithLogger(l *slog.Logger) Option { return func(o *options) { o.log = l } }
 
 func basicAuth(user, password string) string {

@@ -9,9 +9,9 @@ import (
 // as base64, which stores the same bytes.
 const plainDepthMax = 512
 
-// plainJSON reports whether p survives being embedded in a batch: one JSON value in
-// valid UTF-8 with nothing around it. It runs on every message, so it does not build
-// values and passes over strings by the word.
+// plainJSON reports whether p can be embedded in a batch unchanged: one JSON value in valid UTF-8, with no
+// surrounding white space. It runs on every message, so it builds no values and scans strings eight bytes at a
+// time.
 func plainJSON(p []byte) bool {
 	if len(p) == 0 || space(p[0]) || space(p[len(p)-1]) || !utf8.Valid(p) {
 		return false
@@ -29,7 +29,7 @@ func skipSpace(p []byte, i int) int {
 	return i
 }
 
-// jsonValue passes over the value that begins at p[i] and returns where it ends.
+// jsonValue skips the value that begins at p[i] and returns where it ends.
 func jsonValue(p []byte, i, depth int) (int, bool) {
 	if i >= len(p) || depth == 0 {
 		return i, false
@@ -59,8 +59,7 @@ func jsonWord(p []byte, i int, w string) (int, bool) {
 	return i + len(w), true
 }
 
-// jsonContainer passes over the members of an object or the elements of an array, and
-// the byte that closes it.
+// jsonContainer skips the rest of an object or array, including its closing bracket.
 func jsonContainer(p []byte, i, depth int, end byte, named bool) (int, bool) {
 	if i = skipSpace(p, i); i < len(p) && p[i] == end {
 		return i + 1, true
@@ -94,16 +93,16 @@ func jsonContainer(p []byte, i, depth int, end byte, named bool) (int, bool) {
 	}
 }
 
-// jsonString passes over the rest of a string, eight bytes at a time while none of
-// them is a quote, a backslash or a control byte.
+// jsonString skips the rest of a string, eight bytes at a time while none of them is a quote, a backslash or a
+// control byte.
 func jsonString(p []byte, i int) (int, bool) {
 	const ones, tops = 0x0101010101010101, 0x8080808080808080
 	for {
 		for ; i+8 <= len(p); i += 8 {
 			w := binary.LittleEndian.Uint64(p[i:])
 			quote, slash := w^('"'*ones), w^('\\'*ones)
-			// A byte of a sum is at or over 0x80 if the byte was under the subtrahend:
-			// zero after the xor, or under a space. It may be so wrongly, never missing.
+			// Each subtraction sets the top bit of a byte that was zero after the xor, or below a space. The
+			// test can have false positives, but no false negatives.
 			if ((quote-ones)&^quote|(slash-ones)&^slash|(w-' '*ones)&^w)&tops != 0 {
 				break
 			}
@@ -128,7 +127,7 @@ func jsonString(p []byte, i int) (int, bool) {
 	}
 }
 
-// escape is the length of what follows a backslash; 0 = not an escape.
+// escape returns the length of the escape sequence after a backslash, or 0 if it is invalid.
 func escape(p []byte) int {
 	if len(p) == 0 {
 		return 0

@@ -13,10 +13,11 @@ import (
 	"unicode/utf8"
 )
 
-// Produce stores one message. A nil error means it was synced to disk before the
-// answer. After an error that is Uncertain it may be stored all the same. The client
-// repeats a produce whose answer was lost, which may store the message twice; with
-// WithCautiousRetries it does not. One with an idempotency key is repeated and stored once.
+// Produce stores one message. A nil error means that the message is synced to disk. After an [Uncertain] error
+// it may have been stored anyway.
+//
+// If a response is lost, the client retries, which may store the message twice. [WithCautiousRetries] disables
+// such retries. A message with an idempotency key is retried in either case, and stored once.
 func (c *Client) Produce(ctx context.Context, topic string, m Message) error {
 	r, err := produceRequest(topic, m)
 	if err != nil {
@@ -26,8 +27,8 @@ func (c *Client) Produce(ctx context.Context, topic string, m Message) error {
 	return err
 }
 
-// ProduceCommitted is Produce that returns once consumers can get the message, and where it
-// is. If that takes longer than 5 s the error is Uncertain.
+// ProduceCommitted is like [Client.Produce], but waits until the message is visible to consumers and returns
+// its position. If that takes longer than 5 s, the error is [Uncertain].
 func (c *Client) ProduceCommitted(ctx context.Context, topic string, m Message) (Place, error) {
 	r, err := produceRequest(topic, m)
 	if err != nil {
@@ -41,7 +42,7 @@ func (c *Client) ProduceCommitted(ctx context.Context, topic string, m Message) 
 // commitWaitMax is how long a node waits for a commit.
 const commitWaitMax = 5 * time.Second
 
-// committed has a produce answered once it is committed.
+// committed makes a produce request wait for the commit.
 func (r *request) committed() *request {
 	if r.query == nil {
 		r.query = url.Values{}
@@ -69,10 +70,9 @@ func produceRequest(topic string, m Message) (*request, error) {
 	}, nil
 }
 
-// ProduceBatch stores 1 to BatchMessagesMax messages, in order within each partition. See
-// Produce for what an error means. With replicas or idempotency keys, a batch that fails may be
-// partly stored. More messages, or messages of more than
-// BatchBytesMax as encoded, are ErrBatchFull.
+// ProduceBatch stores 1 to [BatchMessagesMax] messages, in order within each partition. Errors mean the same
+// as for [Client.Produce]. With replicas or idempotency keys, a batch that fails may be partly stored. It
+// returns [ErrBatchFull] for too many messages, or for more than [BatchBytesMax] bytes after encoding.
 func (c *Client) ProduceBatch(ctx context.Context, topic string, ms []Message) error {
 	body, err := batchBody(topic, ms)
 	if err == nil {
@@ -81,8 +81,8 @@ func (c *Client) ProduceBatch(ctx context.Context, topic string, ms []Message) e
 	return err
 }
 
-// ProduceBatchCommitted is ProduceBatch that returns once consumers can get all messages, and
-// where they are, in order; see ProduceCommitted.
+// ProduceBatchCommitted is like [Client.ProduceBatch], but waits until all messages are visible to consumers
+// and returns their positions in the order of ms. See [Client.ProduceCommitted].
 func (c *Client) ProduceBatchCommitted(ctx context.Context, topic string, ms []Message) ([]Place, error) {
 	body, err := batchBody(topic, ms)
 	if err != nil {
@@ -93,7 +93,7 @@ func (c *Client) ProduceBatchCommitted(ctx context.Context, topic string, ms []M
 		return nil, err
 	}
 	if len(answer.Positions) != len(ms) {
-		return nil, unreadable(fmt.Errorf("produce to %s: the answer has %d positions for %d messages", topic, len(answer.Positions), len(ms)), opProduce)
+		return nil, unreadable(fmt.Errorf("produce to %s: the response has %d positions for %d messages", topic, len(answer.Positions), len(ms)), opProduce)
 	}
 	return answer.Positions, nil
 }
@@ -128,7 +128,7 @@ func batchRequest(topic string, body []byte) *request {
 
 const idempotencyKeyMax = 256
 
-// check refuses what no server takes.
+// check rejects a message that no server would accept.
 func (m *Message) check() error {
 	switch n := len(m.Payload); {
 	case n == 0:
@@ -164,8 +164,8 @@ func encodeBatch(ms []Message) []byte {
 	return append(b, batchTail...)
 }
 
-// appendMessage writes one message of a batch: a payload that is JSON goes as it is,
-// any other as base64, so that the stored bytes are the given ones.
+// appendMessage encodes one message of a batch. A JSON payload is embedded unchanged and any other as base64,
+// so that the server stores exactly the given bytes.
 func appendMessage(b []byte, m *Message) []byte {
 	b = append(b, `{"payload":`...)
 	if plainJSON(m.Payload) {

@@ -12,26 +12,25 @@ import (
 // Defaults of ProducerOptions.
 const (
 	DefaultBatchMessages = 500
-	DefaultBatchBytes    = 1 << 20 // past it a node counts the body against a budget of its own
+	DefaultBatchBytes    = 1 << 20 // a node counts larger bodies against a separate memory budget
 	DefaultLinger        = 5 * time.Millisecond
 	DefaultBatchesSent   = 4
 	DefaultBufferBytes   = 32 << 20
 )
 
-// ProducerOptions shape a Producer; a zero field takes the default above.
+// ProducerOptions configure a Producer. A zero field selects its default.
 type ProducerOptions struct {
-	BatchMessages int // most messages of one request, up to BatchMessagesMax
-	BatchBytes    int // most bytes of one request as encoded, up to BatchBytesMax; a larger message goes alone
-	// Linger is how long a message waits for others while a request is under way.
-	// With none under way it is sent at once.
+	BatchMessages int // maximum messages per request, up to BatchMessagesMax
+	BatchBytes    int // maximum encoded bytes per request, up to BatchBytesMax; a larger message is sent alone
+	// Linger is how long a message waits for a batch to fill while another request is in flight. If none is in
+	// flight, the message is sent at once.
 	Linger time.Duration
-	// InFlight is how many requests may be under way at once. Messages with the same
-	// key sent one after the other keep their order only with 1, and only while
-	// nothing fails and one node is used.
+	// InFlight is the maximum number of concurrent requests; the default is DefaultBatchesSent. Messages with
+	// the same key keep their order only if InFlight is 1, no request fails, and the client uses one node.
 	InFlight int
-	// BufferMessages and BufferBytes (as encoded) bound what was taken and has no
-	// outcome yet; at the bound Send waits. One message is always taken. The default
-	// of BufferMessages is two batches for each request: one sent, one gathering.
+	// BufferMessages and BufferBytes (after encoding) bound the messages that are queued or in flight. Send
+	// blocks while the buffer is full, but an empty buffer accepts any message. BufferMessages defaults to two
+	// batches per request: one in flight and one filling.
 	BufferMessages int
 	BufferBytes    int
 }
@@ -64,24 +63,23 @@ func (o *ProducerOptions) fill() error {
 	return nil
 }
 
-// Producer gathers the messages of many goroutines into batches and keeps several
-// batches under way. It is safe for concurrent use. An idle one has no goroutine and
-// no timer.
+// Producer collects messages from many goroutines into batches, and keeps several batches in flight. It is
+// safe for concurrent use. An idle Producer has no goroutine and no timer.
 type Producer struct {
 	c     *Client
 	topic string
 	opt   ProducerOptions
-	ctx   context.Context // of the requests; ended by a Close that runs out of time
+	ctx   context.Context // for the requests; canceled by a Close that times out
 	stop  context.CancelFunc
 	small sync.Pool // *[]byte, for one message each
 	large sync.Pool // *[]byte, for one batch each
 
 	mu       sync.Mutex // guards below
-	open     *batch     // takes messages; nil = none does
+	open     *batch     // the batch that is filling, or nil
 	ready    []*batch   // full or overdue, waiting for a free request
 	live     map[*batch]struct{}
-	sending  int // requests under way: one goroutine each
-	messages int // buffered, as are bytes
+	sending  int // requests in flight, one goroutine each
+	messages int // messages and bytes in the buffer
 	bytes    int
 	room     chan struct{} // closed and replaced when the buffer shrinks; nil = nobody waits
 	closed   bool
@@ -89,7 +87,7 @@ type Producer struct {
 	timer    *time.Timer
 }
 
-// NewProducer makes a producer for one topic. Close it.
+// NewProducer returns a Producer for one topic. The caller must close it.
 func (c *Client) NewProducer(topic string, o ProducerOptions) (*Producer, error) {
 	if err := o.fill(); err != nil {
 		return nil, err
@@ -99,9 +97,9 @@ func (c *Client) NewProducer(topic string, o ProducerOptions) (*Producer, error)
 	return p, nil
 }
 
-// Send hands m over and waits for its outcome: nil means it is stored, as Produce
-// says. If ctx ends first the message may be stored all the same, and the error is
-// Uncertain; if it ends before the message was taken, it is not.
+// Send queues m and waits for the result. A nil error means that the message is stored, as for
+// [Client.Produce]. If ctx ends after the message was queued, it may still be stored and the error is
+// [Uncertain].
 func (p *Producer) Send(ctx context.Context, m Message) error {
 	got := make(chan error, 1)
 	if err := p.SendAsync(ctx, m, func(err error) { got <- err }); err != nil {
@@ -115,11 +113,11 @@ func (p *Producer) Send(ctx context.Context, m Message) error {
 	}
 }
 
-// SendAsync hands m over and returns; it waits only while the buffer is full. done is
-// called once with the outcome, from a goroutine that sends: it must not block, nor
-// call Flush or Close. Without done a failure is returned by the next Flush or Close.
-// The producer keeps nothing of m: its bytes may be reused on return. An error means
-// m was not taken, and done is not called.
+// SendAsync queues a copy of m, so the caller may reuse its bytes. It blocks only while the buffer is full. If
+// it returns an error, m was not queued and done is not called.
+//
+// Otherwise done is called once with the result, on a sending goroutine. It must not block or call Flush or
+// Close. If done is nil, the next Flush or Close returns the failure.
 func (p *Producer) SendAsync(ctx context.Context, m Message, done func(error)) error {
 	if err := m.check(); err != nil {
 		return fmt.Errorf("produce to %s: %w", p.topic, err)
@@ -153,7 +151,7 @@ func (p *Producer) SendAsync(ctx context.Context, m Message, done func(error)) e
 	return nil
 }
 
-// add puts an encoded message into a batch and sends what is due; with mu held.
+// add appends an encoded message to the open batch, and sends the batch if it is due. The caller holds mu.
 func (p *Producer) add(encoded []byte, done func(error)) {
 	if b := p.open; b != nil && len(b.body)+1+len(encoded)+len(batchTail) > p.opt.BatchBytes {
 		p.seal()
@@ -174,7 +172,7 @@ func (p *Producer) add(encoded []byte, done func(error)) {
 	}
 }
 
-// linger seals b when its time is over, if it is still open then; with mu held.
+// linger seals b after the linger time if it is still open. The caller holds mu.
 func (p *Producer) linger(b *batch) {
 	p.timer = time.AfterFunc(p.opt.Linger, func() {
 		p.mu.Lock()
@@ -184,13 +182,12 @@ func (p *Producer) linger(b *batch) {
 		case p.sending < p.opt.InFlight:
 			p.seal()
 		default:
-			b.overdue = true // goes on gathering until a request is free
+			b.overdue = true // keeps filling until a request is free
 		}
 	})
 }
 
-// seal closes the open batch to further messages and sends it if a request is free;
-// with mu held.
+// seal closes the open batch and sends it if a request is free. The caller holds mu.
 func (p *Producer) seal() {
 	if p.open == nil {
 		return
@@ -214,8 +211,8 @@ func (p *Producer) run() {
 	}
 }
 
-// due is the next batch to send; nil ends the sender. The last sender takes the open
-// batch too: with nothing under way there is nothing to wait for.
+// due returns the next batch to send, or nil if the sender should exit. The last sender also takes the open
+// batch, because a batch lingers only while a request is in flight.
 func (p *Producer) due() *batch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -232,7 +229,7 @@ func (p *Producer) due() *batch {
 	return b
 }
 
-// enqueue moves the open batch to those that wait for a request; with mu held.
+// enqueue moves the open batch to the ready queue. The caller holds mu.
 func (p *Producer) enqueue(b *batch) {
 	if p.timer != nil {
 		p.timer.Stop()
@@ -242,7 +239,7 @@ func (p *Producer) enqueue(b *batch) {
 	p.open = nil
 }
 
-// finish gives the room of b back, after every outcome was told.
+// finish frees the buffer space of b after all its results are reported.
 func (p *Producer) finish(b *batch) {
 	p.mu.Lock()
 	p.messages -= len(b.items)
@@ -260,9 +257,8 @@ func (p *Producer) finish(b *batch) {
 	close(b.done)
 }
 
-// Flush sends what was taken so far without further waiting, and returns once all of
-// it has an outcome: with the first failure, since the last Flush, of a message that
-// was sent without a callback.
+// Flush sends all queued messages immediately and waits for their results. It returns the first failure, since
+// the last Flush, of a message that was sent without a callback.
 func (p *Producer) Flush(ctx context.Context) error {
 	p.mu.Lock()
 	p.seal()
@@ -285,20 +281,19 @@ func (p *Producer) Flush(ctx context.Context) error {
 	return err
 }
 
-// Close takes no more messages, sends what was taken and waits for the outcomes, as
-// Flush does. When ctx ends first it gives the rest up: those messages fail with an
-// error that is Uncertain if they may be stored. Closing again does the same.
+// Close stops accepting messages and then flushes like [Producer.Flush]. If ctx ends first, the remaining
+// messages fail, with an [Uncertain] error if they may have been stored. Close may be called more than once.
 func (p *Producer) Close(ctx context.Context) error {
 	p.mu.Lock()
 	p.closed = true
 	if p.room != nil {
-		close(p.room) // whoever waits for room learns that it is over
+		close(p.room) // blocked senders wake up and return ErrClosed
 		p.room = nil
 	}
 	p.mu.Unlock()
 	err := p.Flush(ctx)
 	p.stop()
-	if ctx.Err() != nil { // requests end at once now
+	if ctx.Err() != nil { // the canceled requests end immediately
 		err = errors.Join(err, p.Flush(context.WithoutCancel(ctx)))
 	}
 	return err

@@ -9,19 +9,19 @@ import (
 	"sync"
 )
 
-// batch is messages of a Producer that travel together, encoded as they come.
+// batch holds the encoded messages of one request of a Producer.
 type batch struct {
 	body    []byte // batchHead, messages with commas between; the tail comes last
 	buf     *[]byte
 	items   []item
 	encoded int           // bytes of the messages
-	overdue bool          // lingered long enough, and no request was free
-	free    bool          // nobody reads body any more
-	lost    error         // first failure that has no callback to go to
-	done    chan struct{} // closed once every outcome was told
+	overdue bool          // the linger time ended while no request was free
+	free    bool          // no request still reads body
+	lost    error         // first failure of a message without a callback
+	done    chan struct{} // closed once all results are reported
 }
 
-// item is one message of a batch: body[from:to], and whom to tell.
+// item is one message of a batch: body[from:to] and its callback.
 type item struct {
 	from, to int
 	done     func(error)
@@ -40,9 +40,8 @@ func (p *Producer) newBatch() *batch {
 	return b
 }
 
-// recycle gives the body to a later batch, unless a request may still read it: a
-// transport can do so after it returned, except when the answer shows that the server
-// had all of it.
+// recycle returns the body to the pool, unless a request may still read it. A transport can do so after it has
+// returned, unless the response shows that the server received the whole body.
 func (p *Producer) recycle(b *batch) {
 	if b.free {
 		*b.buf = b.body
@@ -70,12 +69,11 @@ func (b *batch) tell(it item, err error) {
 	}
 }
 
-// removedMax is how many messages a server may refuse out of one batch before the
-// rest of it is sent one by one.
+// removedMax is how many messages of one batch the server may reject before the rest are sent one by one.
 const removedMax = 8
 
-// send sends b and tells every outcome. The server rejects a whole batch for one invalid
-// message, so that message is taken out and the rest is sent again.
+// send sends b and reports every result. The server rejects a whole batch for one invalid message, so send
+// removes that message and resends the rest.
 func (p *Producer) send(b *batch) {
 	b.body = append(b.body, batchTail...)
 	rep, err := p.post(b.body)
@@ -113,7 +111,7 @@ func (p *Producer) sendEach(b *batch, items []item) {
 	}
 }
 
-// bodyOf is a body of its own for some messages of b.
+// bodyOf builds a new request body from some messages of b.
 func (b *batch) bodyOf(items []item) []byte {
 	out := append(make([]byte, 0, len(b.body)), batchHead...)
 	for i, it := range items {
@@ -132,9 +130,9 @@ func (p *Producer) post(body []byte) (reply, error) {
 	return p.c.produceBody(p.ctx, p.topic, body)
 }
 
-// RefusedMessage reports which of the n messages of a batch a refusal is about, counted from 0, and
-// the refusal in the words of that message's own produce; nil when it is about all of them or none
-// (PB-4, PB-5, PB-9).
+// RefusedMessage finds the message that caused the server to reject a batch of n messages. It returns the
+// message's index and the error that producing it alone would have returned. The error is nil if err is not
+// about a single message (PB-4, PB-5, PB-9).
 func RefusedMessage(err error, n int) (int, error) {
 	var e *Error
 	if !errors.As(err, &e) || e.Status < 400 || e.Status >= 499 {

@@ -15,7 +15,7 @@ import (
 const ReadMax = 1000
 
 const (
-	// singleReadsMax is how many single reads, sent at once, stand in for a batch read.
+	// singleReadsMax is how many concurrent single reads replace a batch read.
 	singleReadsMax = 16
 	// batchReadRetry is how long single reads are used after a server turned out to have no batch
 	// reads. The cluster may be in the middle of an upgrade.
@@ -54,7 +54,7 @@ func (c *Client) readBatch(ctx context.Context, topic string, partition int, off
 	}
 	ds, bad, err := decodeMessages(rep.body, topic)
 	if err != nil {
-		return nil, fmt.Errorf("narad client: read from %s: answer: %w", topic, err)
+		return nil, fmt.Errorf("narad client: read from %s: decode response: %w", topic, err)
 	}
 	n := 0
 	for n < min(len(ds), limit) && ds[n].Offset == offset+int64(n) {
@@ -66,16 +66,16 @@ func (c *Client) readBatch(ctx context.Context, topic string, partition int, off
 	case bad != nil:
 		return nil, bad
 	}
-	return nil, errNoBatchReads // what responded is not that route
+	return nil, errNoBatchReads // something other than the replay route responded
 }
 
-// unknownRoute reports whether e rejects the path of a request, not the request: it comes from an
-// older server, or from a proxy that lets only the routes of one through.
+// unknownRoute reports whether e rejects the request's path. Such an error comes from an older server, or from
+// a proxy that allows only an older server's routes.
 func unknownRoute(e *Error) bool {
 	return e.Status == http.StatusNotFound && e.Code != codeTopicNotFound || e.Status == http.StatusForbidden && e.Code == ""
 }
 
-// readEach is ReadBatch by single reads.
+// readEach implements ReadBatch with single reads.
 func (c *Client) readEach(ctx context.Context, topic string, partition int, offset int64, limit int) ([]Delivery, error) {
 	var (
 		ds    = make([]Delivery, min(limit, singleReadsMax))

@@ -9,19 +9,18 @@ import (
 	"time"
 )
 
-// ReceiveOptions narrow a Receive. The zero value takes one message, from any
-// partition, without waiting.
+// ReceiveOptions configure Receive. The zero value receives one message from any partition without waiting.
 type ReceiveOptions struct {
-	Wait time.Duration // how long the server holds the request for a message
-	Max  int           // messages to take at most, 1 to ReceiveMax; 0 counts as 1
-	Pin  Pin           // the only partition to take from
+	Wait time.Duration // how long the server waits for a message (long polling)
+	Max  int           // maximum number of messages, 1 to ReceiveMax; 0 means 1
+	Pin  Pin           // restricts the request to one partition
 }
 
-// Receive leases up to Max messages; none within Wait is an empty result and no
-// error. Each message must be settled with Ack, Nack or Extend before the topic's
-// visibility timeout ends, or it is handed out again. A message that cannot be decoded
-// is left out, and the error says so beside the others. An answer that is lost on the
-// way leases its messages all the same: they come back after the visibility timeout.
+// Receive leases up to o.Max messages. If none arrives within o.Wait, it returns an empty result and no error.
+// Call Ack, Nack or Extend for each message before the topic's visibility timeout ends, or it is redelivered.
+//
+// A message that cannot be decoded is omitted; Receive then returns the other messages together with an error.
+// If a response is lost, its messages stay leased and are redelivered after the visibility timeout.
 func (c *Client) Receive(ctx context.Context, topic string, o ReceiveOptions) ([]Delivery, error) {
 	q := url.Values{"max": {strconv.Itoa(max(o.Max, 1))}}
 	if o.Wait > 0 {
@@ -40,14 +39,13 @@ func (c *Client) Receive(ctx context.Context, topic string, o ReceiveOptions) ([
 	}
 	ds, bad, err := decodeMessages(rep.body, topic)
 	if err != nil {
-		return nil, fmt.Errorf("narad client: receive from %s: answer: %w", topic, err)
+		return nil, fmt.Errorf("narad client: receive from %s: decode response: %w", topic, err)
 	}
 	return ds, bad
 }
 
-// Read returns the message at an offset without leasing it; false means the offset
-// is at or past the end. An offset that retention deleted is ErrOffsetGone, one whose
-// bytes are damaged ErrUnreadable.
+// Read returns the message at an offset without leasing it, or false if the offset is at or past the end. It
+// returns [ErrOffsetGone] if retention deleted the message, and [ErrUnreadable] if the message is damaged.
 func (c *Client) Read(ctx context.Context, topic string, partition int, offset int64) (Delivery, bool, error) {
 	q := url.Values{"partition": {strconv.Itoa(partition)}, "offset": {strconv.FormatInt(offset, 10)}}
 	rep, err := c.do(ctx, &request{op: opRead, method: http.MethodGet, path: topicPath(topic, "/consume"), query: q, want: http.StatusOK, orEmpty: true})

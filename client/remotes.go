@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Remote is another cluster that this one may send to. Its password is never told. All calls about
-// remotes are for admins.
+// Remote is another cluster that this cluster can replicate to. The server never returns its password. All
+// calls on remotes require an admin.
 type Remote struct {
 	Name              string         `json:"name"`
 	ID                string         `json:"id"`
@@ -26,7 +26,7 @@ type Remote struct {
 	Nodes             []RemoteOnNode `json:"nodes,omitempty"`
 }
 
-// RemotePassword is what is told of a remote's password.
+// RemotePassword is the metadata of a remote's password.
 type RemotePassword struct {
 	Fingerprint string    `json:"fingerprint"`
 	SetAt       time.Time `json:"set_at"`
@@ -34,7 +34,7 @@ type RemotePassword struct {
 	KeyVersion  string    `json:"key_version"`
 }
 
-// RemoteOnNode is how one member has a remote.
+// RemoteOnNode is the status of a remote on one member.
 type RemoteOnNode struct {
 	Node              string    `json:"node"`
 	State             string    `json:"state"` // "ready" if it can send
@@ -55,8 +55,8 @@ type RemoteLimits struct {
 	Compression     string        `json:"compression,omitempty"` // "none" or "zstd"
 }
 
-// RemoteSettings are what is set of a remote. A zero field keeps its value, or gets the default. URL,
-// Username and CAPEM change only together with Password.
+// RemoteSettings are the settings of a remote. A zero field keeps its current value, or gets the default on
+// creation. Changing URL, Username or CAPEM also requires Password.
 type RemoteSettings struct {
 	URL      string       `json:"url,omitempty"`
 	Username string       `json:"username,omitempty"`
@@ -65,7 +65,7 @@ type RemoteSettings struct {
 	Limits   RemoteLimits `json:"limits,omitzero"`
 }
 
-// RemoteList is all remotes, and the members that may still have a deleted one.
+// RemoteList lists all remotes, and the members that may still hold a deleted one.
 type RemoteList struct {
 	Remotes   []Remote `json:"remotes"`
 	Lingering []struct {
@@ -75,7 +75,7 @@ type RemoteList struct {
 	NotAnswering []string `json:"not_answering,omitempty"`
 }
 
-// RemoteVerdict says whether a topic of a remote can take records.
+// RemoteVerdict reports whether a topic on a remote can accept messages.
 type RemoteVerdict struct {
 	Result   string        `json:"result"` // "pass" or "fail"
 	Class    string        `json:"class,omitempty"`
@@ -84,7 +84,7 @@ type RemoteVerdict struct {
 	Warnings []string      `json:"warnings,omitempty"`
 }
 
-// RemoteCheck is what one member found.
+// RemoteCheck is one member's result in a RemoteVerdict.
 type RemoteCheck struct {
 	Node     string `json:"node"`
 	Result   string `json:"result"`
@@ -92,7 +92,7 @@ type RemoteCheck struct {
 	TargetID string `json:"target_id,omitempty"`
 }
 
-// Reencrypted names the remotes by what ReencryptRemotes did with them.
+// Reencrypted is the result of ReencryptRemotes: the names of the remotes, grouped by outcome.
 type Reencrypted struct {
 	KeyVersion     string   `json:"key_version,omitempty"`
 	Reencrypted    []string `json:"reencrypted"`
@@ -103,7 +103,7 @@ type Reencrypted struct {
 	} `json:"failed"`
 }
 
-// CreateRemote adds a remote; nothing is sent to it. A name that exists is ErrExists.
+// CreateRemote adds a remote without contacting it. It returns [ErrExists] if the name is in use.
 func (c *Client) CreateRemote(ctx context.Context, name string, s RemoteSettings) (out Remote, err error) {
 	in := struct {
 		Name string `json:"name"`
@@ -119,13 +119,14 @@ func (c *Client) UpdateRemote(ctx context.Context, name string, s RemoteSettings
 	return out, err
 }
 
-// DeleteRemote removes a remote. While remote children use it that is ErrConflict; with force they stall.
+// DeleteRemote removes a remote. It returns [ErrConflict] while remote children use the remote, unless force
+// is true; those children then stall.
 func (c *Client) DeleteRemote(ctx context.Context, name string, force bool) error {
 	query := url.Values{"force": {strconv.FormatBool(force)}}
 	return c.doJSON(ctx, &request{op: opChange, method: http.MethodDelete, path: remotePath(name, ""), query: query, want: http.StatusNoContent}, nil, nil)
 }
 
-// Remotes returns all remotes by name, and how each member has them.
+// Remotes returns all remotes, sorted by name, with their status on each member.
 func (c *Client) Remotes(ctx context.Context) (out RemoteList, err error) {
 	err = c.doJSON(ctx, &request{op: opRead, method: http.MethodGet, path: "/v1/remotes", want: http.StatusOK}, nil, &out)
 	return out, err
@@ -140,15 +141,15 @@ func (c *Client) DescribeRemote(ctx context.Context, name string) (out Remote, e
 // remoteTestWait is how long a node may wait for a remote and the other members.
 const remoteTestWait = 30 * time.Second
 
-// TestRemote checks whether a topic of a remote can take the records of source, which may be "". It
-// stores nothing. A check that fails is a verdict, not an error.
+// TestRemote checks whether a topic on a remote can accept the messages of the local topic source, which may
+// be "". It stores nothing. A failed check is reported in the verdict, not as an error.
 func (c *Client) TestRemote(ctx context.Context, name, topic, source string) (out RemoteVerdict, err error) {
 	in := map[string]string{"topic": topic, "source": source}
 	err = c.doJSON(ctx, &request{op: opRead, method: http.MethodPost, path: remotePath(name, "/test"), want: http.StatusOK, wait: remoteTestWait}, in, &out)
 	return out, err
 }
 
-// ReencryptRemotes seals the passwords of remotes under the cluster's new secret. It can be repeated.
+// ReencryptRemotes re-encrypts the remotes' passwords with the current cluster secret. It is idempotent.
 func (c *Client) ReencryptRemotes(ctx context.Context) (out Reencrypted, err error) {
 	err = c.doJSON(ctx, &request{op: opChange, method: http.MethodPost, path: "/v1/cluster/reencrypt-remotes", want: http.StatusOK}, nil, &out)
 	return out, err

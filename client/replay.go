@@ -8,29 +8,28 @@ import (
 	"time"
 )
 
-// replayPatience is how long a replay waits for a partition nobody can read now.
+// replayPatience is how long a replay waits for an unavailable partition.
 const replayPatience = 30 * time.Second
 
-// ReplayOptions narrow a Replay. The zero value reads the whole topic.
+// ReplayOptions configure Replay. The zero value reads the whole topic.
 type ReplayOptions struct {
-	Pin  Pin   // the only partition to read
-	From int64 // first offset, of every partition read
+	Pin  Pin   // restricts the replay to one partition
+	From int64 // first offset to read in each partition
 	To   int64 // offset to stop before; 0 = the end as it was when the replay began
 
-	Since time.Time // only what was committed then or later; zero = whatever there is
+	Since time.Time // skips messages committed before this time; zero = none
 }
 
-// Replay yields what is stored in a topic, one partition after the other, each in
-// order and up to where it ended when the replay began. It leases nothing and settles
-// nothing. Offsets that retention deleted are passed over. An error comes with the
-// partition and offset it is about:
+// Replay yields a topic's stored messages without leasing or acking them. It reads one partition after
+// another, each in order and up to its end at the start of the replay. Offsets that retention deleted are
+// skipped. An error is yielded with the partition and offset that it concerns:
 //
-//   - ErrUnreadable: that record is damaged; the replay goes on with the next one.
-//   - One that is Retryable: for 30 s nobody could read the partition; the replay goes
-//     on with the next partition.
-//   - Any other ends the replay, as the end of ctx does.
+//   - [ErrUnreadable]: the message is damaged. The replay continues with the next message.
+//   - A [Retryable] error: the partition was unavailable for 30 s. The replay continues with the next
+//     partition.
+//   - Any other error ends the replay, as does the end of ctx.
 //
-// Stop at the first error to be sure that nothing is missing.
+// Stop at the first error to be sure that no message is missing.
 func (c *Client) Replay(ctx context.Context, topic string, o ReplayOptions) iter.Seq2[Delivery, error] {
 	return func(yield func(Delivery, error) bool) {
 		t, err := c.describe(ctx, topic, o.Pin)
@@ -55,13 +54,13 @@ type replay struct {
 	partition int
 	yield     func(Delivery, error) bool
 	patient   time.Time       // when waiting for the partition began; zero = it is readable
-	givenUp   map[string]bool // owners waited for in vain: their other partitions get one more look, no wait
+	givenUp   map[string]bool // leaders that timed out: their other partitions get one more attempt, without waiting
 }
 
 // run reads the partition; false ends the whole replay.
 func (r *replay) run(ctx context.Context, stats PartitionStats, o ReplayOptions) bool {
 	for fails := 1; !stats.Answered(); fails++ {
-		away := &Error{Status: 503, Message: fmt.Sprintf("partition owner %s is %s", stats.OwnerNode, stats.OwnerLiveness)}
+		away := &Error{Status: 503, Message: fmt.Sprintf("partition leader %s is %s", stats.OwnerNode, stats.OwnerLiveness)}
 		if fails > 1 && r.givenUp[stats.OwnerNode] || !r.wait(ctx, fails, away) {
 			r.givenUp[stats.OwnerNode] = true
 			return r.report(ctx, o.From, fmt.Errorf("replay %s/%d: %w", r.topic, r.partition, &callError{err: away, retryable: true}))
@@ -114,7 +113,7 @@ func (r *replay) run(ctx context.Context, stats PartitionStats, o ReplayOptions)
 	return true
 }
 
-// since is the first offset from from on that was committed at a time or later.
+// since returns the first offset, not below from, that was committed at or after the given time.
 func (r *replay) since(ctx context.Context, at time.Time, from int64) (int64, error) {
 	places, err := r.c.Offsets(ctx, r.topic, At(at), Partition(r.partition))
 	if err != nil {
@@ -142,7 +141,7 @@ func (r *replay) stats(ctx context.Context) (PartitionStats, error) {
 	return PartitionStats{}, fmt.Errorf("replay %s: no partition %d any more", r.topic, r.partition)
 }
 
-// wait pauses before the partition is tried again; false when patience or ctx ended.
+// wait sleeps before the next attempt. It returns false once replayPatience is used up or ctx has ended.
 func (r *replay) wait(ctx context.Context, fails int, why error) bool {
 	now := time.Now()
 	if r.patient.IsZero() {
@@ -164,15 +163,15 @@ func (r *replay) place(at int64) Delivery {
 	return Delivery{Topic: r.topic, Partition: r.partition, Offset: at}
 }
 
-// stretch yields the records of [at, end), batch by batch, until a read fails. It returns the
-// offset it came to, and why it stopped there.
+// stretch yields the messages in [at, end), batch by batch, until a read fails. It returns the offset that it
+// reached and the error that stopped it.
 func (r *replay) stretch(ctx context.Context, at, end int64) (int64, error) {
 	for at < end {
 		batch, err := r.c.ReadBatch(ctx, r.topic, r.partition, at, int(min(end-at, ReadMax)))
 		if err != nil {
 			return at, fmt.Errorf("replay %s/%d@%d: %w", r.topic, r.partition, at, err)
 		}
-		if len(batch) == 0 { // the log ends before where it ended: it is another one now
+		if len(batch) == 0 { // the log is shorter than it was, so it has been replaced
 			return end, nil
 		}
 		for _, d := range batch {

@@ -27,20 +27,21 @@ func (c *Client) Schemas(ctx context.Context, topic string) (SchemaHistory, erro
 	return out, err
 }
 
-// SetSchema registers the next version of a topic's JSON Schema, which must accept
-// whatever the current one does; one that cannot be registered is ErrBadRequest. A
-// schema equal to the current one changes nothing.
+// SetSchema registers the next version of a topic's JSON Schema. The new version must accept every payload
+// that the current one accepts. It returns [ErrBadRequest] if the schema cannot be registered. Setting the
+// current schema again changes nothing.
 func (c *Client) SetSchema(ctx context.Context, topic string, schema json.RawMessage) (Topic, error) {
 	return c.setSchema(ctx, topic, schema, nil)
 }
 
-// SetSchemaOver is SetSchema on the condition that base is the current version, 0 =
-// that there is none; ErrConflict otherwise.
+// SetSchemaOver is like [Client.SetSchema], but returns [ErrConflict] unless base is the current version. A
+// base of 0 means that the topic has no schema yet.
 func (c *Client) SetSchemaOver(ctx context.Context, topic string, base int, schema json.RawMessage) (Topic, error) {
 	return c.setSchema(ctx, topic, schema, &base)
 }
 
-// RemoveSchema has a topic accept every payload again. Any schema may follow.
+// RemoveSchema makes a topic accept any payload again. The next schema need not be compatible with earlier
+// ones.
 func (c *Client) RemoveSchema(ctx context.Context, topic string) (Topic, error) {
 	return c.setSchema(ctx, topic, json.RawMessage("null"), nil)
 }

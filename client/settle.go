@@ -8,7 +8,7 @@ import (
 	"net/url"
 )
 
-// mode is how the extend parameter spells a settlement.
+// mode is the value of the extend parameter for an ack, extend or nack.
 type mode string
 
 const (
@@ -17,26 +17,25 @@ const (
 	modeNack   mode = "0"
 )
 
-// landed reports whether a refused settlement shows that an earlier attempt, whose
-// answer was lost, had been applied: an ack or a nack ends the lease, an extend does
-// not.
+// landed reports whether a lost lease shows that an earlier attempt, whose response was lost, was applied. An
+// ack or a nack ends the lease, but an extend does not.
 func (m mode) landed(err error, unsure bool) bool {
 	return unsure && m != modeExtend && errors.Is(err, ErrLeaseLost)
 }
 
-// Ack settles a lease for good. ErrLeaseLost means it had ended before: the message
-// comes back.
+// Ack acknowledges a message, so that it is not delivered again. [ErrLeaseLost] means that the lease had
+// already ended and the message will be redelivered.
 func (c *Client) Ack(ctx context.Context, topic, handle string) error {
 	return c.settle(ctx, topic, handle, modeAck)
 }
 
-// Extend restarts a lease with a full visibility timeout; the handle stays valid.
-// After ErrLeaseLost stop the work: somebody else may have the message.
+// Extend resets a lease to the topic's full visibility timeout. The handle stays valid. After [ErrLeaseLost],
+// stop processing the message, because another consumer may have it.
 func (c *Client) Extend(ctx context.Context, topic, handle string) error {
 	return c.settle(ctx, topic, handle, modeExtend)
 }
 
-// Nack ends a lease: the message is handed out again at once.
+// Nack ends a lease and makes the message available for redelivery immediately.
 func (c *Client) Nack(ctx context.Context, topic, handle string) error {
 	return c.settle(ctx, topic, handle, modeNack)
 }
@@ -56,25 +55,25 @@ func (c *Client) settle(ctx context.Context, topic, handle string, m mode) error
 	return err
 }
 
-// AckBatch settles 1 to ReceiveMax leases in one request, and repeats those that
-// their owner could not take. It returns one error per handle, in order: nil where
-// the ack was applied. The second result says that the request as a whole failed.
+// AckBatch acks 1 to [ReceiveMax] messages in one request, and retries those that fail temporarily. It returns
+// one error per handle, in order, which is nil if the ack was applied. The second result is non-nil if the
+// whole request failed.
 func (c *Client) AckBatch(ctx context.Context, topic string, handles []string) ([]error, error) {
 	return c.settleBatch(ctx, topic, handles, modeAck, c.opt.retries)
 }
 
-// ExtendBatch is AckBatch for Extend.
+// ExtendBatch is like [Client.AckBatch], but extends the leases.
 func (c *Client) ExtendBatch(ctx context.Context, topic string, handles []string) ([]error, error) {
 	return c.settleBatch(ctx, topic, handles, modeExtend, c.opt.retries)
 }
 
-// NackBatch is AckBatch for Nack.
+// NackBatch is like [Client.AckBatch], but nacks the messages.
 func (c *Client) NackBatch(ctx context.Context, topic string, handles []string) ([]error, error) {
 	return c.settleBatch(ctx, topic, handles, modeNack, c.opt.retries)
 }
 
-// settleBatch sends one batch, and what its owners could not take again until limit
-// attempts were made. A request that fails as a whole is repeated as any other.
+// settleBatch sends one batch, and resends the handles that failed temporarily for up to limit attempts. A
+// request that fails as a whole is retried like any other.
 func (c *Client) settleBatch(ctx context.Context, topic string, handles []string, m mode, limit int) ([]error, error) {
 	var (
 		out    = make([]error, len(handles))
@@ -117,8 +116,7 @@ func (c *Client) settleBatch(ctx context.Context, topic string, handles []string
 	}
 }
 
-// settleOnce sends one batch, at most limit times, and returns the refusal of each
-// handle.
+// settleOnce sends one batch in at most limit attempts, and returns the error of each handle.
 func (c *Client) settleOnce(ctx context.Context, topic string, handles []string, m mode, limit int) ([]error, reply, error) {
 	r := request{op: opSettle, method: http.MethodPost, path: topicPath(topic, "/ack"), body: encodeHandles(handles),
 		contentType: jsonType, want: http.StatusOK, limit: limit}
@@ -131,7 +129,7 @@ func (c *Client) settleOnce(ctx context.Context, topic string, handles []string,
 	}
 	results, err := decodeResults(rep.body)
 	if err != nil {
-		return nil, rep, unreadable(fmt.Errorf("narad client: settle in %s: answer: %w", topic, err), opSettle)
+		return nil, rep, unreadable(fmt.Errorf("narad client: settle in %s: decode response: %w", topic, err), opSettle)
 	}
 	if len(results) != len(handles) {
 		return nil, rep, unreadable(fmt.Errorf("narad client: settle in %s: %d results for %d handles", topic, len(results), len(handles)), opSettle)

@@ -5,7 +5,7 @@ import (
 	"net/http"
 )
 
-// encodeHandles is the body of a batch settlement.
+// encodeHandles returns the body of a batch ack, nack or extend.
 func encodeHandles(handles []string) []byte {
 	size := 32
 	for _, h := range handles {
@@ -21,8 +21,7 @@ func encodeHandles(handles []string) []byte {
 	return append(b, "]}"...)
 }
 
-// decodeResults reads the answer to a batch settlement: nil per handle that was
-// settled, an *Error per one that was not.
+// decodeResults decodes the response to a batch ack, nack or extend: nil or an *Error for each handle.
 func decodeResults(body []byte) ([]error, error) {
 	var errs []error
 	err := members(body, func(name, value []byte) error {
@@ -38,7 +37,7 @@ func decodeResults(body []byte) ([]error, error) {
 	return errs, err
 }
 
-// settled is the result of a handle that was settled, as the server writes it.
+// settled is the exact text of a successful result.
 const settled = `{"status":204}`
 
 func decodeResult(p []byte) (refused, err error) {

@@ -12,20 +12,20 @@ type Action string
 // The actions of grants.
 const (
 	ActionProduce Action = "produce"
-	ActionConsume Action = "consume" // also replay, ack, extend, nack
-	ActionRead    Action = "read"    // describe, peek, replay: nothing is taken
-	ActionCreate  Action = "create"  // topics of matching names; the creator owns them
+	ActionConsume Action = "consume" // also allows replay, ack, extend and nack
+	ActionRead    Action = "read"    // describe, peek and replay, but no leases
+	ActionCreate  Action = "create"  // create topics with matching names; the creator owns them
 	ActionAdmin   Action = "admin"   // everything; takes no patterns
 )
 
-// Grant allows an action on the topics whose name matches a pattern: a name, or a
-// prefix that ends in *.
+// Grant allows an action on the topics that match one of its patterns. A pattern is a name, or a prefix
+// followed by *.
 type Grant struct {
 	Action   Action   `json:"action"`
 	Patterns []string `json:"patterns,omitempty"`
 }
 
-// User is an account of the cluster. Passwords are never told.
+// User is an account on the cluster. The server never returns its password.
 type User struct {
 	Username    string  `json:"username"`
 	Grants      []Grant `json:"grants,omitempty"`
@@ -34,8 +34,8 @@ type User struct {
 	UpdatedAtMS int64   `json:"updated_at_ms"`
 }
 
-// CreateUser makes an account; a password has 1 to 72 bytes, no NUL. A name that exists is
-// ErrExists.
+// CreateUser creates an account. The password must have 1 to 72 bytes and no NUL. It returns [ErrExists] if
+// the name is in use.
 func (c *Client) CreateUser(ctx context.Context, username, password string, grants ...Grant) (User, error) {
 	in := struct {
 		Username string  `json:"username"`
@@ -47,7 +47,7 @@ func (c *Client) CreateUser(ctx context.Context, username, password string, gran
 	return out, err
 }
 
-// Users returns all accounts by name.
+// Users returns all accounts, sorted by name.
 func (c *Client) Users(ctx context.Context) ([]User, error) {
 	var out []User
 	err := c.doJSON(ctx, &request{op: opRead, method: http.MethodGet, path: "/v1/users", want: http.StatusOK}, nil, &out)
@@ -61,12 +61,12 @@ func (c *Client) DescribeUser(ctx context.Context, username string) (User, error
 	return out, err
 }
 
-// DeleteUser removes an account; the topics it owned have no owner then.
+// DeleteUser deletes an account. Its topics are left without an owner.
 func (c *Client) DeleteUser(ctx context.Context, username string) error {
 	return c.doJSON(ctx, &request{op: opChange, method: http.MethodDelete, path: userPath(username, ""), want: http.StatusNoContent}, nil, nil)
 }
 
-// SetGrants replaces all grants of an account; none clears them.
+// SetGrants replaces all grants of an account. Passing no grants removes them all.
 func (c *Client) SetGrants(ctx context.Context, username string, grants ...Grant) (User, error) {
 	in := struct {
 		Grants []Grant `json:"grants"`
@@ -76,8 +76,8 @@ func (c *Client) SetGrants(ctx context.Context, username string, grants ...Grant
 	return out, err
 }
 
-// SetPassword changes an account's password. Whoever is no admin changes only their
-// own, and gives the current one; an admin may leave it empty.
+// SetPassword changes an account's password. Non-admins can change only their own password and must pass the
+// current one. An admin may leave current empty.
 func (c *Client) SetPassword(ctx context.Context, username, current, password string) error {
 	in := struct {
 		New     string `json:"new_password"`

@@ -14,21 +14,21 @@ import (
 	"github.com/narad-mq/narad/client"
 )
 
-// advice is the way out of a failure to get through to a node, in terms of this command's flags;
-// "" where the error has said all.
+// advice suggests, in terms of this command's flags, how to fix a failure to reach a node. It returns "" if
+// there is nothing to add to the error.
 func advice(err error, root *cobra.Command) string {
 	var refused *client.Error
 	switch {
 	case errors.As(err, &x509.UnknownAuthorityError{}):
-		return "Name the CA that signed the node's certificate with --ca-file or NARAD_CA_FILE."
+		return "Pass the CA that signed the node's certificate with --ca-file or NARAD_CA_FILE."
 	case errors.As(err, &x509.HostnameError{}):
-		return "Call the node by a name that its certificate has, or give it one with this name in its subjectAltName."
+		return "Use a host name that the node's certificate lists, or add this name to the certificate's subjectAltName."
 	case errors.Is(err, http.ErrSchemeMismatch):
-		return "The node has no TLS: begin --server or NARAD_ADDR with http://."
-	case errors.As(err, &refused) && strings.Contains(refused.Message, "HTTP request to an HTTPS server"): // net/http's words
-		return "The node has TLS: begin --server or NARAD_ADDR with https://."
+		return "The node does not use TLS: begin --server or NARAD_ADDR with http://."
+	case errors.As(err, &refused) && strings.Contains(refused.Message, "HTTP request to an HTTPS server"): // the text of net/http
+		return "The node uses TLS: begin --server or NARAD_ADDR with https://."
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return "No node listens there. Name one, or several with commas, in --server or NARAD_ADDR; 'narad server start --dev' runs one."
+		return "No node is listening there. Set --server or NARAD_ADDR to one or more comma-separated addresses, or start a node with 'narad server start --dev'."
 	case errors.Is(err, client.ErrUnauthenticated) && userWithoutPassword(root):
 		return "No password was given with --user: add --password-stdin, or set NARAD_PASS."
 	case errors.Is(err, client.ErrUnauthenticated):
@@ -37,24 +37,25 @@ func advice(err error, root *cobra.Command) string {
 	return ""
 }
 
-// userWithoutPassword: what was sent then is no password, or that of the context's user.
+// userWithoutPassword reports whether --user came without a password. The request then carried no password, or
+// that of the context's user.
 func userWithoutPassword(root *cobra.Command) bool {
 	given := root.PersistentFlags().Changed
 	return given("user") && !given("password") && !given("password-stdin") && os.Getenv("NARAD_PASS") == ""
 }
 
-// clientPrefix is how the errors of package client begin, wherever in a chain they stand.
+// clientPrefix matches the prefix of the errors of package client, anywhere in a chain of errors.
 var clientPrefix = regexp.MustCompile(`(?m)(^|: )narad( client)?: `)
 
-// errorText is an error for a line that says already whose it is.
-// It may quote a server or a user, so control characters are escaped.
+// errorText formats an error for a line that already starts with "narad:". The error may quote a server or a
+// user, so control characters are escaped.
 func errorText(err error) string {
 	text := strings.ReplaceAll(err.Error(), "\r\n", "\n") // as in the error page of a proxy
 	return printable(clientPrefix.ReplaceAllString(text, "$1"), false)
 }
 
-// didYouMean is a line that names the commands an unknown verb may stand for: those of that name
-// anywhere, else those of a similar one in its place. "" = none.
+// didYouMean suggests commands for an unknown subcommand: commands of that name anywhere in the tree, or else
+// similarly named subcommands of parent. It returns "" if there are none.
 func didYouMean(parent *cobra.Command, args []string) string {
 	if !parent.HasSubCommands() || len(args) == 0 {
 		return ""

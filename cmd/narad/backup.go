@@ -23,16 +23,17 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// archiveLineEvery is the least time between two lines that say how far an archive is read.
+// archiveLineEvery is the minimum time between two progress lines.
 const archiveLineEvery = 2 * time.Second
 
 func backupCommand(r *remote) *cobra.Command {
 	var without []string
 	c := &cobra.Command{
-		Use: "backup FILE", Short: "Write all that a running cluster holds into one file", Args: cobra.ExactArgs(1),
-		Long: "Write the topics, messages, consumer positions, schemas and users of a running node or cluster\n" +
-			"into FILE, or with - to standard output. Every message that was accepted before is in it.\n" +
-			"FILE appears only once it is whole and checked. For admins; 'narad restore' reads it.",
+		Use: "backup FILE", Short: "Back up a running cluster to one file", Args: cobra.ExactArgs(1),
+		Long: "Write the topics, messages, consumer positions, schemas and users of a running node or cluster to\n" +
+			"FILE, or to standard output if FILE is -. The backup contains every message that was accepted before\n" +
+			"it started. FILE appears only once it is complete and verified.\n\n" +
+			"Requires an admin. Use 'narad restore' to restore the backup.",
 		Example: "  narad backup monday.narad\n  narad backup - | zstd > monday.narad.zst",
 		RunE: r.ask("backup", func(ctx context.Context, cl *client.Client, args []string) (_ any, err error) {
 			if args[0] == "" {
@@ -63,14 +64,15 @@ func backupCommand(r *remote) *cobra.Command {
 			return nil, showAs(r, s, printArchive)
 		}),
 	}
-	c.Flags().StringSliceVar(&without, "without", nil, "members that are down: leave out what they have accepted and not handed on")
+	c.Flags().StringSliceVar(&without, "without", nil, "members that are down; the backup omits messages that they accepted but have not forwarded")
 	return c
 }
 
-// createWhole makes a file that only its owner reads, and that has its name once it is whole and durable.
+// createWhole writes a file that only its owner can read. The file gets its name once it is complete and
+// durable.
 func createWhole(name string, write func(io.Writer) error) error {
 	if _, err := os.Lstat(name); err == nil {
-		return errors.New("the file exists, and a backup overwrites nothing: choose another name")
+		return errors.New("the file exists, and a backup never overwrites a file: choose another name")
 	}
 	f, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".*.partial")
 	if err != nil {
@@ -80,13 +82,13 @@ func createWhole(name string, write func(io.Writer) error) error {
 		return errors.Join(err, os.Remove(f.Name()))
 	}
 	if err := renameNew(f.Name(), name); err != nil {
-		return fmt.Errorf("%w; the backup is whole in %s: give that another name", err, f.Name())
+		return fmt.Errorf("%w; the complete backup is in %s: rename that file", err, f.Name())
 	}
 	return disk.SyncDir(disk.OS{}, filepath.Dir(name))
 }
 
-// renameNew is a rename that replaces nothing. Where there are no hard links, an empty file
-// holds the name for a moment.
+// renameNew renames a file, and fails if the target exists. On a file system without hard links, an empty file
+// briefly reserves the name.
 func renameNew(from, to string) error {
 	if os.Link(from, to) == nil {
 		return os.Remove(from)
@@ -106,17 +108,18 @@ func restoreCommand(r *remote) *cobra.Command {
 	var verify bool
 	t := backup.Target{Logger: slog.New(slog.NewTextHandler(r.err, &slog.HandlerOptions{Level: slog.LevelWarn}))}
 	c := &cobra.Command{
-		Use: "restore FILE", Short: "Make the data directory of a new node from a backup", Args: cobra.ExactArgs(1),
-		Long: "Fill the empty data directory of a node from FILE, or with - from standard input. Run it with the\n" +
-			"settings and as the user that the node will be served with. For a cluster run it on every initial\n" +
-			"member, with the same FILE and --token, before any of them starts. It is a new cluster, of any\n" +
-			"size: its nodes and those of the original refuse each other.",
+		Use: "restore FILE", Short: "Create a new node's data directory from a backup", Args: cobra.ExactArgs(1),
+		Long: "Fill a node's empty data directory from FILE, or from standard input if FILE is -. Run it as the\n" +
+			"same user and with the same settings as 'narad serve'.\n\n" +
+			"For a cluster, run it on every initial member with the same FILE and --token before you start any of\n" +
+			"them. The result is a new cluster of any size. Its nodes cannot join the original cluster, and the\n" +
+			"original's nodes cannot join it.",
 		Example: "  narad restore monday.narad --data-dir /var/lib/narad\n  narad restore monday.narad --verify-only",
 	}
 	settings := nodeFlags(c)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if !verify && (r.given("server") || r.given("ctx")) {
-			return usageError{errors.New("a restore sends nothing to a server: want the --data-dir of a new node on this machine, without --server or --ctx")}
+			return usageError{errors.New("a restore sends nothing to a server: give the --data-dir of a new node on this machine, without --server or --ctx")}
 		}
 		archive := r.in
 		if args[0] != "-" {
@@ -145,16 +148,16 @@ func restoreCommand(r *remote) *cobra.Command {
 			return err
 		}
 		if t.Token != "" && len(t.Peers) == 0 {
-			fmt.Fprintln(r.err, "warning: --token is for a cluster, but cluster.peers is not set: this restores a node that runs alone.\n"+
-				"For a member, restore into an empty directory with the --config and the variables of its 'narad serve'.")
+			fmt.Fprintln(r.err, "warning: --token is for a cluster, but cluster.peers is not set: this restores a standalone node.\n"+
+				"To restore a cluster member, use an empty directory and the same --config and environment as its 'narad serve'.")
 		}
 		return nameArchive(args[0], restore(cmd.Context(), r, archive, t))
 	}
 	fl := c.Flags()
-	fl.BoolVar(&verify, "verify-only", false, "check the archive and say what it holds; write nothing")
-	fl.StringVar(&t.Token, "token", "", "for a cluster: any word, the same on all its nodes and another for each restore; no secret")
-	fl.BoolVar(&t.FewerReplicas, "fewer-replicas", false, "give topics that had more copies as many as there are nodes")
-	fl.StringVar(&t.By, "by", operator(), "who restores, for the record")
+	fl.BoolVar(&verify, "verify-only", false, "verify the backup and print a summary; write nothing")
+	fl.StringVar(&t.Token, "token", "", "for a cluster: any word (not a secret), the same on all nodes and different for each restore")
+	fl.BoolVar(&t.FewerReplicas, "fewer-replicas", false, "reduce the replica count of topics that have more replicas than the new cluster has nodes")
+	fl.StringVar(&t.By, "by", operator(), "name to record as the operator of the restore")
 	return c
 }
 
@@ -167,7 +170,7 @@ func nameArchive(name string, err error) error {
 }
 
 func restore(ctx context.Context, r *remote, archive io.Reader, t backup.Target) error {
-	if f, ok := archive.(*os.File); ok { // what can be read twice is refused before anything is written
+	if f, ok := archive.(*os.File); ok { // a regular file can be read twice, so verify it before writing anything
 		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
 			s, err := backup.Verify(ctx, io.NewSectionReader(f, 0, info.Size()), archiveProgress(r.err, "checking"))
 			if err := cmp.Or(err, t.CheckReplicas(s.Replicas)); err != nil {
@@ -184,7 +187,7 @@ func restore(ctx context.Context, r *remote, archive io.Reader, t backup.Target)
 		printArchive(w, s)
 		fmt.Fprintf(w, "restored as\tnode %s of the new cluster %s, in %s\n", t.Node, receipt.Cluster, t.Dir)
 		if len(t.Peers) > 0 {
-			fmt.Fprintf(w, "next\tonce all %d initial members have named this cluster, start them\n", len(t.Peers))
+			fmt.Fprintf(w, "next\tonce all %d initial members have printed this cluster id, start them\n", len(t.Peers))
 		}
 	})
 }
@@ -201,21 +204,21 @@ func archiveProgress(w io.Writer, doing string) backup.Progress {
 
 func printArchive(w io.Writer, s backup.Summary) {
 	fmt.Fprintf(w, "backup of\tcluster %s at %s\ntopics\t%d\nusers\t%d\n", s.Cluster, s.Began.Format(time.RFC3339), s.Topics, s.Users)
-	fmt.Fprintf(w, "messages\t%d in partitions, %d on their way there\nsize\t%s\ndigest\t%s\n", s.Messages, s.Accepted, sizeText(s.Bytes), s.Digest)
+	fmt.Fprintf(w, "messages\t%d in partitions, %d accepted but not yet committed\nsize\t%s\ndigest\t%s\n", s.Messages, s.Accepted, sizeText(s.Bytes), s.Digest)
 	if s.Unreadable > 0 {
-		fmt.Fprintf(w, "LEFT OUT\t%d messages that are damaged on the original's disks\n", s.Unreadable)
+		fmt.Fprintf(w, "LEFT OUT\t%d messages that are damaged on the source cluster's disks\n", s.Unreadable)
 	}
 	for _, child := range slices.Sorted(maps.Keys(s.Uncopied)) {
-		fmt.Fprintf(w, "LEFT OUT\tup to %d messages of the child %q, which the original had lost already\n", s.Uncopied[child], child)
+		fmt.Fprintf(w, "LEFT OUT\tup to %d messages of the child %q, which the source cluster had already lost\n", s.Uncopied[child], child)
 	}
 	for _, topic := range slices.Sorted(maps.Keys(s.Removed)) {
-		fmt.Fprintf(w, "LEFT OUT\t%d unacked messages of %q, which a purge or retention took meanwhile; after a purge, take another backup\n", s.Removed[topic], topic)
+		fmt.Fprintf(w, "LEFT OUT\t%d unacked messages of %q, which a purge or retention removed during the backup; after a purge, take another backup\n", s.Removed[topic], topic)
 	}
 	if len(s.Deleted) > 0 {
-		fmt.Fprintf(w, "LEFT OUT\tall that the topics %q held, which were deleted meanwhile\n", s.Deleted)
+		fmt.Fprintf(w, "LEFT OUT\tall messages of the topics %q, which were deleted during the backup\n", s.Deleted)
 	}
 	if len(s.Without) > 0 {
-		fmt.Fprintf(w, "LEFT OUT\twhat the members %q had accepted and not handed on\n", s.Without)
+		fmt.Fprintf(w, "LEFT OUT\tmessages that the members %q had accepted but not forwarded\n", s.Without)
 	}
 	if len(s.RemoteChildren) > 0 {
 		fmt.Fprintf(w, "LEFT OUT\tthe remote children %q\n", s.RemoteChildren)

@@ -14,25 +14,25 @@ import (
 	"github.com/narad-mq/narad/internal/base/userfile"
 )
 
-// benchFlags are the flags of narad bench, shared by its verbs.
+// benchFlags are the flags of narad bench, shared by its subcommands.
 type benchFlags struct {
 	loadgen.Options
 	size      int
 	file      string // holds the message to send
-	consumeAt string // URL of the node that is consumed from; "" = the one produced to
+	consumeAt string // URL of the node to consume from; "" = the node that is produced to
 }
 
 func benchCommand(r *remote) *cobra.Command {
 	var f benchFlags
 	c := group("bench", "Measure throughput and latency",
-		benchVerb(r, &f, loadgen.Produce, "Produce as fast as the connections allow, or at a rate",
-			"Every connection produces one message (or batch) after the other; the latency is that of one request."),
-		benchVerb(r, &f, loadgen.Consume, "Consume and ack what a topic holds",
-			"Fills the topic first (--fill), then every connection consumes and acks batches until it is empty or\nthe duration is over; the latency is that of one consume and its ack."),
+		benchVerb(r, &f, loadgen.Produce, "Produce as fast as possible, or at a fixed rate",
+			"Each connection sends one message (or batch) at a time. Latency is measured per request."),
+		benchVerb(r, &f, loadgen.Consume, "Consume and ack a backlog",
+			"Fills the topic first (--fill). Each connection then consumes and acks batches until the topic is\nempty or --duration is over. Latency covers one consume and its ack."),
 		benchVerb(r, &f, loadgen.EndToEnd, "Produce, consume and ack at the same time",
-			"Half of the connections produce, half consume and ack; the latency is that of one message, from the\nmoment before its produce to the moment its consume answered."),
+			"Half of the connections produce, and half consume and ack. Latency is measured per message, from\njust before its produce request until the consume response that delivers it."),
 	)
-	c.Long = "Measure a running node with a topic of its own, which is deleted afterwards (unless --topic names one)."
+	c.Long = "Measure the throughput and latency of a running node. The benchmark creates a temporary topic and\ndeletes it afterwards, unless --topic names an existing one."
 	return c
 }
 
@@ -52,7 +52,7 @@ func benchVerb(r *remote, f *benchFlags, use loadgen.Workload, short, long strin
 		},
 	}
 	fl := c.Flags()
-	fl.StringVar(&f.Topic, "topic", "", "use this existing topic (default: a new one, deleted afterwards)")
+	fl.StringVar(&f.Topic, "topic", "", "use this existing topic (default: a temporary topic)")
 	fl.IntVar(&f.size, "size", 1024, "payload size in bytes")
 	fl.IntVarP(&f.Connections, "connections", "c", 64, "requests in flight, each on its own connection")
 	fl.IntVarP(&f.Batch, "batch", "b", 1, "messages per request")
@@ -62,13 +62,13 @@ func benchVerb(r *remote, f *benchFlags, use loadgen.Workload, short, long strin
 	fl.IntVar(&f.Partitions, "partitions", 0, "partitions of the new topic (0 = server default)")
 	switch use {
 	case loadgen.Produce:
-		fl.StringVar(&f.file, "file", "", "send this file's content as every message, instead of --size bytes")
-		fl.BoolVar(&f.Batching, "batching", false, "through the Go client's batching Producer: --batch is its batch size, --connections its requests in flight")
+		fl.StringVar(&f.file, "file", "", "send this file's content as every message, instead of --size random bytes")
+		fl.BoolVar(&f.Batching, "batching", false, "use the Go client's batching Producer, with --batch as its batch size and --connections as its requests in flight")
 	case loadgen.EndToEnd:
-		fl.StringVar(&f.consumeAt, "consume-at", "", "consume and ack at this node instead of --server, to see the way between two nodes")
+		fl.StringVar(&f.consumeAt, "consume-at", "", "consume and ack at this node instead of --server, to include the hop between two nodes")
 	case loadgen.Consume:
 		fl.IntVar(&f.Fill, "fill", 200_000, "messages to produce before measuring")
-		fl.BoolVar(&f.Handlers, "handlers", false, "through the Go client's Consume: --connections handlers, --batch messages leased for each")
+		fl.BoolVar(&f.Handlers, "handlers", false, "use the Go client's Consume, with --connections handlers and --batch messages leased per handler")
 	}
 	return c
 }
@@ -102,7 +102,7 @@ func (f *benchFlags) validate() error {
 	return nil
 }
 
-// load reads the message of --file, or makes one.
+// load reads the message from --file, or generates one.
 func (f *benchFlags) load() error {
 	if f.file == "" {
 		f.Message = loadgen.NewMessage(f.size)
@@ -165,7 +165,7 @@ func reportBench(io stdio, r loadgen.Result, asJSON bool) error {
 		}
 	}
 	if r.Messages == 0 {
-		return fmt.Errorf("bench %s: no message got through (%d errors)", r.Benchmark, r.Errors)
+		return fmt.Errorf("bench %s: no message succeeded (%d errors)", r.Benchmark, r.Errors)
 	}
 	return nil
 }

@@ -13,15 +13,15 @@ import (
 )
 
 func clusterCommand(r *remote) *cobra.Command {
-	return group("cluster", "Run a playground cluster; look at one, take a node out, or bring it back (for admins)",
+	return group("cluster", "Inspect, rebalance, shrink and recover a cluster (admin only), or run a local one",
 		clusterDev(r), clusterMembers(r), clusterWait(r), clusterPartitions(r), clusterMoves(r), clusterRebalance(r), clusterDecommission(r), clusterScaleIn(r), clusterRecover(r))
 }
 
-// clusterMembers lists the members, and holds the verb that removes what is none.
+// clusterMembers lists the members. Its subcommand removes a Raft server that is not a member.
 func clusterMembers(r *remote) *cobra.Command {
 	var detail bool
 	c := &cobra.Command{
-		Use: "members", Short: "List the members, what each leads and has copies of", Args: cobra.NoArgs,
+		Use: "members", Short: "List the members with their status and partition counts", Args: cobra.NoArgs,
 		RunE: r.ask("list members", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
 			members, err := cl.Members(ctx, detail)
 			if err != nil {
@@ -30,18 +30,19 @@ func clusterMembers(r *remote) *cobra.Command {
 			return nil, r.show(members, func(w io.Writer) { printMembers(w, members, detail) })
 		}),
 	}
-	c.Flags().BoolVar(&detail, "detail", false, "also ask every member how many accepted messages wait to be committed")
+	c.Flags().BoolVar(&detail, "detail", false, "also ask each member how many accepted messages are waiting to be committed")
 	c.AddCommand(&cobra.Command{
 		Use: "forget <id>", Short: "Remove a Raft server that never became a member", Args: cobra.ExactArgs(1),
-		Long: "Remove a server that is in the Raft configuration and has no member record: a node\n" +
-			"that was admitted and never came up. Members are refused, and no data is touched.",
+		Long: "Remove a server that is in the Raft configuration but has no member record, which happens when a\n" +
+			"node is admitted and never starts. No data is touched. To remove a member, use 'narad cluster\n" +
+			"decommission'.",
 		Example: "  narad cluster members forget narad-3",
 		RunE: r.ask("forget server", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			voter, err := cl.ForgetServer(ctx, args[0])
 			if err != nil {
 				return nil, err
 			}
-			return nil, r.say(map[string]any{"id": args[0], "voter": voter}, "%s is no Raft server any more.", args[0])
+			return nil, r.say(map[string]any{"id": args[0], "voter": voter}, "%s was removed from the Raft configuration.", args[0])
 		}),
 	})
 	return c
@@ -79,7 +80,7 @@ func statusOf(m *client.Member) string {
 	return status
 }
 
-// roleOf is what a member is to the metadata.
+// roleOf returns a member's role in the metadata Raft group.
 func roleOf(m *client.Member) string {
 	switch {
 	case m.Leader:

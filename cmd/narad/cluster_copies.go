@@ -15,7 +15,7 @@ import (
 
 func clusterMoves(r *remote) *cobra.Command {
 	c := &cobra.Command{
-		Use: "moves", Short: "List the copies of partitions on their way", Args: cobra.NoArgs,
+		Use: "moves", Short: "List the replica moves in progress", Args: cobra.NoArgs,
 		RunE: r.ask("list moves", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
 			return cl.Moves(ctx, true)
 		}),
@@ -28,14 +28,14 @@ func clusterMoves(r *remote) *cobra.Command {
 func clusterRebalance(r *remote) *cobra.Command {
 	var dryRun bool
 	c := &cobra.Command{
-		Use: "rebalance", Short: "Move copies now to where they should be", Args: cobra.NoArgs,
-		Long: "Have copies set out now that should be on another member, and list them. The cluster does the\n" +
-			"same by itself within seconds of a change; the others follow, at most 8 partitions at a time.",
+		Use: "rebalance", Short: "Start moving replicas to balance the cluster", Args: cobra.NoArgs,
+		Long: "Start the replica moves that balance the cluster, and list them. At most 8 partitions move at a\n" +
+			"time, and the rest follow. The cluster also does this automatically within seconds of a change.",
 		RunE: r.ask("rebalance", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
 			return cl.Rebalance(ctx, dryRun)
 		}),
 	}
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "change nothing, and list all that is to move in the end")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "list all planned moves without starting any")
 	return c
 }
 
@@ -60,7 +60,7 @@ func printMoves(w io.Writer, moves []client.Move) {
 
 func clusterPartitions(r *remote) *cobra.Command {
 	c := &cobra.Command{
-		Use: "partitions", Short: "List who leads each partition, and who has a copy", Args: cobra.NoArgs,
+		Use: "partitions", Short: "List each partition's leader, replicas and in-sync replicas", Args: cobra.NoArgs,
 		RunE: r.ask("list partitions", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
 			all, err := cl.Placements(ctx)
 			return append([]client.Placement{}, all...), err // never null

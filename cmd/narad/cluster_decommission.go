@@ -13,7 +13,7 @@ import (
 	"github.com/narad-mq/narad/client"
 )
 
-// leavingEvery is how often decommission --wait looks.
+// leavingEvery is the poll interval of decommission --wait.
 const leavingEvery = 2 * time.Second
 
 // decommissionFlags are the flags of narad cluster decommission.
@@ -24,19 +24,20 @@ type decommissionFlags struct {
 func clusterDecommission(r *remote) *cobra.Command {
 	var f decommissionFlags
 	c := &cobra.Command{
-		Use: "decommission <id>", Short: "Have a member leave the cluster", Args: cobra.ExactArgs(1),
-		Long: "Have a member leave the cluster: it takes no more messages, what it has moves to the others,\n" +
-			"and then it is removed. Its volume is not needed any more once it is gone from the list of members.",
+		Use: "decommission <id>", Short: "Drain a member and remove it from the cluster", Args: cobra.ExactArgs(1),
+		Long: "Drain a member and remove it from the cluster. The member stops accepting messages, its replicas\n" +
+			"move to other members, and then it is removed. Keep its data directory until it no longer appears in\n" +
+			"'narad cluster members'.",
 		Example: "  narad cluster decommission n4 --wait\n  narad cluster decommission n4 --status",
 		RunE: r.ask("decommission", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			return f.run(ctx, cl, r, args[0])
 		}),
 	}
-	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "say whether it could leave, and change nothing")
-	c.Flags().BoolVar(&f.abort, "abort", false, "have it stay after all")
-	c.Flags().BoolVar(&f.status, "status", false, "say how far it is")
-	c.Flags().BoolVar(&f.acceptLoss, "accept-loss", false, "for a dead member that has no copy of a partition any more: give up messages that it accepted and nobody else has")
-	c.Flags().BoolVar(&f.wait, "wait", false, "return once it is gone, and say how far it is meanwhile")
+	c.Flags().BoolVar(&f.dryRun, "dry-run", false, "check whether the member can be decommissioned; change nothing")
+	c.Flags().BoolVar(&f.abort, "abort", false, "cancel the decommission")
+	c.Flags().BoolVar(&f.status, "status", false, "show the progress of the decommission")
+	c.Flags().BoolVar(&f.acceptLoss, "accept-loss", false, "for a dead member with no replicas left: give up the messages that it accepted and no other node has")
+	c.Flags().BoolVar(&f.wait, "wait", false, "print progress until the member is removed")
 	c.MarkFlagsMutuallyExclusive("dry-run", "abort", "status", "accept-loss")
 	return c
 }
@@ -47,7 +48,7 @@ func (f *decommissionFlags) run(ctx context.Context, cl *client.Client, r *remot
 		return nil, couldLeave(ctx, cl, r, id)
 	case f.abort:
 		if err = cl.AbortDecommission(ctx, id); err == nil {
-			err = r.say(departure{ID: id, State: "stays"}, "%s stays.", id)
+			err = r.say(departure{ID: id, State: "stays"}, "The decommission of %s is canceled.", id)
 		}
 		return nil, err
 	case !f.status:
@@ -58,20 +59,20 @@ func (f *decommissionFlags) run(ctx context.Context, cl *client.Client, r *remot
 	return nil, f.follow(ctx, cl, r, id)
 }
 
-// follow says how far a member is; with wait, until it is gone.
+// follow prints the progress of a decommission: once, or with --wait until the member is removed.
 func (f *decommissionFlags) follow(ctx context.Context, cl *client.Client, r *remote, id string) error {
 	last := ""
-	for seen := !f.status; ; seen = true { // one that was never a member is a typing error
+	for seen := !f.status; ; seen = true { // an id that was never a member is a typo
 		d, err := leaving(ctx, cl, id)
 		if f.wait && last != "" && (client.Retryable(err) || errors.Is(err, errStaleList)) && pause(ctx, leavingEvery) {
-			continue // as while a leader that leaves hands over
+			continue // for example while a departing Raft leader transfers leadership
 		}
 		if err != nil {
 			return err
 		}
 		text, gone := d.String(), d.Member == nil
 		if gone && !seen {
-			return fmt.Errorf("%q is no member: it has left, or never was one", id)
+			return fmt.Errorf("%q is not a member: it has been removed, or never joined", id)
 		}
 		if text != last {
 			if err := r.say(d, "%s", text); err != nil {
@@ -87,7 +88,7 @@ func (f *decommissionFlags) follow(ctx context.Context, cl *client.Client, r *re
 	}
 }
 
-// couldLeave says whether a member could leave; it is an error if not.
+// couldLeave prints the result of a dry run. It returns an error if the member cannot be decommissioned.
 func couldLeave(ctx context.Context, cl *client.Client, r *remote, id string) error {
 	check, err := cl.CheckDecommission(ctx, id)
 	if err != nil {
@@ -100,10 +101,10 @@ func couldLeave(ctx context.Context, cl *client.Client, r *remote, id string) er
 		}
 		return fmt.Errorf("%q cannot leave: %s", id, strings.Join(reasons, "; "))
 	}
-	return r.say(check, "%s can leave. It leads %d partitions and has %d other copies, which move first.", id, check.OwnedPartitions, check.Copies)
+	return r.say(check, "%s can leave. It leads %d partitions and has %d follower replicas, which will move first.", id, check.OwnedPartitions, check.Copies)
 }
 
-// departure is how far a member is with leaving.
+// departure is the progress of a decommission.
 type departure struct {
 	ID     string         `json:"id"`
 	State  string         `json:"state"`            // leaving, gone or stays
@@ -122,7 +123,7 @@ func leaving(ctx context.Context, cl *client.Client, id string) (departure, erro
 	case !isCurrent(members):
 		return departure{}, errStaleList
 	case i >= 0:
-		return departure{}, errors.New("it is not being decommissioned; --dry-run says whether it could leave, and what to do if not")
+		return departure{}, errors.New("the member is not being decommissioned; use --dry-run to check whether it can be")
 	}
 	return departure{ID: id, State: "gone"}, nil
 }
@@ -130,16 +131,16 @@ func leaving(ctx context.Context, cl *client.Client, id string) (departure, erro
 func (d departure) String() string {
 	m := d.Member
 	if m == nil {
-		return d.ID + " is no member any more: stop it, take its address out of --server, contexts and clients, and keep or remove its volume as you like."
+		return d.ID + " is no longer a member. Stop it and remove its address from --server, contexts and clients. Its data directory is no longer needed."
 	}
-	text := fmt.Sprintf("%s leads %d partitions and has %d other copies", d.ID, m.OwnedPartitions, m.Copies)
+	text := fmt.Sprintf("%s leads %d partitions and has %d follower replicas", d.ID, m.OwnedPartitions, m.Copies)
 	if s := m.NodeStatus; s != nil {
-		text += fmt.Sprintf("; it hands on %d messages", s.DispatchBacklog)
+		text += fmt.Sprintf("; it has %d messages left to forward", s.DispatchBacklog)
 	} else {
-		text += "; it does not answer"
+		text += "; it is not responding"
 	}
 	if m.Status == "dead" && m.OwnedPartitions+m.Copies+len(m.Blocked) == 0 {
-		text += "\n  blocked: it may have messages that nobody else has: bring it back, or give them up with --accept-loss"
+		text += "\n  blocked: it may hold messages that no other node has: bring it back, or give them up with --accept-loss"
 	}
 	for _, b := range m.Blocked {
 		text += "\n  blocked: " + b.Message

@@ -15,12 +15,12 @@ import (
 func clusterDev(r *remote) *cobra.Command {
 	o := devcluster.Options{Logs: r.out, Events: r.err}
 	c := &cobra.Command{
-		Use: "dev", Short: "Run a playground cluster on this machine", Args: cobra.NoArgs,
-		Long: "Run several nodes as processes on loopback, until Ctrl-C stops them all.\n\n" +
-			"Authentication is off, as in 'narad server start --dev': curl needs no password. Traffic\n" +
-			"between the nodes proves a secret that is made up at each start.\n\n" +
-			"Data is kept in a scratch directory that is removed at the end. A directory given with\n" +
-			"--dir is kept: the same command starts the same cluster again, with more --nodes a larger one.",
+		Use: "dev", Short: "Run a local development cluster", Args: cobra.NoArgs,
+		Long: "Run several nodes as local processes on the loopback interface. Ctrl-C stops them all.\n\n" +
+			"Authentication is off, as with 'narad server start --dev', so curl needs no password. The nodes\n" +
+			"authenticate each other with a secret that is generated at each start.\n\n" +
+			"Data goes into a temporary directory that is removed on exit. With --dir the data is kept: the same\n" +
+			"command restarts the same cluster, and a higher --nodes adds nodes to it.",
 		Example: "  narad cluster dev\n  narad cluster dev --nodes 5 --dir ./playground --base-port 9000",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := checkDevOptions(o, cmd.Flags().Changed("nodes")); err != nil {
@@ -33,7 +33,7 @@ func clusterDev(r *remote) *cobra.Command {
 				if r.json {
 					return printJSON(r.out, map[string]any{"dir": dir, "nodes": nodes})
 				}
-				var banner bytes.Buffer // one write, so that no node logs into the middle of it
+				var banner bytes.Buffer // one write, so that node logs cannot interleave with it
 				devClusterBanner(&banner, nodes, dir, o.Dir == "")
 				_, err := banner.WriteTo(r.out)
 				return err
@@ -45,10 +45,10 @@ func clusterDev(r *remote) *cobra.Command {
 		},
 	}
 	fl := c.Flags()
-	fl.IntVar(&o.Nodes, "nodes", 0, fmt.Sprintf("how many nodes, %d to %d (default %d, or as many as --dir has)", devcluster.NodesMin, devcluster.NodesMax, devcluster.NodesMin))
-	fl.StringVar(&o.Dir, "dir", "", "keep the data here")
-	fl.IntVar(&o.BasePort, "base-port", 0, "API of the first node; each node takes this port and the next (default 7942, or free ports)")
-	fl.StringVar(&o.LogLevel, "log-level", "warn", "what the nodes log: debug, info, warn or error")
+	fl.IntVar(&o.Nodes, "nodes", 0, fmt.Sprintf("number of nodes, %d to %d (default %d, or as many as --dir has)", devcluster.NodesMin, devcluster.NodesMax, devcluster.NodesMin))
+	fl.StringVar(&o.Dir, "dir", "", "directory that keeps the data between runs")
+	fl.IntVar(&o.BasePort, "base-port", 0, "API port of the first node; each node uses two consecutive ports (default 7942, or any free ports)")
+	fl.StringVar(&o.LogLevel, "log-level", "warn", "log level of the nodes: debug, info, warn or error")
 	c.AddCommand(clusterDevStart(r))
 	return c
 }
@@ -56,7 +56,7 @@ func clusterDev(r *remote) *cobra.Command {
 func clusterDevStart(r *remote) *cobra.Command {
 	var dir string
 	c := &cobra.Command{
-		Use: "start <id> --dir <directory>", Short: "Start a node of a running playground cluster again", Args: cobra.ExactArgs(1),
+		Use: "start <id> --dir <directory>", Short: "Restart a stopped node of a running development cluster", Args: cobra.ExactArgs(1),
 		Example: "  narad cluster dev start n3 --dir ./playground",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if dir == "" {
@@ -66,10 +66,10 @@ func clusterDevStart(r *remote) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return r.say(map[string]string{"id": args[0], "addr": addr}, "%s runs at http://%s; 'narad cluster wait' ends once it has caught up.", args[0], addr)
+			return r.say(map[string]string{"id": args[0], "addr": addr}, "%s is running at http://%s; 'narad cluster wait' returns once it has caught up.", args[0], addr)
 		},
 	}
-	c.Flags().StringVar(&dir, "dir", "", "the directory of the cluster, as its banner shows it")
+	c.Flags().StringVar(&dir, "dir", "", "the cluster's directory, as shown in the banner of 'narad cluster dev'")
 	return c
 }
 
@@ -78,7 +78,7 @@ const basePortMax = 65535 - 2*devcluster.NodesMax
 
 func checkDevOptions(o devcluster.Options, nodesGiven bool) error {
 	if nodesGiven && (o.Nodes < devcluster.NodesMin || o.Nodes > devcluster.NodesMax) {
-		return fmt.Errorf("--nodes %d: want %d to %d; 'narad server start --dev' runs one", o.Nodes, devcluster.NodesMin, devcluster.NodesMax)
+		return fmt.Errorf("--nodes %d: want %d to %d; for a single node use 'narad server start --dev'", o.Nodes, devcluster.NodesMin, devcluster.NodesMax)
 	}
 	if o.BasePort < 0 || o.BasePort > basePortMax {
 		return fmt.Errorf("--base-port %d: want 1 to %d", o.BasePort, basePortMax)
@@ -90,7 +90,7 @@ func checkDevOptions(o devcluster.Options, nodesGiven bool) error {
 	return fmt.Errorf("--log-level %q: want debug, info, warn or error", o.LogLevel)
 }
 
-// devClusterBanner says that the cluster is ready, and what to type.
+// devClusterBanner announces that the cluster is ready and suggests commands to try.
 func devClusterBanner(w io.Writer, nodes []devcluster.Running, dir string, scratch bool) {
 	fmt.Fprintf(w, "\nnarad  cluster of %d nodes: auth OFF, bound to loopback only\n\n", len(nodes))
 	var urls []string
@@ -110,8 +110,8 @@ func devClusterBanner(w io.Writer, nodes []devcluster.Running, dir string, scrat
   narad cluster members%[1]s
 
 `, flag, nodes[1].Addr)
-	fmt.Fprintf(w, "To have commands without -s use whichever node runs:\n\n  export NARAD_ADDR=%s\n\n", strings.Join(urls, ","))
-	fmt.Fprintf(w, "Each message is on three nodes. Kill one, go on with the others, and start it again:\n\n  kill -9 %d\n  %s\n\n",
+	fmt.Fprintf(w, "To let commands fail over between the nodes without -s:\n\n  export NARAD_ADDR=%s\n\n", strings.Join(urls, ","))
+	fmt.Fprintf(w, "Each message is stored on three nodes. Kill one, keep working with the others, and restart it:\n\n  kill -9 %d\n  %s\n\n",
 		last.PID, devcluster.StartCommand(dir, last.ID))
 	if scratch {
 		fmt.Fprint(w, "Ctrl-C stops all nodes and removes their data.\n\n")

@@ -16,17 +16,18 @@ import (
 	"github.com/narad-mq/narad/internal/node/node"
 )
 
-// clusterRecover is the way back when most voters have lost their metadata for good.
+// clusterRecover rebuilds the cluster from one node after a majority of voters have lost their metadata.
 func clusterRecover(r *remote) *cobra.Command {
 	var file, by string
 	var yes bool
 	c := &cobra.Command{
-		Use: "recover", Short: "Make what this stopped node holds the cluster, when most voters are lost for good", Args: cobra.NoArgs,
-		Long: "Make the metadata of this node, which must be stopped, a cluster of this node alone.\n\n" +
-			"Only for when most voters have lost their volumes for good, and nobody can be elected any\n" +
-			"more. Run it on one node: the one that was up last. Whatever it does not hold is lost. Then\n" +
-			"start it, and start every other node with an empty metastore directory: they join it, and\n" +
-			"keep the messages they have. A member that comes back with its old metadata is refused.",
+		Use: "recover", Short: "Rebuild the cluster from this stopped node after losing the Raft quorum for good", Args: cobra.NoArgs,
+		Long: "Turn the metadata of this node, which must be stopped, into a new single-node cluster.\n\n" +
+			"Use it only when a majority of voters have permanently lost their data directories, so that no\n" +
+			"leader can be elected. Run it on one node: the one that was up last. Metadata that this node does\n" +
+			"not have is lost.\n\n" +
+			"Then start this node, and start every other node with an empty metastore directory. They rejoin and\n" +
+			"keep their messages. A member that returns with its old metadata is rejected.",
 		Example: "  narad cluster recover --node-id n1 --data-dir /var/lib/narad",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, err := settings(cmd, file)
@@ -40,9 +41,9 @@ func clusterRecover(r *remote) *cobra.Command {
 		},
 	}
 	fl := c.Flags()
-	fl.StringVar(&file, "config", "", "YAML or JSON file to read, as for serve")
-	fl.StringVar(&by, "by", operator(), "who decides this, for the record")
-	fl.BoolVar(&yes, "yes", false, "do not ask")
+	fl.StringVar(&file, "config", "", "YAML or JSON config file, as for 'narad serve'")
+	fl.StringVar(&by, "by", operator(), "name to record as the operator of the recovery")
+	fl.BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	for _, f := range serveFlags() {
 		if f.name == "node-id" || f.name == "data-dir" {
 			fl.String(f.name, "", f.help)
@@ -51,7 +52,7 @@ func clusterRecover(r *remote) *cobra.Command {
 	return c
 }
 
-// operator is who runs this command, as far as the machine knows.
+// operator returns user@host for whoever runs this command.
 func operator() string {
 	name, host := "unknown", "unknown"
 	if u, err := user.Current(); err == nil {
@@ -68,14 +69,14 @@ var errNotConfirmed = errors.New("not confirmed; nothing was changed")
 func recoverCluster(cfg *config.Config, io *remote, by string, yes bool) error {
 	log := slog.New(slog.NewTextHandler(io.err, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	r, err := node.Recover(cfg, by, log, func(r catalog.Recovery) error {
-		fmt.Fprintf(io.err, "The metadata of node %s, up to index %d of cluster %s, becomes a cluster of this node alone.\n"+
-			"What only these servers knew is lost: %s. They must never start with their old metadata again.\n"+
+		fmt.Fprintf(io.err, "The metadata of node %s, up to index %d of cluster %s, will become a new single-node cluster.\n"+
+			"Metadata that only these servers had is lost: %s. They must never start with their old metadata again.\n"+
 			"Remote children, if there are any, are paused until `narad topic resume`, because %s.\n",
 			r.Node, r.Index, r.Former, strings.Join(r.Lost, ", "), catalog.RecoveryPause)
 		if yes {
 			return nil
 		}
-		fmt.Fprintf(io.err, "Type %s to go on: ", r.Node)
+		fmt.Fprintf(io.err, "Type %s to continue: ", r.Node)
 		line, err := bufio.NewReader(io.in).ReadString('\n')
 		if strings.TrimSpace(line) != r.Node {
 			return errors.Join(errNotConfirmed, err)
@@ -85,5 +86,5 @@ func recoverCluster(cfg *config.Config, io *remote, by string, yes bool) error {
 	if err != nil {
 		return err
 	}
-	return io.say(r, "Node %s is now cluster %s, alone. Start it, then the others with an empty metastore directory.", r.Node, r.Cluster)
+	return io.say(r, "Node %s is now the only member of cluster %s. Start it, then start the others with an empty metastore directory.", r.Node, r.Cluster)
 }

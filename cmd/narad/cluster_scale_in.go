@@ -18,13 +18,13 @@ import (
 
 // Bounds of narad cluster scale-in.
 const (
-	scaleInListTimeout = 15 * time.Second // for the list of members; then DNS decides
-	scaleInListEvery   = time.Second / 4  // until one is current
-	scaleInLookups     = 32               // pods past the new size that are looked for in DNS
+	scaleInListTimeout = 15 * time.Second // for listing the members; after it DNS decides
+	scaleInListEvery   = time.Second / 4  // between attempts to get a current list
+	scaleInLookups     = 32               // pods beyond the new size that are looked up in DNS
 )
 
-// scaleIn is a StatefulSet that is about to have so many pods. Pod <set>-<i> is the member of
-// that id.
+// scaleIn checks a StatefulSet that is about to be scaled to replicas pods. The member id of a pod is its
+// name, <set>-<i>.
 type scaleIn struct {
 	r            *remote
 	set          string
@@ -37,10 +37,10 @@ type scaleIn struct {
 func clusterScaleIn(r *remote) *cobra.Command {
 	s := scaleIn{r: r}
 	c := &cobra.Command{
-		Use: "scale-in <statefulset>", Short: "Make sure that no pod which is to be deleted is a member", Args: cobra.ExactArgs(1),
-		Long: "Exit with 0 only if a StatefulSet can be cut to --replicas pods without losing a member.\n" +
-			"With --require-healthy, also only if its pods can be restarted one after the other.\n" +
-			"The Helm chart runs it before every upgrade and rollback. It deletes no pod.",
+		Use: "scale-in <statefulset>", Short: "Check that scaling a StatefulSet down deletes no member's pod", Args: cobra.ExactArgs(1),
+		Long: "Exit with 0 only if the StatefulSet can be scaled to --replicas pods without losing a member. With\n" +
+			"--require-healthy, also check that its pods can be restarted one at a time.\n\n" +
+			"The Helm chart runs this command before every upgrade and rollback. It never deletes a pod.",
 		Example: "  narad cluster scale-in narad --replicas 3 --domain narad-headless.queues.svc.cluster.local --decommission",
 		RunE: r.ask("scale in", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			if s.replicas < 1 || !strings.Contains(s.domain, ".svc.") {
@@ -53,16 +53,16 @@ func clusterScaleIn(r *remote) *cobra.Command {
 			return nil, s.guard(ctx, cl)
 		}),
 	}
-	c.Flags().IntVar(&s.replicas, "replicas", 0, "how many pods stay")
+	c.Flags().IntVar(&s.replicas, "replicas", 0, "number of pods after scaling")
 	c.Flags().StringVar(&s.domain, "domain", "", "full DNS name of the pods' headless Service")
-	c.Flags().BoolVar(&s.decommission, "decommission", false, "have the other members leave and wait for that, instead of refusing")
+	c.Flags().BoolVar(&s.decommission, "decommission", false, "decommission the surplus members and wait for them, instead of failing")
 	c.Flags().StringVar(&s.healthy, "require-healthy", os.Getenv(requireHealthyEnv),
-		"refuse unless these pods are ready and their replicas in sync: all, or all-but-last (environment: "+requireHealthyEnv+")")
+		"fail unless these pods are ready and their replicas are in sync: all, or all-but-last (environment: "+requireHealthyEnv+")")
 	return c
 }
 
-// guard goes by the list of members, which also has those whose pod does not run now (DEP-6). Another
-// pod may join while some leave, so only a list that was read after that lets the change pass.
+// guard decides by the member list, which includes members whose pods are not running (DEP-6). A pod may join
+// while others are decommissioned, so the list is read again afterwards.
 func (s *scaleIn) guard(ctx context.Context, cl *client.Client) error {
 	for {
 		surplus, err := s.surplus(ctx, cl)
@@ -75,8 +75,8 @@ func (s *scaleIn) guard(ctx context.Context, cl *client.Client) error {
 			}
 			return s.r.say(map[string]string{"judged_by": "members"}, "No pod from %s on is a member.", s.pod(s.replicas))
 		case !s.decommission:
-			return fmt.Errorf("%d pods would leave out %s, which may hold messages: run 'narad cluster decommission <id> --wait' for each, "+
-				"or have it done with --decommission (in the chart: allowScaleInTo=%[1]d).\n%[3]s", s.replicas, memberIDs(surplus), scaleBackAdvice)
+			return fmt.Errorf("scaling to %d pods would delete %s, which may hold messages: run 'narad cluster decommission <id> --wait' for each, "+
+				"or pass --decommission (in the chart: allowScaleInTo=%[1]d).\n%[3]s", s.replicas, memberIDs(surplus), scaleBackAdvice)
 		}
 		if err := decommissionAll(ctx, cl, surplus); err != nil {
 			return err
@@ -91,8 +91,8 @@ func (s *scaleIn) guard(ctx context.Context, cl *client.Client) error {
 
 func (s *scaleIn) pod(ordinal int) string { return s.set + "-" + strconv.Itoa(ordinal) }
 
-// surplus are the members whose pods are to be deleted. It asks the servers in turn until one has a
-// current list. If none has, an old list still says who may be a member, but not that nobody is (DEP-7).
+// surplus returns the members whose pods would be deleted. It asks the servers in turn until one has a current
+// list. A stale list can show that such members may exist, but not that none do (DEP-7).
 func (s *scaleIn) surplus(ctx context.Context, cl *client.Client) ([]client.Member, error) {
 	ctx, cancel := context.WithTimeout(ctx, scaleInListTimeout)
 	defer cancel()
@@ -110,7 +110,7 @@ func (s *scaleIn) surplus(ctx context.Context, cl *client.Client) ([]client.Memb
 		if len(members) > 0 {
 			old = members
 		}
-		if unread == nil || ctx.Err() == nil { // that the time is over says less
+		if unread == nil || ctx.Err() == nil { // an earlier error is more useful than the timeout
 			unread = err
 		}
 		if again := errors.Is(err, errStaleList) || client.Retryable(err); !again || !pause(ctx, scaleInListEvery) {
@@ -128,16 +128,17 @@ func (s *scaleIn) stays(m client.Member) bool {
 	return !ours || ordinal < s.replicas
 }
 
-// ordinal is the number of a member's pod; false if the member is no pod of the set.
+// ordinal returns the number of a member's pod, or false if the member is not a pod of this set.
 func (s *scaleIn) ordinal(id string) (int, bool) {
 	suffix, ours := strings.CutPrefix(id, s.set+"-")
 	ordinal, err := strconv.Atoi(suffix)
 	return ordinal, ours && err == nil
 }
 
-var errStaleList = errors.New("the node that answers sees no leader")
+var errStaleList = errors.New("the responding node sees no Raft leader")
 
-// isCurrent reports whether a list of members says who is none: only a node that follows a leader calls one alive (FG-10).
+// isCurrent reports whether a member list is up to date. Only a node that follows a leader reports any member
+// as alive (FG-10).
 func isCurrent(members []client.Member) bool {
 	return slices.ContainsFunc(members, func(m client.Member) bool { return m.Status == "alive" })
 }
@@ -150,8 +151,8 @@ func memberIDs(members []client.Member) string {
 	return strings.Join(ids, ", ")
 }
 
-// decommissionAll has the members set out together, so that nothing moves from one of them to the
-// next. If one is refused or its answer lost, all stay after all.
+// decommissionAll starts draining all members together, so that no replica moves from one of them to another.
+// If a request is rejected or its response is lost, it cancels the decommissions that it started.
 func decommissionAll(ctx context.Context, cl *client.Client, members []client.Member) error {
 	var begun []string
 	for _, m := range slices.Backward(members) {
@@ -172,11 +173,11 @@ func decommissionAll(ctx context.Context, cl *client.Client, members []client.Me
 	return nil
 }
 
-// guardByDNS lets a change pass that deletes no pod: it may be what mends a cluster that does not
-// answer (DEP-7).
+// guardByDNS allows a change that deletes no pod, because the change may be the fix for a cluster that does
+// not respond (DEP-7).
 func (s *scaleIn) guardByDNS(ctx context.Context, cl *client.Client, unread error) error {
 	refuse := func(why string) error {
-		return fmt.Errorf("%s, and the members cannot be listed (that takes an admin's current password; in the chart: admin-password in its Secret): %w", why, unread)
+		return fmt.Errorf("%s, and the members cannot be listed (this needs an admin's current password; in the chart: admin-password in its Secret): %w", why, unread)
 	}
 	const blind = "DNS lookups fail; cannot tell which pods exist"
 	_, clusterDomain, _ := strings.Cut(s.domain, ".svc.")

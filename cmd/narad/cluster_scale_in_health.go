@@ -13,20 +13,21 @@ import (
 	"github.com/narad-mq/narad/client"
 )
 
-// requireHealthyEnv stands for --require-healthy. The chart sets the variable, because an older
-// image ignores it and would fail on the flag.
+// requireHealthyEnv is the default of --require-healthy. The chart sets the variable because an older image
+// ignores it, but would fail on the flag.
 const requireHealthyEnv = "NARAD_REQUIRE_HEALTHY"
 
 // Values of --require-healthy.
 const (
 	healthyAll = "all"
-	// Kubernetes replaces the highest pod first and goes on only when it is ready, so that pod being down costs no second one.
+	// Kubernetes replaces the highest pod first and continues only when that pod is ready, so a rollout that
+	// starts with it down never takes a second pod down.
 	healthyAllButLast = "all-but-last"
 )
 
 // Bounds of the health check.
 const (
-	healthWait  = 10 * time.Second // for a fault to pass, before the change is refused
+	healthWait  = 10 * time.Second // for a fault to clear, before the change is rejected
 	pingTimeout = 3 * time.Second  // for one pod's /readyz
 )
 
@@ -35,8 +36,8 @@ const (
 const scaleBackAdvice = "If kubectl scale removed pods, bring them back with helm upgrade, the previous replicaCount, " +
 	"--set allowUnhealthyUpgrade=true and, with Helm 4, --force-conflicts"
 
-// requireHealthy refuses a change while restarting one more pod could cost the quorum or stop a
-// partition (DEP-11). check returns what is wrong, or nil.
+// requireHealthy rejects a change while restarting one more pod could lose the quorum or stop a partition
+// (DEP-11). check returns the fault, or nil.
 func (s *scaleIn) requireHealthy(ctx context.Context, cl *client.Client, check func(context.Context, *client.Client) error) error {
 	if s.healthy == "" {
 		return nil
@@ -90,8 +91,8 @@ func (s *scaleIn) checkMembers(ctx context.Context, cl *client.Client) error {
 	return err
 }
 
-// checkPods goes by DNS and /readyz, which need neither credentials nor a quorum. It passes if no
-// pod responds: then there is nothing to protect, and the change may be what repairs the cluster.
+// checkPods uses DNS and /readyz, which need neither credentials nor a quorum. It passes if no pod responds:
+// then there is nothing to protect, and the change may be what repairs the cluster.
 func (s *scaleIn) checkPods(ctx context.Context, cl *client.Client) error {
 	var pods []int
 	for ordinal := range s.replicas {
@@ -117,7 +118,7 @@ func (s *scaleIn) exemptLast(pods []int) (rest []int, exempt string) {
 	return pods[:len(pods)-1], s.pod(pods[len(pods)-1])
 }
 
-// pingPods returns whether any pod responded, and why the first that is not ready is not.
+// pingPods reports whether any pod responded, and returns the error of the first pod that is not ready.
 func (s *scaleIn) pingPods(ctx context.Context, cl *client.Client, pods []int) (responded bool, first error) {
 	for _, ordinal := range pods {
 		ctx, cancel := context.WithTimeout(ctx, pingTimeout)
@@ -142,8 +143,8 @@ func (s *scaleIn) podURL(cl *client.Client, pod string) string {
 	return u.Scheme + "://" + host
 }
 
-// underReplicated names a partition with fewer replicas in sync than it should have, not counting
-// the one on exempt. A move is no fault: the old replica stays in sync until the new one is.
+// underReplicated returns an error for the first partition with too few in-sync replicas, ignoring the replica
+// on exempt. A move is not a fault: the old replica stays in sync until the new one has caught up.
 func underReplicated(partitions []client.Placement, exempt string) error {
 	for _, p := range partitions {
 		inSync := len(p.InSync)

@@ -16,23 +16,24 @@ import (
 	"github.com/narad-mq/narad/client"
 )
 
-// healthyEvery is how often cluster wait looks.
+// healthyEvery is the poll interval of cluster wait.
 const healthyEvery = 500 * time.Millisecond
 
 func clusterWait(r *remote) *cobra.Command {
 	var timeout time.Duration
 	c := &cobra.Command{
-		Use: "wait", Short: "Wait until all members are up and all copies in sync", Args: cobra.NoArgs,
-		Long: "Wait until every node of --server is ready, every member answers and votes, and every copy of\n" +
-			"every partition is in sync: exit code 0, or 1 after --timeout. Run it between the restarts of two nodes.\n" +
-			"An address of the context or NARAD_ADDR whose node was taken out is passed over; one in --server never is,\n" +
-			"so name a node that joins there.",
+		Use: "wait", Short: "Wait until all members are up and all replicas are in sync", Args: cobra.NoArgs,
+		Long: "Wait until every node in --server is ready, every member responds and is a Raft voter, and every\n" +
+			"replica is in sync. Exits with 0, or with 1 after --timeout. Run it between the nodes of a rolling\n" +
+			"restart.\n\n" +
+			"An address from the context or NARAD_ADDR is skipped if its node was removed from the cluster. An\n" +
+			"address in --server is never skipped, so use --server to wait for a node that is joining.",
 		Example: "  systemctl restart narad && narad cluster wait",
 		RunE: r.ask("wait for the cluster", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
 			return nil, awaitCluster(ctx, cl, r, timeout)
-		}, client.WithLogger(slog.New(slog.DiscardHandler))), // it says itself who does not answer
+		}, client.WithLogger(slog.New(slog.DiscardHandler))), // the command itself reports nodes that do not respond
 	}
-	durationVar(c, &timeout, "timeout", 10*time.Minute, "give up after this long (0 = look once)")
+	durationVar(c, &timeout, "timeout", 10*time.Minute, "give up after this long (0 = check once)")
 	return c
 }
 
@@ -46,18 +47,18 @@ func awaitCluster(ctx context.Context, cl *client.Client, r *remote, timeout tim
 			return err
 		case lacks != "":
 		case former != nil && r.given("server"):
-			lacks = former[0] + " is no member: start it, or leave it out of --server if it was taken out"
+			lacks = former[0] + " is not a member: start it, or remove it from --server if it was decommissioned"
 		default:
 			for _, node := range former {
-				fmt.Fprintf(r.err, "warning: no member is at %s: take it out of the context or NARAD_ADDR\n", node)
+				fmt.Fprintf(r.err, "warning: no member is at %s: remove it from the context or NARAD_ADDR\n", node)
 			}
-			return r.say(map[string]bool{"healthy": true}, "All members are up, and all copies in sync.")
+			return r.say(map[string]bool{"healthy": true}, "All members are up, and all replicas are in sync.")
 		}
 		if !time.Now().Before(deadline) {
 			return fmt.Errorf("after %v: %w", timeout, cmp.Or(err, errors.New(lacks)))
 		}
-		// Why somebody is silent is put in other words from one try to the next.
-		if what, _, _ := strings.Cut(lacks, " answer: "); what != last {
+		// The reason why a node does not respond varies between attempts, so it does not count as a change.
+		if what, _, _ := strings.Cut(lacks, " respond: "); what != last {
 			fmt.Fprintln(r.err, "waiting:", lacks)
 			last = what
 		}
@@ -67,8 +68,8 @@ func awaitCluster(ctx context.Context, cl *client.Client, r *remote, timeout tim
 	}
 }
 
-// clusterLacks is the first reason not to stop a node now; "" = there is none (CLI-20). Then former
-// are the addresses of the client that are vacant, although every member answers.
+// clusterLacks returns the first reason why it is not safe to stop a node now, or "" (CLI-20). If there is
+// none, former lists the client's addresses at which there is no member.
 func clusterLacks(ctx context.Context, cl *client.Client) (lacks string, former []string, err error) {
 	for _, node := range cl.Nodes() {
 		if err := cl.Ping(ctx, node); err != nil {
@@ -85,7 +86,7 @@ func clusterLacks(ctx context.Context, cl *client.Client) (lacks string, former 
 	if lacks = cmp.Or(membersLack(members), copiesLack(partitions, members)); lacks != "" || err != nil {
 		return lacks, nil, err
 	}
-	for _, node := range former { // asked again: a member that goes by another name may just have started there
+	for _, node := range former { // check again: a member with another address may just have started there
 		if slices.ContainsFunc(members, func(m client.Member) bool { return strings.HasSuffix(node, "//"+m.Addr) }) || !vacant(cl.Ping(ctx, node)) {
 			return node + " is not ready", nil, nil
 		}
@@ -93,7 +94,8 @@ func clusterLacks(ctx context.Context, cl *client.Client) (lacks string, former 
 	return "", former, nil
 }
 
-// vacant reports whether a ping failed as it does for a node that was taken out, stopped or not.
+// vacant reports whether a ping failed the way it does for a removed node, whether or not that node still
+// runs.
 func vacant(err error) bool {
 	var failed *net.OpError
 	var refused *client.Error
@@ -106,9 +108,9 @@ func membersLack(members []client.Member) string {
 		case m.Status != "alive":
 			return fmt.Sprintf("member %s is %s", m.ID, m.Status)
 		case m.NodeStatus == nil:
-			return fmt.Sprintf("member %s does not answer: %s", m.ID, m.StatusError)
-		case !m.Voter && !m.Draining: // with its vote missing, the next node to stop may be the quorum
-			return fmt.Sprintf("member %s does not vote yet", m.ID)
+			return fmt.Sprintf("member %s does not respond: %s", m.ID, m.StatusError)
+		case !m.Voter && !m.Draining: // without its vote, stopping the next node may lose the quorum
+			return fmt.Sprintf("member %s is not a voter yet", m.ID)
 		}
 	}
 	return ""
@@ -127,11 +129,11 @@ func copiesLack(partitions []client.Placement, members []client.Member) string {
 		}
 		for _, node := range p.Replicas {
 			if !slices.Contains(p.InSync, node) {
-				return fmt.Sprintf("the copy of %s/%d on %s is not in sync", p.Topic, p.Partition, node)
+				return fmt.Sprintf("the replica of %s/%d on %s is not in sync", p.Topic, p.Partition, node)
 			}
 		}
-		if len(p.InSync) < min(p.Wanted, staying) { // the planner has yet to say where
-			return fmt.Sprintf("%s/%d has %d of its %d copies", p.Topic, p.Partition, len(p.InSync), p.Wanted)
+		if len(p.InSync) < min(p.Wanted, staying) { // the planner has not placed all replicas yet
+			return fmt.Sprintf("%s/%d has %d of its %d replicas", p.Topic, p.Partition, len(p.InSync), p.Wanted)
 		}
 	}
 	return ""

@@ -31,10 +31,12 @@ type consumeFlags struct {
 func consumeCommand(r *remote) *cobra.Command {
 	var f consumeFlags
 	c := &cobra.Command{
-		Use: "consume <topic>", Short: "Lease messages and print them",
-		Long: "Lease messages and print them, one a line: [p<partition> @<offset>] key=<key> <time> <payload> <handle>.\n" +
-			"Without --ack a message comes back when its lease ends; settle it with 'narad ack', 'narad nack' or 'narad extend'.\n" +
-			"With --ack each message is acked once it was printed. Control characters are escaped, except with --raw.",
+		Use: "consume <topic>", Short: "Receive messages and print them",
+		Long: "Receive messages and print one per line: [p<partition> @<offset>] key=<key> <time> <payload>\n" +
+			"<handle>. Control characters are escaped unless you pass --raw.\n\n" +
+			"A received message is leased: other consumers do not see it until the topic's visibility timeout\n" +
+			"ends, and then it is delivered again. Pass its receipt handle to 'narad ack', 'narad nack' or 'narad\n" +
+			"extend', or use --ack to ack each message once it is printed.",
 		Example: "  narad consume orders --ack\n  narad consume orders --follow --ack --json",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -48,7 +50,7 @@ func consumeCommand(r *remote) *cobra.Command {
 			if f.follow {
 				return f.run(cmd.Context(), cl, r, args[0])
 			}
-			for until := time.Now().Add(f.wait); ; { // a server waits for some seconds at most
+			for until := time.Now().Add(f.wait); ; { // the server limits the length of one long poll
 				left := max(time.Until(until), 0)
 				ds, err := cl.Receive(cmd.Context(), args[0], client.ReceiveOptions{Wait: left, Max: f.max, Pin: client.Partition(f.partition)})
 				if err != nil {
@@ -60,16 +62,16 @@ func consumeCommand(r *remote) *cobra.Command {
 			}
 		},
 	}
-	partitionVar(c, &f.partition, "take from this partition only (-1 = any)")
-	c.Flags().IntVar(&f.max, "max", 1, "messages to take at once, 1 to 100")
-	durationVar(c, &f.wait, "wait", 0, "wait this long for a message when there is none")
+	partitionVar(c, &f.partition, "consume from this partition only (-1 = any)")
+	c.Flags().IntVar(&f.max, "max", 1, "maximum number of messages per request, 1 to 100")
+	durationVar(c, &f.wait, "wait", 0, "how long to wait for a message if none is ready")
 	c.Flags().BoolVar(&f.follow, "follow", false, "keep consuming until interrupted")
 	c.Flags().BoolVar(&f.ack, "ack", false, "ack each message after printing it")
-	c.Flags().BoolVar(&f.raw, "raw", false, "print payloads alone")
+	c.Flags().BoolVar(&f.raw, "raw", false, "print only the payloads, unescaped")
 	return c
 }
 
-// run consumes until the context ends, which is a normal end. It outlasts every failure that may pass.
+// run consumes until the context ends, which is not an error. It retries after every transient failure.
 func (f *consumeFlags) run(ctx context.Context, cl *client.Client, r *remote, topic string) error {
 	c := f.consumer(cl, r, topic)
 	retry := retrier{notes: r.err, what: fmt.Sprintf("consume %q", topic)}
@@ -114,9 +116,9 @@ func (f *consumeFlags) consumer(cl *client.Client, r *remote, topic string) *con
 
 var errNotAcked = errors.New("printed, but not acked, so it may be delivered again")
 
-// deliver prints and acks a batch, also while the command is stopping: the leases are ours. At the
-// first failure it gives back the messages that are not printed yet, whose leases are as old as
-// the one that may just have expired.
+// deliver prints and acks a batch, even while the command is stopping, because it holds the leases. At the
+// first failure it nacks the messages that it has not printed: their leases are as old as the one that may
+// just have expired.
 func (c *consumer) deliver(running context.Context, ds []client.Delivery) error {
 	ctx, cancel := outlast(running, stopGrace)
 	defer cancel()
@@ -137,7 +139,7 @@ func (c *consumer) deliver(running context.Context, ds []client.Delivery) error 
 	return nil
 }
 
-// ackPatiently retries an ack for ackRetryMax while the cluster is unavailable or throttles.
+// ackPatiently retries an ack for up to ackRetryMax while the cluster is unavailable or throttling.
 func (c *consumer) ackPatiently(ctx context.Context, handle string) error {
 	until := time.Now().Add(ackRetryMax)
 	for delay := retryDelayFirst; ; delay = min(2*delay, retryDelayMax) {
@@ -148,7 +150,7 @@ func (c *consumer) ackPatiently(ctx context.Context, handle string) error {
 	}
 }
 
-// giveBack nacks messages. If that fails, they come back when their leases expire.
+// giveBack nacks messages. If that fails, they are redelivered when their leases expire.
 func (c *consumer) giveBack(ctx context.Context, ds []client.Delivery) {
 	var handles []string
 	for _, d := range ds {

@@ -29,7 +29,7 @@ type contexts struct {
 // contextsBytesMax bounds the file that is read.
 const contextsBytesMax = 1 << 20
 
-// configDirEnv is the variable that names the directory of the file of contexts.
+// configDirEnv is the variable that names the directory of contexts.json.
 const configDirEnv = "NARAD_CONFIG_DIR"
 
 func contextsPath() (string, error) {
@@ -43,7 +43,7 @@ func contextsPath() (string, error) {
 	return filepath.Join(dir, "narad", "contexts.json"), nil
 }
 
-// loadContexts reads the file; without one, or without a place for one, there are no
+// loadContexts reads contexts.json. If the file or the configuration directory is missing, there are no
 // contexts.
 func loadContexts() (contexts, error) {
 	c := contexts{Contexts: map[string]login{}}
@@ -75,7 +75,7 @@ func (c *contexts) find(name string) (login, error) {
 	return l, nil
 }
 
-// changeContexts keeps what change makes of the file, unless that fails.
+// changeContexts loads the contexts, applies change, and saves them if it succeeds.
 func changeContexts(change func(*contexts) error) (contexts, error) {
 	c, err := loadContexts()
 	if err == nil {
@@ -103,9 +103,11 @@ func (c *contexts) save() error {
 }
 
 func contextCommand(r *remote) *cobra.Command {
-	c := group("ctx", "Save servers and users under a name", contextAdd(r), contextSelect(r), contextList(r), contextRemove(r))
-	c.Long = "Save servers and users under a name, in contexts.json under your configuration directory\n" +
-		"(or $NARAD_CONFIG_DIR), readable by you alone. The selected one is used when neither a flag\nnor a variable says otherwise."
+	c := group("ctx", "Manage contexts: saved server addresses and credentials", contextAdd(r), contextSelect(r), contextList(r), contextRemove(r))
+	c.Long = "A context saves server addresses and credentials under a name. Commands use the selected context for\n" +
+		"any setting that no flag or environment variable gives.\n\n" +
+		"Contexts are stored in contexts.json in your configuration directory (or $NARAD_CONFIG_DIR), which\n" +
+		"only you can read."
 	return c
 }
 
@@ -113,8 +115,9 @@ var contextName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
 
 func contextAdd(r *remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "add <name> --server <url>", Short: "Add a context, or replace one", Args: cobra.ExactArgs(1),
-		Long:    "Add a context from --server, --ca-file, --user and --password or --password-stdin, or replace the one of\nthat name: what is not given again is forgotten. The first one added is selected.",
+		Use: "add <name> --server <url>", Short: "Add or replace a context", Args: cobra.ExactArgs(1),
+		Long: "Save --server, --ca-file, --user and --password (or --password-stdin) as a context. An existing\n" +
+			"context of that name is replaced completely. The first context that you add is selected.",
 		Example: "  narad ctx add prod --server https://narad.example.com --user orders --password-stdin < password.txt",
 		RunE: func(_ *cobra.Command, args []string) error {
 			if !contextName.MatchString(args[0]) {
@@ -129,7 +132,7 @@ func contextAdd(r *remote) *cobra.Command {
 			}
 			if r.caFile != "" {
 				var err error
-				if l.CAFile, err = filepath.Abs(r.caFile); err != nil { // it is used from any directory
+				if l.CAFile, err = filepath.Abs(r.caFile); err != nil { // the context is used from any directory
 					return err
 				}
 			}
@@ -150,7 +153,7 @@ func contextAdd(r *remote) *cobra.Command {
 
 func contextSelect(r *remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "select <name>", Short: "Use this context from now on", Args: cobra.ExactArgs(1),
+		Use: "select <name>", Short: "Select the context that commands use by default", Args: cobra.ExactArgs(1),
 		Example: "  narad ctx select prod",
 		RunE: func(_ *cobra.Command, args []string) error {
 			_, err := changeContexts(func(c *contexts) error {
@@ -194,7 +197,7 @@ func printContexts(w io.Writer, c contexts) {
 	}
 }
 
-// warnReadable points out a file of passwords that others can read.
+// warnReadable warns if other users can read the contexts file, which holds passwords.
 func warnReadable(io stdio) {
 	name, err := contextsPath()
 	if err != nil || runtime.GOOS == "windows" {

@@ -16,14 +16,14 @@ import (
 
 const day = 24 * time.Hour
 
-// parseDuration is time.ParseDuration that knows days: 7d, 1d12h.
+// parseDuration is time.ParseDuration with a unit for days: 7d, 1d12h.
 func parseDuration(s string) (time.Duration, error) {
 	days, rest, ok := strings.Cut(s, "d")
 	if !ok {
 		return time.ParseDuration(s)
 	}
 	n, err := strconv.ParseFloat(days, 64)
-	if err != nil || strings.HasPrefix(rest, "-") || !(math.Abs(n)*float64(day) < 1<<63) { // NaN is none either
+	if err != nil || strings.HasPrefix(rest, "-") || !(math.Abs(n)*float64(day) < 1<<63) { // the negation also rejects NaN
 		return 0, fmt.Errorf("invalid duration %q", s)
 	}
 	d := time.Duration(n * float64(day))
@@ -34,7 +34,7 @@ func parseDuration(s string) (time.Duration, error) {
 	return d + more, err
 }
 
-// durationText writes a duration as people type it: 7d, 1h30m; none is "-".
+// durationText formats a duration as people type it, such as 7d or 1h30m. Zero is "-".
 func durationText(d time.Duration) string {
 	switch {
 	case d == 0:
@@ -47,7 +47,7 @@ func durationText(d time.Duration) string {
 	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
 }
 
-// durationFlag is a flag that takes what parseDuration does.
+// durationFlag is a flag whose value is read by parseDuration.
 type durationFlag struct{ to *time.Duration }
 
 func durationVar(c *cobra.Command, to *time.Duration, name string, value time.Duration, usage string) {
@@ -68,9 +68,9 @@ func (d durationFlag) Set(s string) (err error) {
 	return err
 }
 
-// parseSince is a time that was named, or how long ago it was. Who types -2h or 0 means the past or
-// the first offset; taken for the future or now, they would have a seek skip everything. A time
-// without a zone is local.
+// parseSince parses a time, or a duration that means that long ago. A time without a zone is local. It rejects
+// -2h and 0: the user means the past or the first offset, and reading them as the future or now would make a
+// seek skip every message.
 func parseSince(flag, s string, now time.Time) (time.Time, error) {
 	if d, err := parseDuration(s); err == nil && d > 0 {
 		return now.Add(-d), nil
@@ -78,7 +78,7 @@ func parseSince(flag, s string, now time.Time) (time.Time, error) {
 	if t, err := model.ParseTimeIn(s, now.Location()); err == nil && strings.Trim(s, "0 ") != "" {
 		return t, nil
 	}
-	for _, layout := range []string{time.DateTime, "2006-01-02 15:04"} { // these take an hour of one digit
+	for _, layout := range []string{time.DateTime, "2006-01-02 15:04"} { // these accept a one-digit hour
 		if t, err := time.ParseInLocation(layout, s, now.Location()); err == nil {
 			return t, nil
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/narad-mq/narad/internal/node/node"
 )
 
-// Variables of secrets. They are no settings: nothing keeps them, and nothing shows them.
+// Variables that hold secrets. They are not settings, so they are never stored or printed.
 const (
 	clusterSecretEnv  = "NARAD_CLUSTER_SECRET"
 	previousSecretEnv = "NARAD_CLUSTER_SECRET_PREVIOUS"
@@ -17,9 +17,9 @@ const (
 
 const dataDirEnv = "NARAD_DATA_DIR"
 
-// getenv returns a variable without the line ending or byte order mark that an environment file
-// or a Kubernetes Secret leaves in it (INP-3). A data directory that exists under the untrimmed
-// name keeps that name: the node must not start on an empty one next to its data.
+// getenv returns a variable without the line ending or byte order mark that an environment file or a
+// Kubernetes Secret leaves in it (INP-3). A data directory that exists under the untrimmed name keeps that
+// name, so that the node does not start on an empty directory next to its data.
 func getenv(name string) string {
 	raw := os.Getenv(name)
 	trimmed := userfile.TrimValue(raw)
@@ -31,8 +31,8 @@ func getenv(name string) string {
 	return trimmed
 }
 
-// nodeSecrets reads the secrets of a node. Cluster secrets are used byte for byte: running peers
-// prove exactly those bytes, and stored passwords of remotes are encrypted under them.
+// nodeSecrets reads a node's secrets. Cluster secrets are not trimmed: running peers authenticate with exactly
+// those bytes, and the stored passwords of remotes are encrypted with them.
 func nodeSecrets() node.Secrets {
 	return node.Secrets{Cluster: os.Getenv(clusterSecretEnv), PreviousCluster: os.Getenv(previousSecretEnv), AdminPassword: getenv(adminPasswordEnv)}
 }
@@ -55,10 +55,10 @@ func environmentWarnings() (warnings []string) {
 	return warnings
 }
 
-// otherVariables are those that are read although they are not settings.
+// otherVariables lists the variables that narad reads but that are not settings.
 func otherVariables() []string {
 	return append(environment[:], clusterSecretEnv, previousSecretEnv, adminPasswordEnv, configDirEnv)
 }
 
-// unknownVariables are the NARAD_* ones that nothing reads.
+// unknownVariables lists the NARAD_* variables that are set but never read.
 func unknownVariables() []string { return config.UnknownVariables(os.Environ(), otherVariables()...) }

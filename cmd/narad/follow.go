@@ -12,24 +12,25 @@ import (
 	"github.com/narad-mq/narad/client"
 )
 
-// Pace of the commands that run until they are interrupted.
+// Retry timing of the commands that run until they are interrupted.
 const (
 	retryDelayFirst = 50 * time.Millisecond // after a failed request, doubling
-	retryDelayMax   = 5 * time.Second       // longest pause between tries
+	retryDelayMax   = 5 * time.Second       // longest delay between attempts
 	recreateWait    = 30 * time.Second      // for a deleted topic to be created again
 )
 
-// retrier decides which failures such a command waits out, and reports them on standard error.
+// retrier decides which failures a long-running command retries, and reports them on standard error.
 type retrier struct {
 	notes io.Writer
-	what  string // what the command does, to begin a note with
+	what  string // the command's action, which starts each note
 
 	worked       bool          // some request has succeeded, so the address and the topic are right
 	delay        time.Duration // of the last pause; 0 = the last request succeeded
 	missingSince time.Time     // zero = the topic is not known to be missing
 }
 
-// failed pauses before the next try. It returns an error if there is to be none, and nil if ctx ended.
+// failed waits before the next attempt. It returns an error if err is not worth retrying, and nil if ctx
+// ended.
 func (r *retrier) failed(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() != nil:
@@ -45,7 +46,7 @@ func (r *retrier) failed(ctx context.Context, err error) error {
 	case !mayPass(err), !r.worked && misconfigured(err):
 		return fmt.Errorf("%s: %w", r.what, err)
 	default:
-		note(r.notes, "%s: %v; trying again", r.what, errorText(err))
+		note(r.notes, "%s: %v; retrying", r.what, errorText(err))
 	}
 	r.delay = min(max(2*r.delay, retryDelayFirst), retryDelayMax)
 	pause(ctx, r.delay)
@@ -59,7 +60,7 @@ func (r *retrier) succeeded() {
 	r.worked, r.delay, r.missingSince = true, 0, time.Time{}
 }
 
-// mayPass reports whether the same request may succeed later.
+// mayPass reports whether err is transient, so that the same request may succeed later.
 func mayPass(err error) bool {
 	return client.Retryable(err) || errors.Is(err, client.ErrTopicChanged)
 }
@@ -80,7 +81,7 @@ func note(w io.Writer, format string, args ...any) {
 	fmt.Fprintf(w, "narad: %s\n", printable(fmt.Sprintf(format, args...), true))
 }
 
-// pause waits d; false means the context ended first.
+// pause sleeps for d. It returns false if the context ended first.
 func pause(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

@@ -14,10 +14,10 @@ import (
 // passwordProbeTimeout bounds the requests that find out which form of a password is right.
 const passwordProbeTimeout = 10 * time.Second
 
-// acceptedPassword returns the password of a login, without its line ending or byte order mark if
-// only that form is accepted (INP-3). Either can be right: the same Kubernetes Secret gives
-// NARAD_ADMIN_PASSWORD and NARAD_PASS, and a root user created by an earlier release has the line
-// ending in its password. A password without either costs no request.
+// acceptedPassword returns the password of a login, without its line ending or byte order mark if the server
+// accepts only that form (INP-3). Either form can be right: the same Kubernetes Secret provides
+// NARAD_ADMIN_PASSWORD and NARAD_PASS, and a root user created by an earlier release has the line ending in
+// its password. A password that needs no trimming costs no request.
 func (r *remote) acceptedPassword(l login) string {
 	trimmed := l
 	if trimmed.Password = userfile.TrimValue(l.Password); trimmed == l || l.User == "" {
@@ -32,7 +32,7 @@ func (r *remote) acceptedPassword(l login) string {
 	return trimmed.Password
 }
 
-// rejects reports whether a node turns the credentials away. Any request would do.
+// rejects reports whether a node rejects the credentials. Any request would do.
 func rejects(ctx context.Context, l login) bool {
 	cl, err := l.client(client.WithBackoff(time.Millisecond, time.Millisecond))
 	if err != nil {

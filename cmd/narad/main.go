@@ -1,5 +1,5 @@
-// Command narad is the whole of Narad in one binary: the node (narad serve, narad
-// server start) and a client of its HTTP API (every other verb).
+// Command narad is the Narad server (narad serve, narad server start) and the command-line client of its HTTP
+// API (most other commands).
 package main
 
 import (
@@ -21,7 +21,7 @@ import (
 const (
 	exitOK      = 0
 	exitFailure = 1
-	exitStuck   = 2 // what is waited for needs a person
+	exitStuck   = 2 // the awaited condition needs an operator
 	exitUsage   = 64
 )
 
@@ -72,9 +72,11 @@ func run(ctx context.Context, args []string, io stdio) int {
 
 func newRoot(io stdio) *cobra.Command {
 	root := &cobra.Command{
-		Use:           "narad",
-		Short:         "A durable work queue over plain HTTP, in one binary",
-		Long:          "Narad is a durable work queue over plain HTTP, in one binary.\n\nRun a node with 'narad server start --dev', then create a topic, produce and consume.",
+		Use:   "narad",
+		Short: "A durable work queue over plain HTTP, in one binary",
+		Long: "Narad is a durable work queue over plain HTTP, in one binary.\n\n" +
+			"Producers write to partitioned topics. Consumers lease messages, ack them, and get unacked\nmessages again after the topic's visibility timeout.",
+		Example:       "  narad server start --dev\n  narad topic create orders\n  narad produce orders '{\"id\":1}'\n  narad consume orders --ack --wait 5s",
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          cobra.NoArgs,
@@ -85,7 +87,7 @@ func newRoot(io stdio) *cobra.Command {
 	root.SetFlagErrorFunc(flagError)
 	rem := newRemote(io, root)
 	addVersionFlag(root, rem)
-	// For the client verbs only: a node keeps its log for as long as it takes to stop.
+	// Only client commands use these writers: a node keeps logging for as long as it takes to stop.
 	root.PersistentPreRun = func(cmd *cobra.Command, _ []string) {
 		rem.out, rem.err = stoppable(cmd.Context(), io.out), stoppable(cmd.Context(), io.err)
 	}
@@ -101,10 +103,10 @@ func newRoot(io stdio) *cobra.Command {
 	return root
 }
 
-// flagValues is what the parsers of flags take, whose own errors speak of Go.
+// flagValues describes what each strconv parser accepts, because its own errors use Go's terms.
 var flagValues = map[string]string{"ParseInt": "a whole number", "ParseFloat": "a number", "ParseBool": "true or false"}
 
-// flagError makes a wrong flag a usage error. After an unknown verb the mistake is the verb.
+// flagError turns a flag error into a usage error. If the subcommand is unknown too, it reports that instead.
 func flagError(cmd *cobra.Command, err error) error {
 	if bad, ok := errors.AsType[*strconv.NumError](err); ok {
 		want := "want " + flagValues[bad.Func]
@@ -119,7 +121,7 @@ func flagError(cmd *cobra.Command, err error) error {
 	return usageError{err}
 }
 
-// strict makes a wrong number of arguments and an unknown verb usage errors.
+// strict turns a wrong number of arguments and an unknown subcommand into usage errors.
 func strict(cmd *cobra.Command) {
 	if check := cmd.Args; check != nil {
 		cmd.Args = func(c *cobra.Command, args []string) error {
@@ -134,8 +136,7 @@ func strict(cmd *cobra.Command) {
 	}
 }
 
-// group is a command that only holds others: alone it prints its help, and an
-// unknown verb under it is a usage error.
+// group returns a command that only holds subcommands. Without one it prints its help.
 func group(use, short string, subs ...*cobra.Command) *cobra.Command {
 	c := &cobra.Command{
 		Use: use, Short: short, Args: cobra.NoArgs,

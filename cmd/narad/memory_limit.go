@@ -16,8 +16,7 @@ const memoryShare = 90
 // cgroupBytesMax bounds what is read of a cgroup file.
 const cgroupBytesMax = 64 << 10
 
-// setMemoryLimit sets the Go soft memory limit from the cgroup's, unless GOMEMLIMIT
-// says anything at all (CFG-7).
+// setMemoryLimit sets the Go soft memory limit from the cgroup's, unless GOMEMLIMIT is set (CFG-7).
 func setMemoryLimit(log *slog.Logger) {
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return

@@ -17,7 +17,7 @@ import (
 // messageFormat is how consume, sub and replay print a message.
 type messageFormat struct {
 	json, raw bool
-	terminal  bool // standard output is one
+	terminal  bool // standard output is a terminal
 	dated     bool // times are printed with their dates
 	handles   bool // a line ends with the receipt handle
 }
@@ -71,8 +71,7 @@ func messageLine(d client.Delivery, dated bool) string {
 	return b.String()
 }
 
-// jsonMessage is the message object as the server sends it, but for white space in the
-// payload.
+// jsonMessage returns the message object as the server sends it, apart from white space in the payload.
 func jsonMessage(d client.Delivery) map[string]any {
 	m := map[string]any{
 		"topic": d.Topic, "partition": d.Partition, "offset": d.Offset, "timestamp": d.Timestamp.Unix(),

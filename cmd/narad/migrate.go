@@ -16,10 +16,11 @@ func migrateCommand(r *remote) *cobra.Command {
 	var o migrate.Options
 	var to string
 	c := &cobra.Command{
-		Use: "migrate OLD_DIR... --to FILE", Short: "Convert the data directories of data format 1 into a backup", Args: cobra.MinimumNArgs(1),
-		Long: "Write the topics, messages, acks, children, schemas and users of a stopped node or cluster of data\n" +
-			"format 1 (commit 15b7100) into FILE, or with - to standard output. Name the data directory of every\n" +
-			"member; they are only read. FILE appears once it is complete and verified. 'narad restore' reads it.",
+		Use: "migrate OLD_DIR... --to FILE", Short: "Convert data directories in data format 1 to a backup", Args: cobra.MinimumNArgs(1),
+		Long: "Write the topics, messages, acks, children, schemas and users of a stopped node or cluster in data\n" +
+			"format 1 (commit 15b7100) to FILE, or to standard output if FILE is -. List the data directory of\n" +
+			"every member; they are not modified. FILE appears only once it is complete and verified.\n\n" +
+			"Use 'narad restore' to restore the result.",
 		Example: "  narad migrate /var/lib/narad --to old.narad\n  narad migrate n1/ n2/ n3/ --to old.narad",
 		RunE: func(cmd *cobra.Command, dirs []string) (err error) {
 			if err := checkMigrateTarget(r, to, dirs); err != nil {
@@ -45,9 +46,9 @@ func migrateCommand(r *remote) *cobra.Command {
 	}
 	fl := c.Flags()
 	fl.StringVar(&to, "to", "", "the archive to create, or - for standard output")
-	fl.StringSliceVar(&o.Without, "without", nil, "members whose directory is lost: leave out their partitions and WALs")
-	fl.BoolVar(&o.SkipDamaged, "skip-damaged", false, "leave out messages that cannot be read, and report how many")
-	fl.BoolVar(&o.DropDuplicates, "drop-duplicates", false, "leave out a WAL message if a partition has one with the same key and payload; safe only if producers never send identical messages")
+	fl.StringSliceVar(&o.Without, "without", nil, "members whose data directory is lost; their partitions and WALs are omitted")
+	fl.BoolVar(&o.SkipDamaged, "skip-damaged", false, "skip messages that cannot be read, and report how many")
+	fl.BoolVar(&o.DropDuplicates, "drop-duplicates", false, "skip a WAL message if a partition has one with the same key and payload; safe only if producers never send identical messages")
 	return c
 }
 

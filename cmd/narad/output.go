@@ -11,8 +11,8 @@ import (
 	"github.com/narad-mq/narad/client"
 )
 
-// show prints a result (CLI-6): with --json the value, else what text writes for people, in which
-// tabs set columns apart. Other control characters, newlines aside, are escaped.
+// show prints a result (CLI-6): the value with --json, and otherwise the output of text, in which tabs
+// separate columns. Control characters other than tabs and newlines are escaped.
 func (r *remote) show(value any, text func(io.Writer)) error {
 	if r.json {
 		return printJSON(r.out, value)
@@ -21,18 +21,18 @@ func (r *remote) show(value any, text func(io.Writer)) error {
 	text(&plain)
 	var table bytes.Buffer
 	tw := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)
-	_, _ = io.WriteString(tw, printable(plain.String(), false)) // a buffer takes all
+	_, _ = io.WriteString(tw, printable(plain.String(), false)) // writing to a buffer cannot fail
 	_ = tw.Flush()
 	_, err := table.WriteTo(r.out)
 	return err
 }
 
-// say is show for a result that is one sentence to people.
+// say is show for a result that is one sentence.
 func (r *remote) say(value any, format string, args ...any) error {
 	return r.show(value, func(w io.Writer) { fmt.Fprintf(w, format+"\n", args...) })
 }
 
-// print shows an answer of the client. A document, such as a schema, is JSON to people too.
+// print shows a result of the client. A document, such as a schema, is printed as JSON even without --json.
 func (r *remote) print(answer any) error {
 	switch a := answer.(type) {
 	case client.Topic:

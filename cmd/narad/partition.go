@@ -9,7 +9,7 @@ import (
 	"github.com/narad-mq/narad/client"
 )
 
-// partitionFlag is --partition: the number of one, or client.AnyPartition.
+// partitionFlag is --partition: a partition number, or client.AnyPartition.
 type partitionFlag struct {
 	to    *int
 	given bool
@@ -28,11 +28,11 @@ func (*partitionFlag) Type() string { return "int" }
 // Set implements pflag.Value.
 func (p *partitionFlag) Set(s string) (err error) {
 	if p.given {
-		return errors.New("want it once: run the command for each partition")
+		return errors.New("may be given only once: run the command for each partition")
 	}
 	p.given = true
 	if *p.to, err = strconv.Atoi(s); err != nil || *p.to < client.AnyPartition {
-		return errors.New("want the number of a partition, from 0 on")
+		return errors.New("want a partition number, 0 or more")
 	}
 	return nil
 }

@@ -31,12 +31,12 @@ type produceFlags struct {
 func produceCommand(r *remote) *cobra.Command {
 	var f produceFlags
 	c := &cobra.Command{
-		Use: "produce <topic> [message]", Aliases: []string{"pub"}, Short: "Produce messages",
-		Long: "Produce one message: the argument, a file (--file), or standard input.\n" +
-			"With --lines every line of the file or of standard input is a message of its own,\n" +
-			"sent in batches, each once it is full or has waited 100 ms; one invalid line rejects its whole batch.\n" +
-			"Batches shrink after a 413, and wait up to 5 minutes for a node that is overloaded.\n" +
-			"A single message is sent byte for byte; lines may be UTF-8 or UTF-16, with any line ending.",
+		Use: "produce <topic> [message]", Aliases: []string{"pub"}, Short: "Send messages to a topic",
+		Long: "Send one message, byte for byte, from the argument, a file (--file) or standard input.\n\n" +
+			"With --lines, each line of the input is a message. The input may be UTF-8 or UTF-16, with any line\n" +
+			"ending. Lines are sent in batches, when a batch is full or has waited 100 ms, and one invalid line\n" +
+			"fails its whole batch. Batches shrink after a 413 response, and are retried for up to 5 minutes\n" +
+			"while the node is overloaded.",
 		Example: "  narad produce orders '{\"id\":1}' --key customer-7\n" +
 			"  narad produce orders --file order.json\n" +
 			"  narad produce orders --lines --file orders.ndjson",
@@ -46,10 +46,10 @@ func produceCommand(r *remote) *cobra.Command {
 				return usageError{errors.New("give the message as an argument, or --file or --lines, not both")}
 			}
 			if f.count < 1 || f.rate < 0 || f.lines && f.count > 1 {
-				return usageError{errors.New("--count must be at least 1, --rate at least 0, and neither goes with --lines")}
+				return usageError{errors.New("--count must be at least 1, --rate at least 0, and neither can be used with --lines")}
 			}
 			if f.idempotencyKey != "" && (f.lines || f.count > 1) {
-				return usageError{errors.New("--idempotency-key names one message: it goes with neither --lines nor --count")}
+				return usageError{errors.New("--idempotency-key identifies one message: it cannot be used with --lines or --count")}
 			}
 			cl, err := r.open()
 			if err != nil {
@@ -68,14 +68,14 @@ func produceCommand(r *remote) *cobra.Command {
 			return p.fromInput(cmd.Context())
 		},
 	}
-	c.Flags().StringVarP(&f.key, "key", "k", "", "message key: the same key goes to the same partition")
-	c.Flags().StringVar(&f.idempotencyKey, "idempotency-key", "", "name of the message: it is stored once, however often it is produced within 10 minutes")
-	partitionVar(c, &f.partition, "store in this partition (-1 = by key, or in turn)")
+	c.Flags().StringVarP(&f.key, "key", "k", "", "message key; messages with the same key go to the same partition")
+	c.Flags().StringVar(&f.idempotencyKey, "idempotency-key", "", "deduplication id: messages sent with the same id within 10 minutes are stored once")
+	partitionVar(c, &f.partition, "send to this partition (-1 = by key, or round-robin without a key)")
 	c.Flags().StringVarP(&f.file, "file", "f", "", "read from this file instead of standard input")
-	c.Flags().BoolVar(&f.lines, "lines", false, "every line is a message; blank lines are skipped")
-	c.Flags().IntVar(&f.count, "count", 1, "produce the message so many times")
-	c.Flags().Float64Var(&f.rate, "rate", 0, "with --count: messages per second (0 = as fast as it goes)")
-	c.Flags().BoolVar(&f.committed, "committed", false, "wait until consumers can get the messages, and print partition and offset of each")
+	c.Flags().BoolVar(&f.lines, "lines", false, "send each line as a message; blank lines are skipped")
+	c.Flags().IntVar(&f.count, "count", 1, "send the message this many times")
+	c.Flags().Float64Var(&f.rate, "rate", 0, "with --count: messages per second (0 = as fast as possible)")
+	c.Flags().BoolVar(&f.committed, "committed", false, "wait until the messages are visible to consumers, and print the partition and offset of each")
 	return c
 }
 
@@ -83,7 +83,7 @@ func (f *produceFlags) message(body []byte) client.Message {
 	return client.Message{Key: []byte(f.key), Payload: body, Pin: client.Partition(f.partition), IdempotencyKey: f.idempotencyKey}
 }
 
-// fromInput produces what --file or standard input holds.
+// fromInput produces the content of --file or standard input.
 func (p *producer) fromInput(ctx context.Context) error {
 	in, name := p.r.in, userfile.Stdin
 	if p.file != "" {
@@ -101,7 +101,7 @@ func (p *producer) fromInput(ctx context.Context) error {
 	}
 	body, err := userfile.Bytes(in, name, payloadBytesMax)
 	if errors.Is(err, userfile.ErrTooLarge) {
-		return fmt.Errorf("%s is larger than one message may be (%d bytes); --lines sends each line as a message", name, payloadBytesMax)
+		return fmt.Errorf("%s is larger than the message size limit (%d bytes); --lines sends each line as a message", name, payloadBytesMax)
 	}
 	if err != nil {
 		return err
@@ -112,7 +112,7 @@ func (p *producer) fromInput(ctx context.Context) error {
 	return p.repeat(ctx, body)
 }
 
-// repeat produces one message, as often as asked.
+// repeat produces one message --count times.
 func (p *producer) repeat(ctx context.Context, body []byte) error {
 	start := time.Now()
 	p.progress.start, p.progress.shown = start, start

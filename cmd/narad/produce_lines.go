@@ -20,7 +20,7 @@ const (
 	batchMessages = 500                    // lines in one request
 	batchBytesMax = 4 << 20                // of one request, until a 413 lowers it
 	batchOverhead = 16                     // about what a message adds to a request beyond its payload and key
-	batchLinger   = 100 * time.Millisecond // that a line of a pipe or a terminal waits for more
+	batchLinger   = 100 * time.Millisecond // how long a line from a pipe or a terminal waits for more
 )
 
 // lineProducer sends the lines of one input in batches, in order.
@@ -29,17 +29,17 @@ type lineProducer struct {
 	name string // of the input
 
 	pending      []client.Message // read and not yet accepted
-	numbers      []int            // the line of each
+	numbers      []int            // the line number of each
 	pendingBytes int
-	batchBytes   int // the most that a batch of several messages may have
-	lastLine     int // that was accepted
+	batchBytes   int // size limit of a batch of several messages
+	lastLine     int // the last line that was accepted
 
 	onlyArray     bool // the input so far is one line, with a JSON array
 	warnedNotJSON bool
 }
 
-// eachLine produces every line of in that is not blank. A failure says how many messages were
-// accepted, and from which line on nothing is known to be stored.
+// eachLine produces every non-blank line of in. Its error says how many messages were accepted, and from which
+// line on nothing is known to be stored.
 func (p *producer) eachLine(ctx context.Context, in io.Reader, name string) error {
 	l := &lineProducer{producer: p, name: name, batchBytes: batchBytesMax}
 	p.progress.file = fileOf(in)
@@ -123,7 +123,7 @@ func (l *lineProducer) nextBatch() (n, size int) {
 	return n, size
 }
 
-// flush sends all pending messages. After a 413 it goes on with batches of half the size.
+// flush sends all pending messages. After a 413 it continues with batches of half the size.
 func (l *lineProducer) flush(ctx context.Context) error {
 	for len(l.pending) > 0 {
 		n, size := l.nextBatch()
@@ -153,17 +153,17 @@ func tooLarge(err error) bool {
 	return errors.Is(err, client.ErrTooLarge) || errors.Is(err, client.ErrBatchFull)
 }
 
-// stopped is the error for a stop at which every line is known to be stored or not.
+// stopped returns the error for a stop that leaves no line's outcome uncertain.
 func (l *lineProducer) stopped(cause error) error {
 	return fmt.Errorf("produce to %q: %d messages accepted, and none from line %d of %s on: %w", l.topic, l.sent, l.lastLine+1, l.name, cause)
 }
 
-// batchError tells the failure of a batch by the numbers of its lines, as an editor counts them.
+// batchError describes a failed batch by its line numbers, counted from 1.
 func batchError(err error, lines []int, name string) error {
 	outcome := "failed"
 	refused, _ := errors.AsType[*client.Error](err)
 	if i, own := client.RefusedMessage(err, len(lines)); own != nil {
-		outcome, err = fmt.Sprintf("was refused for line %d", lines[i]), own
+		outcome, err = fmt.Sprintf("was rejected because of line %d", lines[i]), own
 	} else if client.Uncertain(err) {
 		outcome = "may have been stored"
 	} else if tooLarge(err) && cmp.Or(refused, &client.Error{}).Code == "" { // the body is a proxy's HTML page

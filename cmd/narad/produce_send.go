@@ -12,16 +12,16 @@ import (
 	"github.com/narad-mq/narad/client"
 )
 
-// Bounds of the waits of narad produce.
+// Timeouts and intervals of narad produce.
 const (
-	busyWaitMax    = 5 * time.Minute // for one request that nodes keep asking to retry later
-	interruptGrace = 3 * time.Second // for the response to a request that is under way at SIGINT or SIGTERM
+	busyWaitMax    = 5 * time.Minute // for one request that nodes keep rejecting with "retry later"
+	interruptGrace = 3 * time.Second // for the response to a request that is in flight at SIGINT or SIGTERM
 
 	progressEvery    = 500 * time.Millisecond // on a terminal
 	progressLogEvery = 10 * time.Second       // elsewhere
 )
 
-// errInterrupted is not context.Canceled, for which the command would end without a word.
+// errInterrupted differs from context.Canceled, for which the command would exit without a message.
 var errInterrupted = errors.New("interrupted")
 
 // producer sends the messages of one narad produce, and counts those that are accepted.
@@ -35,7 +35,7 @@ type producer struct {
 	progress produceProgress
 }
 
-// send produces a message, and prints where it is if that was asked for.
+// send produces a message, and with --committed prints its partition and offset.
 func (p *producer) send(ctx context.Context, m client.Message) error {
 	return p.request(ctx, 1, func(ctx context.Context) ([]client.Place, error) {
 		if !p.committed {
@@ -46,7 +46,7 @@ func (p *producer) send(ctx context.Context, m client.Message) error {
 	})
 }
 
-// sendBatch is send for several.
+// sendBatch is send for several messages.
 func (p *producer) sendBatch(ctx context.Context, ms []client.Message) error {
 	return p.request(ctx, len(ms), func(ctx context.Context) ([]client.Place, error) {
 		if !p.committed {
@@ -56,9 +56,9 @@ func (p *producer) sendBatch(ctx context.Context, ms []client.Message) error {
 	})
 }
 
-// request makes a call that produces n messages. It repeats the call for up to p.patience while
-// nodes store nothing and ask for a retry. When ctx ends, a call under way gets interruptGrace to
-// finish, so that the count of accepted messages is exact.
+// request makes a call that produces n messages. It retries for up to p.patience while nodes store nothing and
+// ask for a retry. When ctx ends, a call in flight gets interruptGrace to finish, so that the count of
+// accepted messages is exact.
 func (p *producer) request(ctx context.Context, n int, call func(context.Context) ([]client.Place, error)) error {
 	graceful, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -79,14 +79,14 @@ func (p *producer) request(ctx context.Context, n int, call func(context.Context
 		if !busy || wait > time.Until(giveUp) {
 			return err
 		}
-		p.warn("%d messages accepted; trying again in %v: %s", p.sent, wait, printable(errorText(err), true))
+		p.warn("%d messages accepted; retrying in %v: %s", p.sent, wait, printable(errorText(err), true))
 		pause(ctx, wait)
 	}
 	return errInterrupted
 }
 
-// interruptedError is errInterrupted for a call that was under way. client.Uncertain sees the
-// error of that call; errors.Is does not see its context.Canceled.
+// interruptedError is errInterrupted for a call that was in flight. client.Uncertain sees the error of that
+// call, but errors.Is does not see its context.Canceled.
 type interruptedError struct{ call error }
 
 func (interruptedError) Error() string        { return errInterrupted.Error() }
@@ -132,7 +132,7 @@ func (p *producer) finish() error {
 	return p.printAccepted()
 }
 
-// printAccepted is the result for programs where there are no places to print.
+// printAccepted prints the --json result of a produce without --committed.
 func (p *producer) printAccepted() error {
 	if !p.r.json || p.committed {
 		return nil
@@ -141,12 +141,12 @@ func (p *producer) printAccepted() error {
 	return err
 }
 
-// produceProgress shows how far a long produce is: in one line that is rewritten on a terminal,
-// and elsewhere in a new line now and then.
+// produceProgress shows the progress of a long produce: on a terminal in one line that is redrawn, and
+// otherwise in an occasional new line.
 type produceProgress struct {
 	w            io.Writer
 	terminal     bool
-	file         *os.File // the input; if it is a regular file, the share that is read is shown
+	file         *os.File // the input; for a regular file, the percentage read is shown
 	start, shown time.Time
 	width        int // of the line that is on the terminal
 }

@@ -20,7 +20,7 @@ import (
 
 const defaultServer = "127.0.0.1:7942"
 
-// remote is what the client verbs share: where to send, as whom, and how to print.
+// remote holds what the client commands share: the server, the credentials and the output format.
 type remote struct {
 	stdio
 	root *cobra.Command // its persistent flags are the ones below
@@ -32,17 +32,17 @@ type remote struct {
 func newRemote(io stdio, root *cobra.Command) *remote {
 	r := &remote{stdio: io, root: root}
 	flags := root.PersistentFlags()
-	flags.StringVarP(&r.server, "server", "s", "", "base URL of a node, or several separated by commas (environment: NARAD_ADDR; default "+defaultServer+")")
+	flags.StringVarP(&r.server, "server", "s", "", "node URL, or several separated by commas (environment: NARAD_ADDR; default "+defaultServer+")")
 	flags.StringVarP(&r.user, "user", "u", "", "user name (environment: NARAD_USER)")
-	flags.StringVarP(&r.password, "password", "p", "", "password (environment: NARAD_PASS); visible to other processes, better --password-stdin")
+	flags.StringVarP(&r.password, "password", "p", "", "password (environment: NARAD_PASS); other processes can see it, so prefer --password-stdin")
 	flags.BoolVar(&r.passwordStdin, "password-stdin", false, "read the password from the first line of standard input")
-	flags.StringVar(&r.caFile, "ca-file", "", "PEM file of the CA that https servers are verified against (environment: NARAD_CA_FILE; default: those of the system)")
-	flags.StringVar(&r.ctx, "ctx", "", "use this saved context, and nothing of the environment")
-	flags.BoolVar(&r.json, "json", false, "print JSON in place of tables and text; messages as one object a line")
+	flags.StringVar(&r.caFile, "ca-file", "", "PEM file with the CA certificates for https servers (environment: NARAD_CA_FILE; default: the system's)")
+	flags.StringVar(&r.ctx, "ctx", "", "use this saved context (see 'narad ctx'); the connection variables must be unset")
+	flags.BoolVar(&r.json, "json", false, "print JSON instead of tables and text; messages are printed as one object per line")
 	return r
 }
 
-// given reports whether a persistent flag stands on the command line.
+// given reports whether a persistent flag was set on the command line.
 func (r *remote) given(flag string) bool { return r.root.PersistentFlags().Changed(flag) }
 
 // login is a server and the credentials for it; an empty field is not set.
@@ -53,12 +53,12 @@ type login struct {
 	CAFile   string `json:"ca_file,omitempty"`
 }
 
-// environment are the variables of a login, in the order of its fields.
+// environment lists the variables of a login, in the order of its fields.
 var environment = [...]string{"NARAD_ADDR", "NARAD_USER", "NARAD_PASS", "NARAD_CA_FILE"}
 
-// login decides where to go, setting by setting: flag, then environment, then the
-// selected context, then the default. --ctx names the context and shuts the
-// environment out, so that a variable left over can not redirect a command.
+// login resolves each connection setting from the flag, the environment, the selected context or the default,
+// in that order. With --ctx the variables must be unset, so that a leftover variable cannot redirect a
+// command.
 func (r *remote) login() (login, error) {
 	saved, err := loadContexts()
 	if err != nil {
@@ -87,7 +87,7 @@ func (r *remote) login() (login, error) {
 		}
 	}
 	if r.given("server") {
-		if r.server == "" { // as of a variable that is not set: the default may be another cluster
+		if r.server == "" { // probably an unset shell variable; the default may be another cluster
 			return l, usageError{errors.New("--server is empty: want the base URL of a node")}
 		}
 		l.Server = r.server
@@ -108,7 +108,7 @@ func (r *remote) login() (login, error) {
 	return l, nil
 }
 
-// readPassword gives a login the password of the command line, if there is one.
+// readPassword sets the login's password from --password or --password-stdin, if either was given.
 func (r *remote) readPassword(l *login) (err error) {
 	switch {
 	case r.given("password") && r.passwordStdin:
@@ -123,7 +123,7 @@ func (r *remote) readPassword(l *login) (err error) {
 	return nil
 }
 
-// open makes the client for the chosen server.
+// open returns a client for the chosen server.
 func (r *remote) open(opts ...client.Option) (*client.Client, error) {
 	l, err := r.login()
 	if err != nil {
@@ -142,7 +142,7 @@ func (r *remote) openAt(server string, opts ...client.Option) (*client.Client, e
 	return r.connect(l, opts...)
 }
 
-// connect makes the client for a login.
+// connect returns a client for a login.
 func (r *remote) connect(l login, opts ...client.Option) (*client.Client, error) {
 	c, err := l.client(append([]client.Option{client.WithLogger(warnings(r.err))}, opts...)...)
 	if err != nil {
@@ -173,7 +173,7 @@ func (l login) client(opts ...client.Option) (*client.Client, error) {
 	return client.New(l.Server, opts...)
 }
 
-// warnings tells on w what the client waits for, and what goes wrong behind a command.
+// warnings returns a logger that prints the client's warnings, such as long retry delays, to w.
 func warnings(w io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{
 		Level: slog.LevelWarn,
@@ -186,8 +186,8 @@ func warnings(w io.Writer) *slog.Logger {
 	}))
 }
 
-// ask makes the body of a verb that asks a node, and prints what it answers, if
-// anything. A failure is told as what was being done to the arguments.
+// ask returns the RunE of a command that calls a node. It prints the result of f unless that is nil, and
+// prefixes an error with the action and the arguments.
 func (r *remote) ask(doing string, f func(ctx context.Context, cl *client.Client, args []string) (any, error), opts ...client.Option) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		cl, err := r.open(opts...)
@@ -212,7 +212,7 @@ func (r *remote) ask(doing string, f func(ctx context.Context, cl *client.Client
 	}
 }
 
-// warnPlain says when credentials are about to cross a network in the clear.
+// warnPlain warns when credentials are about to cross a network unencrypted.
 func (r *remote) warnPlain(user string, servers []string) {
 	for _, server := range servers {
 		if host := inTheClear(server); host != "" {
@@ -221,7 +221,7 @@ func (r *remote) warnPlain(user string, servers []string) {
 	}
 }
 
-// inTheClear is the host of a server that is reached over a network without TLS, else "".
+// inTheClear returns the host of a server that is reached over a network without TLS, and otherwise "".
 func inTheClear(server string) string {
 	u, err := url.Parse(server)
 	if err != nil || u.Scheme != "http" || loopback(u.Hostname()) {

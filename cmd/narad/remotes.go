@@ -16,7 +16,7 @@ import (
 )
 
 func remoteCommand(r *remote) *cobra.Command {
-	return group("remote", "Add, test and remove other clusters that topics are copied to (for admins)",
+	return group("remote", "Manage remotes: other clusters that topics are replicated to (admin only)",
 		remoteAdd(r), remoteSet(r), remoteList(r), remoteDescribe(r), remoteTest(r), remoteRemove(r), remoteReencrypt(r))
 }
 
@@ -29,16 +29,16 @@ type remoteFlags struct {
 
 func (f *remoteFlags) register(c *cobra.Command) {
 	flags, l := c.Flags(), &f.Limits
-	flags.StringVar(&f.URL, "url", "", "https://host[:port][/path] of the other cluster")
-	flags.StringVar(&f.Username, "username", "", "a user there that may produce, and is no admin")
+	flags.StringVar(&f.URL, "url", "", "URL of the remote cluster: https://host[:port][/path]")
+	flags.StringVar(&f.Username, "username", "", "user on the remote cluster; it needs a produce grant and must not be an admin")
 	flags.BoolVar(&f.passwordStdin, "remote-password-stdin", false, "read that user's password, 24 to 72 bytes, from the first line of standard input")
-	flags.StringVar(&f.caFile, "remote-ca-file", "", "PEM file of the CA that the remote is verified against, in place of the system's")
-	flags.IntVar(&l.MaxInFlight, "max-in-flight", 0, "batches under way from each node (at first 32)")
-	durationVar(c, &l.RequestTimeout, "request-timeout", 0, "time for one request (at first 30s)")
-	durationVar(c, &l.IdleConnTimeout, "idle-conn-timeout", 0, "how long an unused connection is kept (at first 30s)")
-	durationVar(c, &l.ConnMaxAge, "conn-max-age", 0, "age at which connections are replaced (at first 5m)")
-	durationVar(c, &l.CheckInterval, "check-interval", 0, "how often a link checks its target (at first 1m)")
-	flags.StringVar(&l.Compression, "compression", "", "none or zstd (at first none)")
+	flags.StringVar(&f.caFile, "remote-ca-file", "", "PEM file with the CA certificates for the remote, used instead of the system's")
+	flags.IntVar(&l.MaxInFlight, "max-in-flight", 0, "maximum batches in flight from each node (default 32)")
+	durationVar(c, &l.RequestTimeout, "request-timeout", 0, "timeout of one request (default 30s)")
+	durationVar(c, &l.IdleConnTimeout, "idle-conn-timeout", 0, "how long an idle connection is kept (default 30s)")
+	durationVar(c, &l.ConnMaxAge, "conn-max-age", 0, "age at which connections are replaced (default 5m)")
+	durationVar(c, &l.CheckInterval, "check-interval", 0, "how often a remote child checks its target topic (default 1m)")
+	flags.StringVar(&l.Compression, "compression", "", "none or zstd (default none)")
 }
 
 // read completes the settings from files and standard input.
@@ -95,9 +95,10 @@ func remoteSet(r *remote) *cobra.Command {
 	var f remoteFlags
 	c := &cobra.Command{
 		Use: "set <name>", Aliases: []string{"rotate"}, Short: "Change a remote, or rotate its password", Args: cobra.ExactArgs(1),
-		Long: "Change a remote, or rotate its password.\n\n" +
-			"If another user set the last password, a new one needs --url, and --remote-ca-file or\n" +
-			"--no-remote-ca if the remote has a CA: a password goes only where its giver has said.",
+		Long: "Change a remote, or rotate its password. Settings that you do not give keep their values.\n\n" +
+			"If another user set the current password, a new password also needs --url, and --remote-ca-file or\n" +
+			"--no-remote-ca if the remote has a CA. This ensures that a password is sent only to a destination\n" +
+			"chosen by the user who provided it.",
 		Example: "  narad remote set west --compression zstd\n  narad remote rotate west --remote-password-stdin < password.txt",
 		RunE: r.ask("change remote", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			if err := f.read(r, cl.Nodes()); err != nil {
@@ -120,7 +121,7 @@ func remoteList(r *remote) *cobra.Command {
 				return nil, err
 			}
 			for _, node := range list.NotAnswering {
-				fmt.Fprintf(r.err, "warning: %s does not answer; it may still use an old password or a deleted remote\n", node)
+				fmt.Fprintf(r.err, "warning: %s is not responding; it may still use an old password or a deleted remote\n", node)
 			}
 			for _, l := range list.Lingering {
 				fmt.Fprintf(r.err, "warning: the deleted remote %q is still on %s\n", l.Name, strings.Join(l.Holding, ", "))
@@ -145,7 +146,7 @@ func printRemotes(w io.Writer, list client.RemoteList) {
 
 func remoteDescribe(r *remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "describe <name>", Short: "Show a remote with its limits, links and nodes", Args: cobra.ExactArgs(1),
+		Use: "describe <name>", Short: "Show a remote's limits, remote children and status on each node", Args: cobra.ExactArgs(1),
 		Example: "  narad remote describe west",
 		RunE: r.ask("describe remote", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			return cl.DescribeRemote(ctx, args[0])
@@ -168,7 +169,7 @@ func printRemote(w io.Writer, m client.Remote) {
 func remoteTest(r *remote) *cobra.Command {
 	var topic, source string
 	c := &cobra.Command{
-		Use: "test <name> --topic <topic>", Short: "Check that a topic of a remote can take records; nothing is stored", Args: cobra.ExactArgs(1),
+		Use: "test <name> --topic <topic>", Short: "Check that a topic on a remote can accept messages, without sending any", Args: cobra.ExactArgs(1),
 		Example: "  narad remote test west --topic orders --source orders",
 		RunE: r.ask("test remote", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			if topic == "" {
@@ -184,8 +185,8 @@ func remoteTest(r *remote) *cobra.Command {
 			return nil, err
 		}),
 	}
-	c.Flags().StringVar(&topic, "topic", "", "the topic at the remote")
-	c.Flags().StringVar(&source, "source", "", "the topic here that is to be copied: its schema is compared")
+	c.Flags().StringVar(&topic, "topic", "", "the target topic on the remote")
+	c.Flags().StringVar(&source, "source", "", "the local topic to replicate; its schema is compared with the target's")
 	return c
 }
 
@@ -208,13 +209,13 @@ func remoteRemove(r *remote) *cobra.Command {
 			return nil, cl.DeleteRemote(ctx, args[0], force)
 		}),
 	}
-	c.Flags().BoolVar(&force, "force", false, "even while remote children use it: they stall until there is a remote of this name again")
+	c.Flags().BoolVar(&force, "force", false, "remove it even if remote children use it; they stall until a remote of this name exists again")
 	return c
 }
 
 func remoteReencrypt(r *remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "reencrypt", Short: "Seal the passwords of remotes under a new cluster secret", Args: cobra.NoArgs,
+		Use: "reencrypt", Short: "Re-encrypt the remotes' passwords after changing the cluster secret", Args: cobra.NoArgs,
 		RunE: r.ask("re-encrypt remotes", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
 			done, err := cl.ReencryptRemotes(ctx)
 			if err != nil {

@@ -18,9 +18,10 @@ func replayCommand(r *remote) *cobra.Command {
 	var o client.ReplayOptions
 	var raw bool
 	c := &cobra.Command{
-		Use: "replay <topic>", Short: "Read stored messages again, without leases",
-		Long: "Read stored messages again, one partition after the other, without leases. Consumers notice nothing.\n" +
-			"Each message is one line with control characters escaped; --raw and --json are for programs.",
+		Use: "replay <topic>", Short: "Read stored messages without consuming them",
+		Long: "Read stored messages, acked or not, one partition after another. This takes no leases and does not\n" +
+			"affect consumers.\n\n" +
+			"Each message is printed on one line with control characters escaped. Use --raw or --json in scripts.",
 		Example: "  narad replay orders --since 24h\n  narad replay orders --since 2026-01-31 --json\n" +
 			"  narad replay orders --partition 0 --from 100 --to 200",
 		Args: cobra.ExactArgs(1),
@@ -28,7 +29,7 @@ func replayCommand(r *remote) *cobra.Command {
 			given := cmd.Flags().Changed
 			switch {
 			case partition < 0 && (given("from") || given("to")):
-				return usageError{errors.New("--from and --to are offsets of one partition: say which with --partition")}
+				return usageError{errors.New("--from and --to are offsets within one partition: choose it with --partition")}
 			case o.From < 0 || given("to") && o.To <= o.From:
 				return usageError{fmt.Errorf("--from %d --to %d: want 0 <= from < to", o.From, o.To)}
 			case since != "":
@@ -40,11 +41,11 @@ func replayCommand(r *remote) *cobra.Command {
 			return replay(cmd.Context(), r, args[0], o, raw)
 		},
 	}
-	c.Flags().StringVar(&since, "since", "", "only what was committed since then: how long ago, such as 24h or 7d, or a time such as 2026-01-31")
-	partitionVar(c, &partition, "partition to read (-1 = all, one after the other)")
+	c.Flags().StringVar(&since, "since", "", "only messages committed since this time: how long ago, such as 24h or 7d, or a time such as 2026-01-31")
+	partitionVar(c, &partition, "read this partition only (-1 = all)")
 	c.Flags().Int64Var(&o.From, "from", 0, "with --partition: first offset (default: the oldest retained)")
 	c.Flags().Int64Var(&o.To, "to", 0, "with --partition: offset to stop before (default: the end when the command starts)")
-	c.Flags().BoolVar(&raw, "raw", false, "print payloads alone")
+	c.Flags().BoolVar(&raw, "raw", false, "print only the payloads, unescaped")
 	return c
 }
 
@@ -65,7 +66,7 @@ func replay(ctx context.Context, r *remote, topic string, o client.ReplayOptions
 	for d, err := range cl.Replay(ctx, topic, o) {
 		switch {
 		case errors.Is(err, client.ErrUnreadable):
-			note(out.notes(), "%v; going on behind it", errorText(err))
+			note(out.notes(), "%v; skipping it", errorText(err))
 		case client.Retryable(err):
 			missing = append(missing, err)
 		case err != nil:
@@ -88,8 +89,8 @@ func replay(ctx context.Context, r *remote, topic string, o client.ReplayOptions
 	return nil
 }
 
-// replayTotal is how many messages a replay is about to read; 0 = not known. Errors are left for
-// the replay to report.
+// replayTotal returns how many messages a replay will read, or 0 if that is unknown. It leaves errors for the
+// replay to report.
 func replayTotal(ctx context.Context, cl *client.Client, topic string, o client.ReplayOptions) (total int64) {
 	t, err := cl.DescribeTopic(ctx, topic)
 	if err != nil {

@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	replayFlushBytes = 64 << 10               // buffered messages are written out at this size,
-	replayFlushEvery = 200 * time.Millisecond // and this often, when the progress line is drawn too
+	replayFlushBytes = 64 << 10               // buffered messages are flushed at this size
+	replayFlushEvery = 200 * time.Millisecond // and at this interval, which also redraws the progress line
 )
 
 // replayOutput buffers the messages of a replay, one per Write. If standard error is a terminal it
@@ -102,7 +102,7 @@ func (o *replayOutput) erase() {
 	}
 }
 
-// notes is standard error for whole lines. They follow the messages that came before them.
+// notes returns a writer for whole lines on standard error. It flushes earlier messages first.
 func (o *replayOutput) notes() io.Writer { return replayNotes{o} }
 
 type replayNotes struct{ o *replayOutput }

@@ -12,7 +12,7 @@ import (
 	"github.com/narad-mq/narad/internal/node/node"
 )
 
-// serve runs a node until ctx ends (a graceful stop: nil), or until it cannot go on.
+// serve runs a node until it fails or ctx ends. A graceful stop returns nil.
 func serve(ctx context.Context, cfg config.Config, io stdio) error {
 	secrets := nodeSecrets()
 	if err := errors.Join(cfg.Validate(), cfg.CheckPosture(secrets.Cluster != "")); err != nil {
@@ -22,14 +22,14 @@ func serve(ctx context.Context, cfg config.Config, io stdio) error {
 	if err != nil {
 		return err
 	}
-	// What libraries print through package log (quic-go, of small socket buffers) is a line
-	// of the node's log like any other.
+	// Send what libraries print through package log, such as quic-go's warning about small socket buffers, to
+	// the node's log.
 	telemetry.SetDefault(log)
 	if unknown := unknownVariables(); len(unknown) > 0 {
-		log.Warn("there are no such settings: these variables have no effect", "variables", unknown)
+		log.Warn("ignoring unknown NARAD_* variables", "variables", unknown)
 	}
 	for _, what := range environmentWarnings() {
-		log.Warn("a variable has stray characters", "detail", what)
+		log.Warn("an environment variable has stray characters", "detail", what)
 	}
 	for _, why := range cfg.MisplacedSelf() {
 		log.Warn("other nodes may be unable to reach this node", "because", why)
@@ -42,7 +42,7 @@ func serve(ctx context.Context, cfg config.Config, io stdio) error {
 	n, err := node.Start(ctx, cfg, secrets, node.Build{Version: version(), Commit: commit()}, log)
 	if err != nil {
 		if ctx.Err() != nil && errors.Is(err, ctx.Err()) {
-			return nil // told to stop before it was up: a graceful stop too
+			return nil // stopped during startup, which is graceful too
 		}
 		return err
 	}
@@ -53,8 +53,7 @@ func serve(ctx context.Context, cfg config.Config, io stdio) error {
 	return errors.Join(err, n.Close())
 }
 
-// exitOnSecondSignal ends the process at once when the graceful stop is not wanted
-// after all.
+// exitOnSecondSignal exits immediately if another signal arrives during the graceful stop.
 func exitOnSecondSignal() {
 	again := make(chan os.Signal, 1)
 	signal.Notify(again, os.Interrupt, syscall.SIGTERM)

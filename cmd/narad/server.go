@@ -22,11 +22,11 @@ type serveFlag struct {
 func serveFlags() []serveFlag {
 	return []serveFlag{
 		{"addr", "http.addr", "API listen address, host:port"},
-		{"node-id", "cluster.node_id", "this node's id; stable across restarts"},
-		{"data-dir", "storage.data_dir", "where everything durable is kept"},
+		{"node-id", "cluster.node_id", "this node's id; must not change across restarts"},
+		{"data-dir", "storage.data_dir", "directory for messages and metadata"},
 		{"log-level", "log.level", "debug, info, warn or error"},
 		{"log-format", "log.format", "json or text"},
-		{"pprof-addr", "http.pprof_addr", "serve net/http/pprof here (unset: not at all)"},
+		{"pprof-addr", "http.pprof_addr", "address to serve net/http/pprof on (default: off)"},
 	}
 }
 
@@ -34,7 +34,8 @@ func serveCommand(io stdio) *cobra.Command {
 	c := &cobra.Command{
 		Use: "serve", Short: "Run a node", Args: cobra.NoArgs,
 		Long: "Run a node in the foreground until SIGTERM or SIGINT.\n\n" +
-			"Settings: built-in default, then the YAML or JSON file of --config, then NARAD_* variables, then flags.",
+			"Flags override NARAD_* environment variables, which override the YAML or JSON file given with\n" +
+			"--config, which overrides the built-in defaults.",
 		Example: "  narad serve --data-dir /var/lib/narad",
 	}
 	settings := nodeFlags(c)
@@ -48,14 +49,14 @@ func serveCommand(io stdio) *cobra.Command {
 	return c
 }
 
-// nodeFlags gives a command the flags of serve, and returns what reads the settings with them.
+// nodeFlags adds the flags of serve to a command, and returns a function that loads the settings.
 func nodeFlags(c *cobra.Command) func() (config.Config, error) {
 	var file string
 	var port, clusterPort int
 	fl := c.Flags()
-	fl.StringVar(&file, "config", "", "YAML or JSON file to read")
-	fl.IntVar(&port, "port", 0, "API port on every address; excludes --addr")
-	fl.IntVar(&clusterPort, "cluster-port", 0, "Raft port on every address")
+	fl.StringVar(&file, "config", "", "YAML or JSON config file")
+	fl.IntVar(&port, "port", 0, "API port, on all interfaces; cannot be used with --addr")
+	fl.IntVar(&clusterPort, "cluster-port", 0, "Raft port, on all interfaces")
 	for _, f := range serveFlags() {
 		fl.String(f.name, "", f.help)
 	}
@@ -74,8 +75,7 @@ func nodeFlags(c *cobra.Command) func() (config.Config, error) {
 	}
 }
 
-// settings are those of the file, the environment, and the flags of serveFlags that a command
-// has.
+// settings loads the config file and the environment, and applies the command's flags from serveFlags.
 func settings(cmd *cobra.Command, file string) (config.Config, error) {
 	cfg, err := config.LoadFile(file, getenv)
 	if err != nil {
@@ -102,9 +102,10 @@ func serverCommand(r *remote) *cobra.Command {
 	var port int
 	var dataDir string
 	start := &cobra.Command{
-		Use: "start", Short: "Run a node; with --dev a local playground", Args: cobra.NoArgs,
-		Long: "Without --dev: narad serve with this port and data directory.\n" +
-			"With --dev: the API on 127.0.0.1 only, no authentication, data in ~/.narad/data, text logs.",
+		Use: "start", Short: "Run a node; use --dev for local development", Args: cobra.NoArgs,
+		Long: "Run a node like 'narad serve', with the given port and data directory.\n\n" +
+			"With --dev the API listens on 127.0.0.1 only, authentication is off, logs are plain text, and data\n" +
+			"is stored in ~/.narad/data.",
 		Example: "  narad server start --dev",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, err := config.Load(nil, getenv)
@@ -125,13 +126,13 @@ func serverCommand(r *remote) *cobra.Command {
 			return serve(cmd.Context(), cfg, io)
 		},
 	}
-	start.Flags().BoolVar(&dev, "dev", false, "local playground: loopback only, authentication off")
+	start.Flags().BoolVar(&dev, "dev", false, "development mode: loopback only, authentication off")
 	start.Flags().IntVar(&port, "port", 7942, "API port")
-	start.Flags().StringVar(&dataDir, "data-dir", "", "where everything durable is kept")
-	return group("server", "Run a node, or look at what one holds", start, serverCheck(r), serverHealth(r), serverReport(r))
+	start.Flags().StringVar(&dataDir, "data-dir", "", "directory for messages and metadata")
+	return group("server", "Run a node, check its setup and health, or report its storage use", start, serverCheck(r), serverHealth(r), serverReport(r))
 }
 
-// devConfig turns cfg into the playground (CLI-3).
+// devConfig changes cfg for development mode (CLI-3).
 func devConfig(cfg *config.Config, port int, dataDir string, getenv func(string) string) error {
 	cfg.HTTP.Addr = net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 	cfg.Security.Enabled = false

@@ -13,10 +13,10 @@ import (
 
 func serverCheck(r *remote) *cobra.Command {
 	c := &cobra.Command{
-		Use: "check", Short: "Say what would go wrong if a node started here", Args: cobra.NoArgs,
-		Long: "Try what a start needs: settings, ports, volume, data format, limits, certificates, peers and clock.\n" +
-			"Run it as the user and with the settings of 'narad serve'. It changes nothing. Exit code 1 if a\n" +
-			"check fails; a warning, as of a peer that does not run yet, leaves it 0.",
+		Use: "check", Short: "Check whether a node can start on this machine", Args: cobra.NoArgs,
+		Long: "Check the settings, ports, data directory, data format, limits, certificates, peers and clock,\n" +
+			"without changing anything. Run it as the same user and with the same settings as 'narad serve'.\n\n" +
+			"Exits with 1 if a check fails. Warnings, such as a peer that is not running yet, exit with 0.",
 		Example: "  narad server check --data-dir /var/lib/narad",
 		PreRunE: r.localOnly,
 	}

@@ -21,7 +21,7 @@ import (
 
 // Bounds of narad server health.
 const (
-	healthTimeout  = 3 * time.Second // for one answer
+	healthTimeout  = 3 * time.Second // for one response
 	healthEvery    = 250 * time.Millisecond
 	healthBytesMax = 4096
 )
@@ -31,9 +31,11 @@ func serverHealth(r *remote) *cobra.Command {
 	var ready bool
 	var wait time.Duration
 	c := &cobra.Command{
-		Use: "health", Short: "Ask the node on this machine whether it is well", Args: cobra.NoArgs,
-		Long: "Ask the node on this machine whether it is alive, or ready: exit code 0, or 1 with its reason.\n" +
-			"It is found by the settings it is served with, not by NARAD_ADDR or a context, and needs no credentials.",
+		Use: "health", Short: "Check whether the node on this machine is alive or ready", Args: cobra.NoArgs,
+		Long: "Check whether the node on this machine is alive, or with --ready whether it is ready. Exits with 0,\n" +
+			"or with 1 and the reason.\n\n" +
+			"The address comes from the node's own settings, not from NARAD_ADDR or a context. No credentials are\n" +
+			"needed.",
 		Example: "  narad server health --config /etc/narad/narad.json --ready --wait 2m",
 		PreRunE: r.localOnly,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -42,14 +44,14 @@ func serverHealth(r *remote) *cobra.Command {
 				return err
 			}
 			url := healthURL(&cfg.HTTP, ready)
-			// Not honoured: in a container it may name any node, and the check is of the one inside.
+			// NARAD_ADDR is ignored: in a container it may name any node, and this checks the local one.
 			if addr := os.Getenv("NARAD_ADDR"); addr != "" && !strings.Contains(url, strings.TrimSuffix(addr, "/")+"/") {
-				fmt.Fprintf(r.err, "warning: NARAD_ADDR is not used: this asks the node on this machine, at %s; 'narad cluster wait' asks others\n", url)
+				fmt.Fprintf(r.err, "warning: NARAD_ADDR is not used: this checks the node on this machine, at %s; use 'narad cluster wait' for other nodes\n", url)
 			}
 			for end := time.Now().Add(wait); ; {
 				answer, err := askHealth(cmd.Context(), url)
 				if err == nil {
-					return r.say(json.RawMessage(answer), "%s answers 200 OK.", url)
+					return r.say(json.RawMessage(answer), "%s returned 200 OK.", url)
 				}
 				if !time.Now().Before(end) || !pause(cmd.Context(), healthEvery) {
 					return err
@@ -59,22 +61,23 @@ func serverHealth(r *remote) *cobra.Command {
 	}
 	c.Flags().StringVar(&file, "config", "", "the node's YAML or JSON config file")
 	c.Flags().String("addr", "", "the node's API listen address, if it was given as a flag")
-	c.Flags().BoolVar(&ready, "ready", false, "ask whether it can do its part (/readyz), not only whether it is alive (/healthz)")
-	durationVar(c, &wait, "wait", 0, "ask again for this long")
+	c.Flags().BoolVar(&ready, "ready", false, "check readiness (/readyz) instead of liveness (/healthz)")
+	durationVar(c, &wait, "wait", 0, "keep retrying for this long")
 	return c
 }
 
-// localOnly keeps a verdict on this machine from passing for one on the server that was named.
+// localOnly rejects --server and --ctx, so that a result for this machine is not mistaken for one about that
+// server.
 func (r *remote) localOnly(cmd *cobra.Command, _ []string) error {
 	if r.given("server") || r.given("ctx") {
-		return usageError{fmt.Errorf("'%s' is about the node on this machine: want its settings, without --server or --ctx; "+
-			"'narad cluster wait' asks others", cmd.CommandPath())}
+		return usageError{fmt.Errorf("'%s' checks the node on this machine: give its settings, without --server or --ctx; "+
+			"use 'narad cluster wait' for other nodes", cmd.CommandPath())}
 	}
 	return nil
 }
 
-// healthURL is where to ask (DEP-2): whether a node is alive must not queue behind its clients,
-// and whether it is ready must.
+// healthURL returns the URL to probe (DEP-2). A liveness probe must not queue behind the node's clients, and a
+// readiness probe must.
 func healthURL(h *config.HTTP, ready bool) string {
 	scheme, addr, path := "http", h.Addr, "/healthz"
 	if ready {
@@ -96,11 +99,11 @@ func askHealth(ctx context.Context, url string) (answer string, err error) {
 	if err != nil {
 		return "", err
 	}
-	// The certificate has the names that clients use, not this address; and nothing secret is sent.
+	// The certificate lists the names that clients use, not this address, and no secret is sent.
 	local := &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true}
 	resp, err := (&http.Client{Transport: local, Timeout: healthTimeout}).Do(req)
 	if errors.Is(err, syscall.ECONNREFUSED) { // not wrapped: the usual advice names flags that do not apply
-		return "", fmt.Errorf("%s: connection refused; if the node runs, give this command the --config, --addr or variables that it is served with", url)
+		return "", fmt.Errorf("%s: connection refused; if the node is running, give this command the same --config, --addr or environment as the node", url)
 	}
 	if err != nil {
 		return "", err
@@ -109,7 +112,7 @@ func askHealth(ctx context.Context, url string) (answer string, err error) {
 	body, err := io.ReadAll(io.LimitReader(resp.Body, healthBytesMax))
 	answer = strings.TrimSpace(string(body))
 	if resp.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("%s answers %s: %s", url, resp.Status, answer)
+		return "", fmt.Errorf("%s returned %s: %s", url, resp.Status, answer)
 	}
 	return answer, err
 }

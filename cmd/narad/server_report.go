@@ -13,7 +13,7 @@ import (
 
 func serverReport(r *remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "report", Short: "Sum up every topic: stored messages, size, owners", Args: cobra.NoArgs,
+		Use: "report", Short: "Show each topic's stored messages, size and partition leaders", Args: cobra.NoArgs,
 		RunE: r.ask("report", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
 			sums := []topicSum{}
 			for t, err := range cl.Topics(ctx) {
@@ -31,8 +31,7 @@ func serverReport(r *remote) *cobra.Command {
 	}
 }
 
-// topicSum is a row of the report; partitions that did not answer count in Missing
-// alone.
+// topicSum is a row of the report. Partitions that did not respond count only in Missing.
 type topicSum struct {
 	Topic      string   `json:"topic"`
 	Role       string   `json:"role,omitempty"`
@@ -59,7 +58,7 @@ func printReport(w io.Writer, sums []topicSum) {
 	}
 	fmt.Fprintf(w, "total\t%d\t%d\t%s\t\t\n", total.Partitions, total.Messages, sizeText(total.Bytes))
 	if partial > 0 {
-		fmt.Fprintf(w, "%d of %d topics could not be asked in full\n", partial, len(sums))
+		fmt.Fprintf(w, "%d of %d topics have unavailable partitions\n", partial, len(sums))
 	}
 }
 

@@ -15,7 +15,7 @@ type settlement func(cl *client.Client, ctx context.Context, topic, handle strin
 
 func ackCommand(r *remote) *cobra.Command {
 	var extend, nack bool
-	c := settleCommand(r, "ack", "Acknowledge messages: they are not delivered again", (*client.Client).Ack)
+	c := settleCommand(r, "ack", "Acknowledge messages, so that they are not delivered again", (*client.Client).Ack)
 	ack := c.RunE
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
@@ -28,20 +28,20 @@ func ackCommand(r *remote) *cobra.Command {
 		}
 		return ack(cmd, args)
 	}
-	c.Flags().BoolVar(&extend, "extend", false, "do not ack; the same as 'narad extend'")
-	c.Flags().BoolVar(&nack, "nack", false, "do not ack; the same as 'narad nack'")
+	c.Flags().BoolVar(&extend, "extend", false, "extend the leases instead; same as 'narad extend'")
+	c.Flags().BoolVar(&nack, "nack", false, "release the messages instead; same as 'narad nack'")
 	return c
 }
 
 func nackCommand(r *remote) *cobra.Command {
-	return settleCommand(r, "nack", "Give leased messages back: they are delivered again", (*client.Client).Nack)
+	return settleCommand(r, "nack", "Release leased messages for immediate redelivery", (*client.Client).Nack)
 }
 
 func extendCommand(r *remote) *cobra.Command {
-	return settleCommand(r, "extend", "Restart leases with the topic's full visibility timeout", (*client.Client).Extend)
+	return settleCommand(r, "extend", "Reset the leases of messages to the topic's full visibility timeout", (*client.Client).Extend)
 }
 
-// settleCommand is a verb that settles each handle, and fails with those that it could not.
+// settleCommand returns a command that calls settle for each receipt handle and reports those that failed.
 func settleCommand(r *remote, verb, short string, settle settlement) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " <topic> <handle>...", Short: short,

@@ -11,18 +11,19 @@ import (
 	"github.com/narad-mq/narad/internal/base/userfile"
 )
 
-// interruptible reads a terminal or a pipe until ctx ends. The command catches Ctrl-C, so
-// nothing else would end a read that waits for a message, a password or a yes.
+// interruptible reads a terminal or a pipe until ctx ends. The command catches Ctrl-C, so nothing else would
+// end a read that waits for a message, a password or a confirmation.
 type interruptible struct {
 	ctx  context.Context
 	file *os.File
-	buf  []byte // a read that was given up keeps it; none follows that one
+	buf  []byte // an abandoned read keeps using it, so no read follows that one
 
-	alarm   <-chan time.Time // has a read that waits call onAlarm; nil = never
-	onAlarm func() error     // an error gives the read up
+	alarm   <-chan time.Time // makes a blocked read call onAlarm; nil = never
+	onAlarm func() error     // an error abandons the read
 }
 
-// untilInterrupted leaves a regular file as it is: it keeps nobody waiting, and can be read twice.
+// untilInterrupted wraps f in an interruptible, unless it is a regular file, which never blocks and can be
+// read twice.
 func untilInterrupted(ctx context.Context, f *os.File) io.Reader {
 	if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
 		return f
@@ -58,7 +59,7 @@ func (r *interruptible) Read(p []byte) (int, error) {
 	}
 }
 
-// prompt tells somebody at a terminal what the command waits for.
+// prompt prints text if the input is a terminal.
 func (s stdio) prompt(text string) {
 	if interactive(s.in) {
 		fmt.Fprint(s.err, text)
@@ -73,11 +74,11 @@ func readSecret(in io.Reader) (string, error) {
 	return userfile.FirstLine(in, userfile.Stdin, secretBytesMax)
 }
 
-// askSecret reads a password from standard input; a terminal does not show it.
+// askSecret reads a password from standard input, without echo on a terminal.
 func (s stdio) askSecret(what string) (string, error) {
 	restore, err := hideTyping(fileOf(s.in))
 	if err != nil {
-		s.prompt(what + " (it shows as you type): ")
+		s.prompt(what + " (will be visible as you type): ")
 		return readSecret(s.in)
 	}
 	s.prompt(what + ": ")
@@ -89,7 +90,7 @@ func (s stdio) askSecret(what string) (string, error) {
 // interactive reports whether a stream is a terminal.
 func interactive(stream any) bool { return isTerminal(fileOf(stream)) }
 
-// fileOf is the file behind a stream; or nil, on which every call fails.
+// fileOf returns the file behind a stream, or a nil file, whose methods all fail.
 func fileOf(stream any) *os.File {
 	if in, ok := stream.(*interruptible); ok {
 		return in.file

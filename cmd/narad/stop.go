@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// writeGrace is how long, in all, writes to one stream may wait after SIGINT or SIGTERM.
+// writeGrace is the total time that writes to one stream may block after SIGINT or SIGTERM.
 const writeGrace = time.Second
 
 // stoppableWriter writes to a pipe or socket that nobody may be reading. The command catches SIGINT
@@ -18,7 +18,7 @@ type stoppableWriter struct {
 	to  io.Writer
 
 	mu     sync.Mutex    // one write at a time; guards the rest
-	buf    []byte        // a write that was given up keeps it; none follows that one
+	buf    []byte        // an abandoned write keeps using it, so no write follows that one
 	waited time.Duration // since ctx ended
 }
 

@@ -18,10 +18,10 @@ type subscribeFlags struct {
 func subscribeCommand(r *remote) *cobra.Command {
 	var f subscribeFlags
 	c := &cobra.Command{
-		Use: "sub <topic>", Short: "Be a consumer: print and ack every message, until interrupted",
-		Long: "Be a consumer of the topic's queue: print and ack every message, until interrupted.\n" +
-			"With --peek take nothing from the queue: print what is committed from now on, by replay.\n" +
-			"Restarts, failovers and expired leases are noted on standard error and do not end the command.",
+		Use: "sub <topic>", Short: "Subscribe to a topic: print and ack messages until interrupted",
+		Long: "Consume from a topic until interrupted, printing and acking every message. With --peek, print new\n" +
+			"messages as they are committed without consuming them, like tail -f.\n\n" +
+			"Restarts, failovers and expired leases are reported on standard error and do not end the command.",
 		Example: "  narad sub orders\n  narad sub orders --peek --partition 0 --from 100",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -46,9 +46,9 @@ func subscribeCommand(r *remote) *cobra.Command {
 			return q.run(cmd.Context(), cl, r, args[0])
 		},
 	}
-	c.Flags().BoolVar(&f.noAck, "no-ack", false, "leave the messages to their leases: they come back")
-	c.Flags().BoolVar(&f.peek, "peek", false, "read along without leases")
-	c.Flags().BoolVar(&f.raw, "raw", false, "print payloads alone")
+	c.Flags().BoolVar(&f.noAck, "no-ack", false, "do not ack; messages are delivered again when their leases expire")
+	c.Flags().BoolVar(&f.peek, "peek", false, "print new messages without consuming them")
+	c.Flags().BoolVar(&f.raw, "raw", false, "print only the payloads, unescaped")
 	partitionVar(c, &f.partition, "this partition only (-1 = all)")
 	c.Flags().Int64Var(&f.from, "from", 0, "with --peek and --partition: start at this offset instead of the end")
 	return c

@@ -10,20 +10,20 @@ import (
 )
 
 const (
-	// tailEvery is how often sub --peek looks for new messages when it has printed all.
+	// tailEvery is the poll interval of sub --peek once it has caught up.
 	tailEvery = 250 * time.Millisecond
 	// tailTurn is how long it reads one partition before the others get their turn.
 	tailTurn = time.Second
 )
 
-// tail is sub --peek: it prints what a topic's partitions get, without leases. Each round describes
-// the topic, which shows new messages, new partitions and a recreated topic alike.
+// tail implements sub --peek: it prints new messages without leasing them. Each round describes the topic,
+// which reveals new messages, new partitions and a recreated topic alike.
 type tail struct {
 	stdio
 	client    *client.Client
 	topic     string
 	partition int    // the only one to read, or client.AnyPartition
-	from      *int64 // where to start in it; nil = at the end
+	from      *int64 // the start offset in that partition; nil = its end
 	format    messageFormat
 
 	id, restoreID string
@@ -39,14 +39,14 @@ type tailCursor struct {
 	failing bool  // a note has said that the partition cannot be read
 }
 
-// atEnd stands for the end of a partition, until that is known.
+// atEnd stands for the end of a partition until that offset is known.
 const atEnd = -1
 
 func newTail(cl *client.Client, r *remote, topic string, partition int, raw bool) *tail {
 	return &tail{stdio: r.stdio, client: cl, topic: topic, partition: partition, format: r.messageFormat(raw)}
 }
 
-// run prints until the context ends, which is a normal end.
+// run prints messages until the context ends, which is not an error.
 func (t *tail) run(ctx context.Context) error {
 	retry := retrier{notes: t.err, what: fmt.Sprintf("sub %q", t.topic)}
 	for ctx.Err() == nil {
@@ -92,7 +92,7 @@ func (t *tail) round(ctx context.Context, topic *client.TopicDetails) error {
 		case ctx.Err() != nil, err != nil && p.Answered() && !mayPass(err):
 			return err
 		case err != nil && !c.failing:
-			t.note("partition %d cannot be read: %v; trying again", p.Index, errorText(err))
+			t.note("partition %d cannot be read: %v; retrying", p.Index, errorText(err))
 		case err == nil && c.failing:
 			t.note("partition %d can be read again", p.Index)
 		}
@@ -101,8 +101,8 @@ func (t *tail) round(ctx context.Context, topic *client.TopicDetails) error {
 	return nil
 }
 
-// placeCursors gives each partition to be read a cursor: at its end, unless all of the partition is
-// newer than the command.
+// placeCursors gives each partition a cursor: at its end, or at its start if the partition was created after
+// the command began.
 func (t *tail) placeCursors(topic *client.TopicDetails) {
 	var start int64
 	switch {
@@ -115,7 +115,7 @@ func (t *tail) placeCursors(topic *client.TopicDetails) {
 		t.note("the topic was deleted and created again; reading the new one from its start")
 		clear(t.cursors)
 	case topic.RestoreID != t.restoreID:
-		t.note("the topic was restored from a backup; going on at its end")
+		t.note("the topic was restored from a backup; continuing at its end")
 		clear(t.cursors)
 		start, t.began = atEnd, time.Now()
 	case t.partition == client.AnyPartition && topic.Partitions > len(t.cursors):
@@ -129,10 +129,10 @@ func (t *tail) placeCursors(topic *client.TopicDetails) {
 	}
 }
 
-// read prints a partition from its cursor on, up to the end that p shows or for one turn.
+// read prints a partition from its cursor up to the high watermark in p, for at most tailTurn.
 func (t *tail) read(ctx context.Context, c *tailCursor, p *client.PartitionStats) error {
 	switch {
-	case c.next == atEnd && c.failing: // it may have got messages since the command began
+	case c.next == atEnd && c.failing: // it may have received messages since the command began
 		places, err := t.client.Offsets(ctx, t.topic, client.At(t.began), client.Partition(p.Index))
 		if err != nil || len(places) == 0 {
 			return err
@@ -141,7 +141,7 @@ func (t *tail) read(ctx context.Context, c *tailCursor, p *client.PartitionStats
 	case c.next == atEnd:
 		c.next = p.HighWatermark
 	case c.next < p.OldestOffset:
-		t.note("partition %d: offsets %d to %d were removed by retention or a purge; going on behind them", p.Index, c.next, p.OldestOffset-1)
+		t.note("partition %d: offsets %d to %d were removed by retention or a purge; skipping them", p.Index, c.next, p.OldestOffset-1)
 		c.next = p.OldestOffset
 	case p.HighWatermark < min(c.next, c.end):
 		return t.checkTruncated(ctx, c, p.Index)
@@ -151,7 +151,7 @@ func (t *tail) read(ctx context.Context, c *tailCursor, p *client.PartitionStats
 		batch, err := t.client.ReadBatch(ctx, t.topic, p.Index, c.next, int(min(c.end-c.next, client.ReadMax)))
 		switch {
 		case errors.Is(err, client.ErrUnreadable):
-			t.note("partition %d: offset %d is damaged; going on behind it", p.Index, c.next)
+			t.note("partition %d: offset %d is damaged; skipping it", p.Index, c.next)
 			c.next++
 			continue
 		case errors.Is(err, client.ErrOffsetGone):
@@ -170,12 +170,12 @@ func (t *tail) read(ctx context.Context, c *tailCursor, p *client.PartitionStats
 	return nil
 }
 
-// checkTruncated handles a partition that seems shorter than it was. A new leader shows that for a
-// moment; only if its replicas confirm the end, as after a recovery with loss, the cursor goes back.
+// checkTruncated handles a partition that seems shorter than before, as it briefly does under a new leader.
+// The cursor moves back only if the replicas confirm the end, as they do after a recovery with loss.
 func (t *tail) checkTruncated(ctx context.Context, c *tailCursor, partition int) error {
 	ends, err := t.client.Offsets(ctx, t.topic, client.Newest, client.Partition(partition))
 	if err == nil && len(ends) == 1 && ends[0].Offset < c.next {
-		t.note("partition %d has lost messages and ends at offset %d now; going on there", partition, ends[0].Offset)
+		t.note("partition %d has lost messages and now ends at offset %d; continuing there", partition, ends[0].Offset)
 		c.next, c.end = ends[0].Offset, ends[0].Offset
 	}
 	return err

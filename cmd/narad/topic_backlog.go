@@ -16,13 +16,13 @@ import (
 	"github.com/narad-mq/narad/client"
 )
 
-const partitionUsage = "this partition alone (-1 = all)"
+const partitionUsage = "this partition only (-1 = all)"
 
 func topicPeek(r *remote) *cobra.Command {
 	var o client.PeekOptions
 	var partition, limit int
 	c := &cobra.Command{
-		Use: "peek <name>", Short: "Look at the messages that wait, or are leased, without taking any", Args: cobra.ExactArgs(1),
+		Use: "peek <name>", Short: "Show ready or leased messages without consuming them", Args: cobra.ExactArgs(1),
 		Example: "  narad topic peek orders\n  narad topic peek orders --leased --limit 100",
 		RunE: r.ask("peek at topic", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			o.Pin = client.Partition(partition)
@@ -42,8 +42,8 @@ func topicPeek(r *remote) *cobra.Command {
 		}),
 	}
 	partitionVar(c, &partition, partitionUsage)
-	c.Flags().BoolVar(&o.Leased, "leased", false, "those that consumers hold, instead of the ready ones")
-	c.Flags().IntVar(&limit, "limit", 20, "messages to show at most (0 = all)")
+	c.Flags().BoolVar(&o.Leased, "leased", false, "show leased (in-flight) messages instead of ready ones")
+	c.Flags().IntVar(&limit, "limit", 20, "maximum number of messages to show (0 = all)")
 	c.Flags().IntVar(&o.PreviewBytes, "preview-bytes", 120, "bytes to show of each payload")
 	return c
 }
@@ -66,7 +66,7 @@ func printPeeked(w io.Writer, seen []client.Peeked) {
 	}
 }
 
-// jsonPeeked is the objects as the server sends them.
+// jsonPeeked returns the message objects as the server sends them.
 func jsonPeeked(seen []client.Peeked) []map[string]any {
 	list := make([]map[string]any, len(seen))
 	for i, p := range seen {
@@ -86,8 +86,8 @@ func scopeText(topic string, partition int) string {
 	return fmt.Sprintf("partition %d of %q", partition, topic)
 }
 
-// purgeTimeout outlasts the default http.write_timeout: a node whose metadata is not current waits
-// nearly that long before it refuses a purge.
+// purgeTimeout is longer than the default http.write_timeout: a node with stale metadata waits nearly that
+// long before it rejects a purge.
 const purgeTimeout = 35 * time.Second
 
 func topicPurge(r *remote) *cobra.Command {
@@ -95,17 +95,17 @@ func topicPurge(r *remote) *cobra.Command {
 	var partition int
 	var force bool
 	c := &cobra.Command{
-		Use: "purge <name>", Short: "Drop the messages that wait, or free the disk of those that are acked", Args: cobra.ExactArgs(1),
+		Use: "purge <name>", Short: "Discard all ready messages, or free the disk space of acked ones", Args: cobra.ExactArgs(1),
 		Example: "  narad topic purge orders\n  narad topic purge orders --storage\n  narad topic purge orders --acked-only",
 		PreRunE: func(_ *cobra.Command, args []string) error {
-			question := "settle every ready message of %s without delivering it?"
+			question := "discard every ready message of %s without delivering it?"
 			switch {
 			case force:
 				return nil
 			case o.AckedOnly:
-				question = "remove the acked messages of %s for good?"
+				question = "permanently delete the acked messages of %s?"
 			case o.Storage:
-				question = "remove the ready and the acked messages of %s for good?"
+				question = "permanently delete the ready and the acked messages of %s?"
 			}
 			return confirm(r.stdio, fmt.Sprintf(question, scopeText(args[0], partition)))
 		},
@@ -118,16 +118,16 @@ func topicPurge(r *remote) *cobra.Command {
 			return nil, r.show(done, func(w io.Writer) {
 				fmt.Fprintf(w, "%d ready message(s) purged, %s freed\n", done.Messages, sizeText(done.FreedBytes))
 				if done.Kept > 0 {
-					fmt.Fprintf(w, "%d message(s) stay on disk: files go only whole and oldest first, and the next has a message that is not acked, "+
-						"or not copied to a child.\nAck what waits, let children catch up, and purge again.\n", done.Kept)
+					fmt.Fprintf(w, "%d message(s) stay on disk: only whole segment files are deleted, oldest first, and the next has a message that is not acked "+
+						"or not yet copied to a child.\nAck the remaining messages, let the children catch up, and purge again.\n", done.Kept)
 				}
 			})
 		}, client.WithTimeout(purgeTimeout)),
 	}
 	partitionVar(c, &partition, partitionUsage)
-	c.Flags().BoolVar(&o.Storage, "storage", false, "also remove them, and the acked ones, from the disks: no replay or seek brings them back")
-	c.Flags().BoolVar(&o.AckedOnly, "acked-only", false, "only remove the acked ones from the disks; what is ready stays")
-	c.Flags().BoolVarP(&force, "force", "f", false, "do not ask")
+	c.Flags().BoolVar(&o.Storage, "storage", false, "also delete the purged and the acked messages from disk; replay and seek cannot bring them back")
+	c.Flags().BoolVar(&o.AckedOnly, "acked-only", false, "only delete acked messages from disk; keep the ready ones")
+	c.Flags().BoolVarP(&force, "force", "f", false, "do not ask for confirmation")
 	return c
 }
 
@@ -136,7 +136,7 @@ func topicSeek(r *remote) *cobra.Command {
 	var partition int
 	var force bool
 	c := &cobra.Command{
-		Use: "seek <name> --to <time>", Short: "Deliver again from a time on, or skip to it", Args: cobra.ExactArgs(1),
+		Use: "seek <name> --to <time>", Short: "Rewind or fast-forward delivery to a point in time", Args: cobra.ExactArgs(1),
 		Example: "  narad topic seek orders --to 2h\n  narad topic seek orders --to oldest",
 		PreRunE: func(_ *cobra.Command, args []string) error {
 			if to != client.Oldest && to != client.Newest {
@@ -149,7 +149,7 @@ func topicSeek(r *remote) *cobra.Command {
 			if force {
 				return nil
 			}
-			return confirm(r.stdio, fmt.Sprintf("deliver all of %s from %s on, acked or not, and nothing before?", scopeText(args[0], partition), to))
+			return confirm(r.stdio, fmt.Sprintf("deliver every message of %s from %s on, acked or not, and skip all earlier ones?", scopeText(args[0], partition), to))
 		},
 		RunE: r.ask("seek topic", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			places, err := cl.Seek(ctx, args[0], to, client.Partition(partition))
@@ -166,6 +166,6 @@ func topicSeek(r *remote) *cobra.Command {
 	}
 	partitionVar(c, &partition, partitionUsage)
 	c.Flags().StringVar((*string)(&to), "to", "", "how long ago, such as 2h; a past time, such as 2026-01-31 (local) or 2026-01-31T09:00:00Z; a message's timestamp; oldest; or newest")
-	c.Flags().BoolVarP(&force, "force", "f", false, "do not ask")
+	c.Flags().BoolVarP(&force, "force", "f", false, "do not ask for confirmation")
 	return c
 }

@@ -16,7 +16,7 @@ import (
 func topicAttach(r *remote) *cobra.Command {
 	var to client.AttachRemote
 	c := &cobra.Command{
-		Use: "attach <parent> <child>", Short: "Copy what is produced to a topic into another from now on", Args: cobra.ExactArgs(2),
+		Use: "attach <parent> <child>", Short: "Make a topic a child of another, so that it gets a copy of every new message", Args: cobra.ExactArgs(2),
 		Example: "  narad topic attach orders orders-audit\n  narad topic attach pay-retry-1m pay-retry-1m-due --delay 1m\n" +
 			"  narad topic attach orders orders-west --remote west --from unconsumed",
 		RunE: r.ask("attach", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
@@ -31,18 +31,18 @@ func topicAttach(r *remote) *cobra.Command {
 	}
 	f := c.Flags()
 	durationVar(c, &to.Delay, "delay", 0, "copy each message this long after it was committed to the parent")
-	f.StringVar(&to.Remote, "remote", "", "copy to this other cluster ('narad remote add'); the child is made here, as the name of the link")
-	f.StringVar(&to.Topic, "remote-topic", "", "the topic there, which has to exist (default: the parent's name)")
-	f.StringVar((*string)(&to.From), "from", "", "begin at the attach (default), the first unconsumed message or the earliest: attach, unconsumed, earliest")
-	f.IntVar(&to.Lanes, "lanes", 0, "requests in flight for each partition, 1 (default) to 8")
-	f.BoolVar(&to.DryRun, "dry-run", false, "check everything, and attach nothing")
+	f.StringVar(&to.Remote, "remote", "", "replicate to this remote cluster (see 'narad remote add'); <child> then names the link and is created locally")
+	f.StringVar(&to.Topic, "remote-topic", "", "with --remote: the target topic, which must exist (default: the parent's name)")
+	f.StringVar((*string)(&to.From), "from", "", "with --remote: where to start: attach (new messages, the default), unconsumed (the first unacked message) or earliest")
+	f.IntVar(&to.Lanes, "lanes", 0, "with --remote: requests in flight per partition, 1 (default) to 8")
+	f.BoolVar(&to.DryRun, "dry-run", false, "with --remote: run all checks without attaching")
 	return c
 }
 
 func topicDetach(r *remote) *cobra.Command {
 	var force bool
 	c := &cobra.Command{
-		Use: "detach <parent> <child>", Short: "Stop copying; the child keeps what it has", Args: cobra.ExactArgs(2),
+		Use: "detach <parent> <child>", Short: "Stop copying messages to a child; the child keeps its messages", Args: cobra.ExactArgs(2),
 		RunE: r.ask("detach", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			if force {
 				return nil, cl.Abandon(ctx, args[0], args[1])
@@ -50,14 +50,14 @@ func topicDetach(r *remote) *cobra.Command {
 			return nil, cl.Detach(ctx, args[0], args[1])
 		}),
 	}
-	c.Flags().BoolVar(&force, "force", false, "abandon what a remote child has not sent")
+	c.Flags().BoolVar(&force, "force", false, "detach a remote child even if it has unsent messages")
 	return c
 }
 
 func topicChildren(r *remote) *cobra.Command {
 	var partitions bool
 	c := &cobra.Command{
-		Use: "children <parent>", Short: "List a topic's children and how far behind they are", Args: cobra.ExactArgs(1),
+		Use: "children <parent>", Short: "List a topic's children and their lag", Args: cobra.ExactArgs(1),
 		RunE: r.ask("children of topic", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			if partitions {
 				return cl.ChildrenByPartition(ctx, args[0])
@@ -65,7 +65,7 @@ func topicChildren(r *remote) *cobra.Command {
 			return cl.Children(ctx, args[0])
 		}),
 	}
-	c.Flags().BoolVar(&partitions, "partitions", false, "with the offsets of each partition of remote children")
+	c.Flags().BoolVar(&partitions, "partitions", false, "also show the per-partition offsets of remote children")
 	return c
 }
 
@@ -97,7 +97,7 @@ func lagText(c client.ChildStatus) string {
 	return fmt.Sprintf(">=%d", c.LagMessages)
 }
 
-// waitFlags are what topic wait waits for and how (CLI-5).
+// waitFlags are the flags of topic wait (CLI-5).
 type waitFlags struct {
 	lagZero, drained          bool
 	stable, timeout, interval time.Duration
@@ -106,15 +106,15 @@ type waitFlags struct {
 func topicWait(r *remote) *cobra.Command {
 	var w waitFlags
 	c := &cobra.Command{
-		Use: "wait <parent> <child>", Short: "Wait until a child has everything its parent has", Args: cobra.ExactArgs(2),
-		Long: "Wait until a child has everything its parent has: exit code 0, or 1 after --timeout,\n" +
-			"or 2 at once if a remote child is paused or needs a person.\n\n" +
-			"A lag that some partition did not report never counts as zero. Messages that were\n" +
-			"accepted and are not committed to the parent yet are not part of the lag.",
+		Use: "wait <parent> <child>", Short: "Wait until a child has caught up with its parent", Args: cobra.ExactArgs(2),
+		Long: "Wait until a child has caught up with its parent. Exits with 0, with 1 after --timeout, or\n" +
+			"immediately with 2 if a remote child is paused or needs an operator.\n\n" +
+			"The lag counts as zero only if every partition has reported it. It does not include messages that\n" +
+			"were accepted but are not yet committed to the parent.",
 		Example: "  narad topic wait orders orders-audit --lag-zero --stable 10s",
 		RunE: r.ask("wait for", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			if w.lagZero == w.drained {
-				return nil, usageError{errors.New("say what to wait for: --lag-zero or --source-drained")}
+				return nil, usageError{errors.New("choose one condition to wait for: --lag-zero or --source-drained")}
 			}
 			if w.interval <= 0 || w.timeout <= 0 || w.stable < 0 {
 				return nil, usageError{errors.New("--interval and --timeout must be positive, --stable not negative")}
@@ -123,11 +123,11 @@ func topicWait(r *remote) *cobra.Command {
 		}),
 	}
 	f := c.Flags()
-	f.BoolVar(&w.lagZero, "lag-zero", false, "wait for a lag of 0, reported by every partition")
-	f.BoolVar(&w.drained, "source-drained", false, "wait until the parent's consumers have acked all that a remote child does not get")
-	durationVar(c, &w.stable, "stable", 0, "for this long without interruption")
+	f.BoolVar(&w.lagZero, "lag-zero", false, "wait until every partition reports a lag of 0")
+	f.BoolVar(&w.drained, "source-drained", false, "wait until the parent's consumers have acked every message before a remote child's start point")
+	durationVar(c, &w.stable, "stable", 0, "require the condition to hold for this long")
 	durationVar(c, &w.timeout, "timeout", 30*time.Minute, "give up after this long")
-	durationVar(c, &w.interval, "interval", 2*time.Second, "ask this often")
+	durationVar(c, &w.interval, "interval", 2*time.Second, "time between checks")
 	return c
 }
 
@@ -136,11 +136,10 @@ type lister interface {
 	Children(ctx context.Context, parent string) (client.Children, error)
 }
 
-// wait asks until the lag has been 0 for as long as wanted. An answer that could not be
-// had interrupts the time, like a lag.
+// wait polls until the condition has held for w.stable. A failed request restarts that time, as a lag does.
 func (w waitFlags) wait(ctx context.Context, cl lister, parent, child string) error {
 	deadline := time.Now().Add(w.timeout)
-	var since time.Time // of the first zero in a row; zero = the last answer was none
+	var since time.Time // when the condition began to hold; zero = it did not hold at the last check
 	var last error
 	for {
 		zero, err := w.reached(ctx, cl, parent, child)
@@ -174,8 +173,8 @@ func (w waitFlags) wait(ctx context.Context, cl lister, parent, child string) er
 	}
 }
 
-// errStuck ends a wait that time alone does not.
-var errStuck = errors.New("it does not go on by itself")
+// errStuck ends a wait for a condition that cannot be reached without an operator.
+var errStuck = errors.New("the child will not resume by itself")
 
 func (w waitFlags) reached(ctx context.Context, cl lister, parent, child string) (bool, error) {
 	list, err := cl.Children(ctx, parent)
@@ -195,5 +194,5 @@ func (w waitFlags) reached(ctx context.Context, cl lister, parent, child string)
 			return c.LagComplete && c.LagMessages == 0, nil
 		}
 	}
-	return false, fmt.Errorf("%q is no child of %q", child, parent)
+	return false, fmt.Errorf("%q is not a child of %q", child, parent)
 }

@@ -26,37 +26,37 @@ func attachRemote(ctx context.Context, r *remote, cl *client.Client, parent, chi
 	if got.DryRun {
 		verb = "would copy"
 	}
-	return r.say(got, "%s %s %s to remote %s, from the offsets %v", child, verb, parent, to.Remote, got.Offsets)
+	return r.say(got, "%s %s %s to remote %s, starting at offsets %v", child, verb, parent, to.Remote, got.Offsets)
 }
 
 func topicPause(r *remote) *cobra.Command {
 	var reason string
 	c := &cobra.Command{
-		Use: "pause <parent> <child>", Short: "Stop a remote child where it is; the parent's retention goes on", Args: cobra.ExactArgs(2),
+		Use: "pause <parent> <child>", Short: "Pause a remote child; the parent's retention still applies", Args: cobra.ExactArgs(2),
 		RunE: r.ask("pause", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			return cl.PauseChild(ctx, args[0], args[1], reason)
 		}),
 	}
-	c.Flags().StringVar(&reason, "reason", "", "shown to whoever lists the children")
+	c.Flags().StringVar(&reason, "reason", "", "note to show in 'narad topic children'")
 	return c
 }
 
 func topicResume(r *remote) *cobra.Command {
 	var accept bool
 	c := &cobra.Command{
-		Use: "resume <parent> <child>", Short: "Check a remote child's target, and have it go on at once", Args: cobra.ExactArgs(2),
+		Use: "resume <parent> <child>", Short: "Check a remote child's target and resume it immediately", Args: cobra.ExactArgs(2),
 		RunE: r.ask("resume", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			return cl.ResumeChild(ctx, args[0], args[1], accept)
 		}),
 	}
-	c.Flags().BoolVar(&accept, "accept-target", false, "also if the topic there was made again or restored; it does not get what the old one had")
+	c.Flags().BoolVar(&accept, "accept-target", false, "resume even if the target topic was recreated or restored; messages sent to the old topic are not sent again")
 	return c
 }
 
 func topicSkip(r *remote) *cobra.Command {
 	var at client.Place
 	c := &cobra.Command{
-		Use: "skip <parent> <child>", Short: "Give up the message that a remote child is blocked on", Args: cobra.ExactArgs(2),
+		Use: "skip <parent> <child>", Short: "Skip the message that blocks a remote child", Args: cobra.ExactArgs(2),
 		Example: "  narad topic skip orders orders-west --partition 2 --offset 1041",
 	}
 	c.RunE = r.ask("skip in", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
@@ -65,8 +65,8 @@ func topicSkip(r *remote) *cobra.Command {
 		}
 		return cl.SkipRecord(ctx, args[0], args[1], at)
 	})
-	c.Flags().IntVar(&at.Partition, "partition", 0, "of the parent")
-	c.Flags().Int64Var(&at.Offset, "offset", 0, "of the message")
+	c.Flags().IntVar(&at.Partition, "partition", 0, "the message's partition in the parent")
+	c.Flags().Int64Var(&at.Offset, "offset", 0, "the message's offset in the parent")
 	return c
 }
 
@@ -78,7 +78,7 @@ func printStub(w io.Writer, t client.Topic) {
 	}
 }
 
-// stateText says in one line how a remote child stands.
+// stateText describes the state of a remote child in one line.
 func stateText(c client.ChildStatus) string {
 	text := c.State
 	if c.Remote.PauseReason != "" {

@@ -14,7 +14,7 @@ import (
 )
 
 func userCommand(r *remote) *cobra.Command {
-	return group("user", "Add, list, grant and remove users (for admins)",
+	return group("user", "Manage users and their grants (admin only)",
 		userAdd(r), userGrant(r), userPassword(r), userList(r), userRemove(r))
 }
 
@@ -42,13 +42,13 @@ func parseGrants(texts []string) ([]client.Grant, error) {
 	return grants, nil
 }
 
-// newPassword are the flags that give an account its password.
+// newPassword holds the flags that set an account's password.
 type newPassword struct {
 	text  string
 	stdin bool
 }
 
-// register has c read the password before it runs: into text.
+// register adds the flags to c, and makes c read the password into p.text before it runs.
 func (p *newPassword) register(c *cobra.Command, r *remote) {
 	c.PreRunE = func(*cobra.Command, []string) (err error) {
 		p.text, err = p.read(r)
@@ -98,7 +98,7 @@ func userGrant(r *remote) *cobra.Command {
 		Example: "  narad user grant billing --grant consume:orders --grant produce:invoices",
 		RunE: r.ask("grant to user", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			if len(grants) == 0 {
-				return nil, usageError{errors.New("--grant is required; --grant '' takes every grant away")}
+				return nil, usageError{errors.New("--grant is required; --grant '' removes all grants")}
 			}
 			if len(grants) == 1 && grants[0] == "" {
 				grants = nil
@@ -128,7 +128,7 @@ func userPassword(r *remote) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			current := "" // only one's own change has to prove the old one
+			current := "" // required only to change your own password
 			if l.User == args[0] {
 				current = l.Password
 			}

@@ -5,11 +5,11 @@ import (
 	"syscall"
 )
 
-// ownProcessGroup starts a child in a process group of its own, so that Ctrl-C reaches this process
-// alone, which stops the child.
+// ownProcessGroup puts a child in its own process group, so that Ctrl-C reaches only this process, which then
+// stops the child.
 func ownProcessGroup() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{CreationFlags: syscall.CREATE_NEW_PROCESS_GROUP}
 }
 
-// terminate ends a child: there is no signal to ask with.
+// terminate kills a child: Windows has no signal for a graceful stop.
 func terminate(p *os.Process) error { return p.Kill() }

@@ -1,5 +1,5 @@
-// Package devcluster is the playground of narad cluster dev: it gives some nodes ports and
-// directories on this machine, and runs each as a child process of this very binary.
+// Package devcluster implements narad cluster dev. It assigns ports and directories to several nodes on this
+// machine, and runs each node as a child process of the current binary.
 package devcluster
 
 import (
@@ -17,24 +17,24 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// Sizes of a playground cluster. Fewer than three nodes cannot lose one and go on.
+// Sizes of a development cluster. A cluster of fewer than three nodes cannot survive the loss of one.
 const (
 	NodesMin = 3
 	NodesMax = 9
 )
 
-// Options describe a playground cluster.
+// Options describe a development cluster.
 type Options struct {
 	Nodes    int    // 0 = as many as Dir has, else NodesMin
-	Dir      string // "" = a scratch directory, which is removed at the end
-	BasePort int    // 0 = the default one, or free ones when that is taken
+	Dir      string // "" = a temporary directory, which is removed on exit
+	BasePort int    // 0 = the default port, or free ports if that is taken
 	LogLevel string
 
-	Logs   io.Writer // what the nodes print, each line after the id of its node
-	Events io.Writer // which process has ended, and which is back
+	Logs   io.Writer // receives the nodes' output, each line prefixed with its node's id
+	Events io.Writer // receives a line when a node exits or restarts
 }
 
-// MismatchError says that what was asked for does not fit the cluster that the directory holds.
+// MismatchError reports that the options do not match the cluster that the directory holds.
 type MismatchError struct{ error }
 
 // Running is a node that was started.
@@ -44,7 +44,7 @@ type Running struct {
 	PID  int    `json:"pid"`
 }
 
-// Run runs the cluster until ctx ends. It calls ready once every node is, with their directory.
+// Run runs the cluster until ctx ends. It calls ready with the cluster's directory once every node is ready.
 func Run(ctx context.Context, o Options, ready func(dir string, nodes []Running) error) (err error) {
 	if o.Dir == "" {
 		if o.Dir, err = os.MkdirTemp("", "narad-cluster-"); err != nil {
@@ -95,8 +95,7 @@ func Run(ctx context.Context, o Options, ready func(dir string, nodes []Running)
 	return s.watch(ctx, o)
 }
 
-// newSecret is what the nodes of one run prove to each other. It is kept nowhere: one
-// process starts them all.
+// newSecret generates the cluster secret for one run. It is not stored, because one process starts all nodes.
 func newSecret() (string, error) {
 	var b [32]byte
 	if _, err := rand.Read(b[:]); err != nil {
@@ -105,8 +104,7 @@ func newSecret() (string, error) {
 	return base64.StdEncoding.EncodeToString(b[:]), nil
 }
 
-// environment is what the process of a node runs with: this one's, without any setting
-// of a node in it.
+// environment returns a node's environment: that of this process, with all NARAD_* variables replaced.
 func (l *layout) environment(n node, o Options, secret string) []string {
 	var env []string
 	for _, v := range os.Environ() {
@@ -128,7 +126,7 @@ func (l *layout) environment(n node, o Options, secret string) []string {
 		"NARAD_CLUSTER_PEERS="+strings.Join(peers, ","),
 		"NARAD_CLUSTER_INITIAL_MEMBERS="+strings.Join(initial, ","),
 		"NARAD_CLUSTER_SECRET="+secret,
-		"NARAD_TOPIC_DEFAULT_REPLICAS=3", // there are as many nodes at least
+		"NARAD_TOPIC_DEFAULT_REPLICAS=3", // a cluster has at least three nodes
 		"NARAD_SECURITY_ENABLED=false",
 		"NARAD_SECURITY_ALLOW_INSECURE_CLUSTER=true",
 		"NARAD_LOG_FORMAT=text",

@@ -11,8 +11,8 @@ import (
 	"strconv"
 )
 
-// node is one node of a playground cluster. Its addresses are part of what the
-// cluster remembers, so they stay what they were at its first start.
+// node is one node of a development cluster. The cluster's metadata records its addresses, so they never
+// change after its first start.
 type node struct {
 	ID       string `json:"id"`
 	APIPort  int    `json:"api_port"` // TCP and UDP
@@ -22,8 +22,8 @@ type node struct {
 func (n node) api() string  { return net.JoinHostPort("127.0.0.1", strconv.Itoa(n.APIPort)) }
 func (n node) raft() string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(n.RaftPort)) }
 
-// layout is which nodes a directory holds: its file cluster.json. The first ones
-// formed the cluster; later ones joined.
+// layout is the content of cluster.json: the nodes that a directory holds. The first Initial nodes
+// bootstrapped the cluster, and the others joined later.
 type layout struct {
 	Initial int    `json:"initial"`
 	Nodes   []node `json:"nodes"`
@@ -41,9 +41,9 @@ func openLayout(o Options) (layout, error) {
 	want := max(o.Nodes, had)
 	switch {
 	case o.Nodes != 0 && o.Nodes < had:
-		return layout{}, MismatchError{fmt.Errorf("--nodes %d: %s holds a cluster of %d; the nodes left out would count as dead", o.Nodes, o.Dir, had)}
+		return layout{}, MismatchError{fmt.Errorf("--nodes %d: %s holds a cluster of %d nodes; the omitted nodes would count as dead", o.Nodes, o.Dir, had)}
 	case had > 0 && o.BasePort != 0 && o.BasePort != l.Nodes[0].APIPort:
-		return layout{}, MismatchError{fmt.Errorf("--base-port %d: the cluster in %s began on port %d, which its nodes know each other by", o.BasePort, o.Dir, l.Nodes[0].APIPort)}
+		return layout{}, MismatchError{fmt.Errorf("--base-port %d: the cluster in %s was created on port %d, and its nodes cannot change their ports", o.BasePort, o.Dir, l.Nodes[0].APIPort)}
 	case had == 0:
 		want = max(want, NodesMin)
 		l.Initial = want
@@ -71,12 +71,12 @@ func readLayout(dir string) (l layout, err error) {
 		return l, fmt.Errorf("%s: %w", filepath.Join(dir, layoutFile), err)
 	}
 	if len(l.Nodes) < NodesMin || len(l.Nodes) > NodesMax || l.Initial < NodesMin || l.Initial > len(l.Nodes) {
-		return l, fmt.Errorf("%s lists %d nodes, of which %d formed the cluster: no cluster of this command", filepath.Join(dir, layoutFile), len(l.Nodes), l.Initial)
+		return l, fmt.Errorf("%s lists %d nodes, %d of them initial members: it was not written by 'narad cluster dev'", filepath.Join(dir, layoutFile), len(l.Nodes), l.Initial)
 	}
 	return l, nil
 }
 
-// write replaces the file whole: a start that was cut short leaves the old one.
+// write replaces the file atomically, so that an interrupted start leaves the old one.
 func (l *layout) write(dir string) error {
 	b, err := json.MarshalIndent(l, "", "  ")
 	if err != nil {
@@ -89,7 +89,7 @@ func (l *layout) write(dir string) error {
 	return os.Rename(name+".tmp", name)
 }
 
-// ports are the ports the nodes have, the API port of each before its Raft port.
+// ports returns the nodes' ports, each API port followed by its Raft port.
 func (l *layout) ports() []int {
 	var out []int
 	for _, n := range l.Nodes {
@@ -98,15 +98,15 @@ func (l *layout) ports() []int {
 	return out
 }
 
-// choosePorts checks that the ports held are free, and returns more of them: those from
-// base on, or with base 0 the ones after the default server's, or any that are free. All
-// are bound at once before any is given back, so that none is chosen twice.
+// choosePorts checks that the ports in held are free, and returns more free ports. For a new cluster they
+// start at base, or if base is 0 at the default port; otherwise they are arbitrary. All ports stay bound until
+// the end, so that none is chosen twice.
 func choosePorts(held []int, more, base int) (chosen []int, err error) {
 	var bound portSet
 	defer bound.release()
 	for _, p := range held {
 		if _, err := bound.take(p); err != nil {
-			return nil, fmt.Errorf("port %d, which a node of this cluster has: %w", p, err)
+			return nil, fmt.Errorf("port %d, which a node of this cluster uses: %w", p, err)
 		}
 	}
 	from := base
@@ -128,13 +128,13 @@ func choosePorts(held []int, more, base int) (chosen []int, err error) {
 	return chosen, nil
 }
 
-// defaultAPIPort is where the client verbs look for a node.
+// defaultAPIPort is the port that client commands use by default.
 const defaultAPIPort = 7942
 
-// portSet holds ports of loopback, TCP and UDP of each.
+// portSet keeps loopback ports bound, for both TCP and UDP.
 type portSet struct{ closers []interface{ Close() error } }
 
-// takeFrom takes n ports in a row, all or none.
+// takeFrom binds n consecutive ports, all or none.
 func (s *portSet) takeFrom(port, n int) ([]int, error) {
 	var own portSet
 	var out []int
@@ -153,7 +153,7 @@ func (s *portSet) takeFrom(port, n int) ([]int, error) {
 // udpAttempts bounds the search for a port that is free for both TCP and UDP.
 const udpAttempts = 16
 
-// take takes a port; 0 = any.
+// take binds a port; 0 = any.
 func (s *portSet) take(port int) (int, error) {
 	for attempt := 1; ; attempt++ {
 		l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))

@@ -17,8 +17,8 @@ import (
 // lockFile is held by Run, so that another process can tell whether the cluster runs.
 const lockFile = "cluster.lock"
 
-// requestFile asks Run to start a node that has ended; Run removes it as it does. The node so stays
-// its child, with its secret, its log and its Ctrl-C.
+// requestFile is the file that asks Run to restart a node. Run removes it and starts the node as its own
+// child, so the node gets the same secret, log output and Ctrl-C handling as the others.
 func requestFile(dir, id string) string { return filepath.Join(dir, id+".start") }
 
 // StartCommand is the command line that calls StartNode.
@@ -29,8 +29,8 @@ func StartCommand(dir, id string) string {
 	return "narad cluster dev start " + id + " --dir " + dir
 }
 
-// StartNode has the cluster that runs in dir start a node again, unless it runs, and returns the
-// address of its API once that answers. It need not be ready: others may be down too.
+// StartNode asks the cluster that runs in dir to restart a node, unless the node is running. It returns the
+// node's API address once that responds. The node need not be ready, because other nodes may be down too.
 func StartNode(ctx context.Context, dir, id string) (addr string, err error) {
 	n, err := find(dir, id)
 	if err != nil {
@@ -39,20 +39,20 @@ func StartNode(ctx context.Context, dir, id string) (addr string, err error) {
 	if err := os.WriteFile(requestFile(dir, id), nil, 0o600); err != nil {
 		return "", err
 	}
-	defer os.Remove(requestFile(dir, id)) // still there if the node never ended
+	defer os.Remove(requestFile(dir, id)) // still there if the node was already running
 	for deadline := time.Now().Add(readyWait); clock.Sleep(ctx, clock.Real(), readyPoll); {
 		why := n.probe(ctx, "/healthz")
 		if why == "" {
 			return n.api(), nil
 		}
 		if time.Now().After(deadline) {
-			return "", fmt.Errorf("%s does not answer after %s (%s): its log is where 'narad cluster dev' runs", id, readyWait, why)
+			return "", fmt.Errorf("%s is not responding after %s (%s): see its log in the output of 'narad cluster dev'", id, readyWait, why)
 		}
 	}
 	return "", ctx.Err()
 }
 
-// find is a node of the cluster that runs in dir.
+// find returns a node of the cluster that runs in dir.
 func find(dir, id string) (node, error) {
 	l, err := readLayout(dir)
 	i := slices.IndexFunc(l.Nodes, func(n node) bool { return n.ID == id })
@@ -71,5 +71,5 @@ func find(dir, id string) (node, error) {
 	case err != nil:
 		return node{}, err
 	}
-	return node{}, errors.Join(fmt.Errorf("the cluster does not run: 'narad cluster dev --dir %s' starts all its nodes", dir), unlock())
+	return node{}, errors.Join(fmt.Errorf("the cluster is not running: 'narad cluster dev --dir %s' starts all its nodes", dir), unlock())
 }

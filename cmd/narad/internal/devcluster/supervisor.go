@@ -16,25 +16,25 @@ import (
 	"time"
 )
 
-// Times of the processes of a playground cluster.
+// Timeouts and intervals for the node processes.
 const (
 	readyWait  = time.Minute            // from the first start until the last node is ready
-	readyPoll  = 100 * time.Millisecond // between two looks
-	readyProbe = 2 * time.Second        // for one look
-	stopWait   = 30 * time.Second       // for graceful stops; then they are killed
-	outputWait = 2 * time.Second        // for what a process printed last
-	oneSignal  = time.Second            // in which several signals count as one: some tools send two
+	readyPoll  = 100 * time.Millisecond // between two probes
+	readyProbe = 2 * time.Second        // for one probe
+	stopWait   = 30 * time.Second       // for a graceful stop, before nodes are killed
+	outputWait = 2 * time.Second        // for the last output of a process that has exited
+	oneSignal  = time.Second            // signals within this time count as one: some tools send two
 )
 
-// supervisor runs the nodes of a playground cluster and passes their logs on. Its
-// methods are called from one goroutine.
+// supervisor runs the nodes of a development cluster and forwards their logs. Its methods are called from one
+// goroutine.
 type supervisor struct {
 	out       *syncWriter
 	processes []*process
 	exits     chan exit // one for each process
 	running   int
-	// quiet stops passing logs on once the nodes stop: each of them then complains of the
-	// others' absence. One that fails to stop is still told of by its exit code.
+	// quiet drops the logs during shutdown, when every node complains that the others are gone. A node that
+	// fails to stop is still reported by its exit code.
 	quiet bool
 }
 
@@ -44,14 +44,14 @@ type process struct {
 	ended bool
 }
 
-// exit is the end of a process.
+// exit is the result of a process that has exited.
 type exit struct {
 	p   *process
 	err error // nil = exit code 0
 }
 
 func newSupervisor(out io.Writer, quiet bool) *supervisor {
-	runtime.LockOSThread() // a child ends with the thread that started it: see ownProcessGroup
+	runtime.LockOSThread() // a child exits with the thread that started it: see ownProcessGroup
 	return &supervisor{out: &syncWriter{w: out}, exits: make(chan exit, NodesMax), quiet: quiet}
 }
 
@@ -85,7 +85,7 @@ func (s *supervisor) run(p *process, binary string, env []string) error {
 	return nil
 }
 
-// note takes the end of a process in.
+// note records that a process has exited.
 func (s *supervisor) note(e exit) {
 	e.p.ended = true
 	s.running--
@@ -98,8 +98,8 @@ func (e exit) String() string {
 	return fmt.Sprintf("%s ended: %v", e.p.node.ID, e.err)
 }
 
-// awaitReady returns once every node is ready, or ctx ends. A node that ends before is an
-// error, and so is one that takes too long; its text says what the node answers.
+// awaitReady returns once every node is ready or ctx ends. It fails if a node exits first or takes too long;
+// the error then includes the node's last response.
 func (s *supervisor) awaitReady(ctx context.Context) error {
 	deadline := time.NewTimer(readyWait)
 	defer deadline.Stop()
@@ -126,7 +126,7 @@ func (s *supervisor) awaitReady(ctx context.Context) error {
 	return nil
 }
 
-// probe is why the node does not answer 200 at path; "" = it does.
+// probe returns "" if the node responds to path with 200, and otherwise the reason.
 func (n node) probe(ctx context.Context, path string) string {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+n.api()+path, nil)
 	if err != nil {
@@ -148,7 +148,7 @@ func (n node) probe(ctx context.Context, path string) string {
 	return strings.TrimSpace(string(body))
 }
 
-// watch reports every process that ends, and starts it again when StartNode asks, until ctx ends.
+// watch reports every process that exits, and restarts it when StartNode asks, until ctx ends.
 func (s *supervisor) watch(ctx context.Context, o Options) error {
 	for {
 		var look <-chan time.Time
@@ -175,8 +175,8 @@ func (s *supervisor) watch(ctx context.Context, o Options) error {
 	}
 }
 
-// stop ends every process gracefully, and returns when all have ended. A second signal,
-// or too long a wait, kills them.
+// stop stops every process gracefully and waits until all have exited. A second signal or a timeout kills
+// them.
 func (s *supervisor) stop(errOut io.Writer) {
 	again := make(chan os.Signal, 1)
 	signal.Notify(again, os.Interrupt, syscall.SIGTERM)
@@ -200,7 +200,7 @@ func (s *supervisor) stop(errOut io.Writer) {
 				s.signal(errOut, (*os.Process).Kill)
 			}
 		case <-timer.C:
-			fmt.Fprintf(errOut, "narad: %d nodes still run after %s; they are killed\n", s.running, stopWait)
+			fmt.Fprintf(errOut, "narad: %d nodes are still running after %s; killing them\n", s.running, stopWait)
 			s.signal(errOut, (*os.Process).Kill)
 		}
 	}
@@ -222,7 +222,7 @@ func (s *supervisor) signal(errOut io.Writer, send func(*os.Process) error) {
 type syncWriter struct {
 	mu    sync.Mutex // guards the rest
 	w     io.Writer
-	muted bool // what is written is dropped
+	muted bool // writes are dropped
 }
 
 func (s *syncWriter) Write(p []byte) (int, error) {
@@ -240,14 +240,14 @@ func (s *syncWriter) mute() {
 	s.muted = true
 }
 
-// lineMax is the length from which a line is passed on in pieces, in bytes.
+// lineMax is the length in bytes above which a line is forwarded in pieces.
 const lineMax = 64 << 10
 
-// prefixWriter passes whole lines on, each after a prefix. One goroutine writes.
+// prefixWriter forwards whole lines, each with a prefix. It is not safe for concurrent use.
 type prefixWriter struct {
 	prefix string
 	w      io.Writer
-	rest   []byte // of a line without its end
+	rest   []byte // the last line, until its newline arrives
 }
 
 func (p *prefixWriter) Write(b []byte) (int, error) {
@@ -273,7 +273,7 @@ func (p *prefixWriter) line(b []byte) error {
 	return err
 }
 
-// flush passes a last line without an end on. Nobody is left to tell of an error.
+// flush forwards a last line that has no newline. There is nobody left to report an error to.
 func (p *prefixWriter) flush() {
 	if len(p.rest) > 0 {
 		_ = p.line(p.rest)

@@ -10,12 +10,11 @@ import (
 	"github.com/narad-mq/narad/client"
 )
 
-// batchingSenders are the goroutines that feed the batching producer.
+// batchingSenders is the number of goroutines that feed the batching producer.
 const batchingSenders = 4
 
-// produceBatching measures the client's batching Producer: as many batches under way
-// as there are connections; the latency is that of one message, from its Send to its
-// outcome, time in the producer's buffer included.
+// produceBatching measures the client's batching Producer, with one batch in flight per connection. Latency is
+// measured per message, from Send to its result, and includes the time in the producer's buffer.
 func (b *run) produceBatching(ctx context.Context) error {
 	p, err := b.producer.NewProducer(b.Topic, client.ProducerOptions{BatchMessages: b.Batch, InFlight: b.Connections})
 	if err != nil {
@@ -45,19 +44,19 @@ func (b *run) produceBatching(ctx context.Context) error {
 	if err := p.Close(context.WithoutCancel(ctx)); err != nil {
 		return fmt.Errorf("close the producer: %w", err)
 	}
-	b.took = time.Since(b.start) // what was still under way counts, and its time
+	b.took = time.Since(b.start) // includes the batches that were still in flight
 	return nil
 }
 
-// consumeHandlers measures the client's Consume: as many handlers as connections, each
-// returning at once; no latency, as a handler sees no request.
+// consumeHandlers measures the client's Consume, with one no-op handler per connection. It records no latency,
+// because a handler does not see the requests.
 func (b *run) consumeHandlers(ctx context.Context) error {
 	if err := b.fill(ctx, b.Fill); err != nil {
 		return OptionsError{err}
 	}
 	ctx, stop := context.WithTimeout(ctx, b.Duration)
 	defer stop()
-	var last atomic.Int64 // when the last message came, nanoseconds since the start
+	var last atomic.Int64 // arrival of the last message, in nanoseconds since the start
 	var once sync.Once
 	b.start = time.Now()
 	handler := func(context.Context, client.Delivery) error {

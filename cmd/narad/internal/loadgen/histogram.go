@@ -52,8 +52,7 @@ func (h *histogram) merge(o *histogram) {
 	h.longest = max(h.longest, o.longest)
 }
 
-// quantile is the duration that a share q of the records did not exceed; 0 when
-// nothing was recorded.
+// quantile returns the duration that a fraction q of the samples did not exceed, or 0 if there are none.
 func (h *histogram) quantile(q float64) time.Duration {
 	if h.total == 0 {
 		return 0

@@ -15,34 +15,34 @@ import (
 // Workload is what the connections of a run do.
 type Workload string
 
-// The workloads, and what the latency of each is that of.
+// The workloads. The comments say what each one's latency covers.
 const (
 	Produce  Workload = "produce" // one request
 	Consume  Workload = "consume" // one consume and its ack
-	EndToEnd Workload = "e2e"     // one message, from before its produce until its consume answered
+	EndToEnd Workload = "e2e"     // one message, from before its produce until its consume response
 )
 
 // Options describe a run.
 type Options struct {
 	Workload    Workload
-	Topic       string        // one that exists; "" = a new one, which is deleted afterwards
+	Topic       string        // an existing topic; "" = a temporary one
 	Partitions  int           // of a new topic; 0 = the server's default
-	Message     []byte        // every payload; for EndToEnd one of NewMessage
+	Message     []byte        // the payload; for EndToEnd it must come from NewMessage
 	Connections int           // requests in flight: at least 1, for EndToEnd 2
-	Batch       int           // messages a request, at least 1
+	Batch       int           // messages per request, at least 1
 	Duration    time.Duration // at most
-	Rate        float64       // messages a second over all connections; 0 = as fast as possible
+	Rate        float64       // messages per second over all connections; 0 = as fast as possible
 	Batching    bool          // Produce goes through the client's Producer
 	Fill        int           // messages that Consume stores before it measures
 	Handlers    bool          // Consume goes through the client's Consume
-	Terminal    io.Writer     // shows a line of progress, drawn again and again; nil = none
+	Terminal    io.Writer     // receives a progress line that is redrawn in place; nil = none
 }
 
-// OptionsError says that the client cannot do what the Options ask of it.
+// OptionsError reports that the client rejects the Options.
 type OptionsError struct{ error }
 
-// Run measures once. The two clients may be the same. Requests that fail while it measures are
-// counted in the result, and are no error.
+// Run runs one benchmark. The two clients may be the same. Requests that fail during the measurement are
+// counted in the result and do not fail the run.
 func Run(ctx context.Context, producer, consumer *client.Client, o Options) (Result, error) {
 	b := &run{Options: o, producer: producer, consumer: consumer, senders: o.Connections}
 	cleanup, err := b.prepare(ctx)

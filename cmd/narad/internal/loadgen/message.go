@@ -5,16 +5,16 @@ import (
 	"math/rand/v2"
 )
 
-// SizeMin is the least size for NewMessage: the send time and its JSON around it.
+// SizeMin is the smallest size for NewMessage: the send time and the JSON around it.
 const SizeMin = 40
 
-// template is a payload of a fixed size whose send time can be set again and again:
-// {"t":<19 digits>,"p":"<random letters>"}.
+// template is a fixed-size payload whose send time can be overwritten: {"t":<19 digits>,"p":"<random
+// letters>"}.
 type template []byte
 
 const stampAt = len(`{"t":`)
 
-// NewMessage is JSON of size bytes, with room for the time at which it is sent.
+// NewMessage returns size bytes of JSON with room for the send time.
 func NewMessage(size int) []byte {
 	b := fmt.Appendf(make([]byte, 0, size), `{"t":%d,"p":"`, int64(1e18)) // JSON even before it is stamped: other payloads travel as base64
 	const alphabet = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_"
@@ -36,7 +36,7 @@ func (t template) stamp(ns int64) {
 	}
 }
 
-// stampOf reads the send time back; 0 = not a payload of ours.
+// stampOf returns the send time, or 0 if the payload is not a template.
 func stampOf(p []byte) (ns int64) {
 	if len(p) < stampAt+19 {
 		return 0

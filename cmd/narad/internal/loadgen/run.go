@@ -17,11 +17,11 @@ import (
 
 const (
 	consumeBatchMax = 100                   // messages that a node leases at once
-	failurePause    = 50 * time.Millisecond // of a worker whose request failed
+	failurePause    = 50 * time.Millisecond // after a failed request
 	progressEvery   = 500 * time.Millisecond
 )
 
-// run is one measurement under way.
+// run is one measurement in progress.
 type run struct {
 	Options
 	producer, consumer *client.Client
@@ -34,13 +34,13 @@ type run struct {
 	failed   atomic.Int64 // requests that failed
 	lastErr  atomic.Pointer[error]
 
-	produced atomic.Int64 // e2e: what went in, beside messages that came out
+	produced atomic.Int64 // e2e only: messages produced, while messages counts those consumed
 
 	mu      sync.Mutex // guards latency
 	latency histogram
 }
 
-// prepare makes the run's topic; the function it returns deletes it again.
+// prepare creates the run's topic and returns a function that deletes it.
 func (b *run) prepare(ctx context.Context) (cleanup func() error, err error) {
 	if b.Topic != "" {
 		_, err := b.producer.DescribeTopic(ctx, b.Topic)
@@ -72,8 +72,8 @@ type worker struct {
 	batch   []client.Message
 }
 
-// measure runs n workers until the duration is over, then merges what they measured.
-// loop is called again and again; it returns false to end its worker.
+// measure runs n workers until the duration is over, then merges their results. Each worker calls loop until
+// it returns false.
 func (b *run) measure(ctx context.Context, n int, loop func(context.Context, *worker, int) bool) {
 	ctx, cancel := context.WithTimeout(ctx, b.Duration)
 	defer cancel()
@@ -139,8 +139,8 @@ func (w *worker) pace(ctx context.Context) bool {
 	return true
 }
 
-// fail counts a failed request and slows its worker down, so that a refusing server
-// is not flooded. Errors from the end of the run do not count.
+// fail counts a failed request and slows its worker down, so that a failing server is not flooded. Errors
+// caused by the end of the run do not count.
 func (w *worker) fail(ctx context.Context, err error) {
 	if ctx.Err() != nil {
 		return
@@ -155,7 +155,7 @@ func (w *worker) produceOnce(ctx context.Context) (n int, err error) {
 	b := w.run
 	w.tmpl.stamp(time.Now().UnixNano())
 	m := client.Message{Payload: w.tmpl}
-	// A request that was sent is waited for: the count must be of answered messages.
+	// Wait for a request that was sent, so that every accepted message is counted.
 	ctx = context.WithoutCancel(ctx)
 	if b.Batch == 1 {
 		return 1, b.producer.Produce(ctx, b.Topic, m)

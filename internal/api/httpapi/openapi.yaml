@@ -5,7 +5,7 @@ info:
   title: Narad
   version: 1.0.0
   summary: Durable work queue
-  description: "Every GET route but consume answers HEAD as well. A POST, PUT or PATCH must carry Content-Type application/json or application/octet-stream, or a non-empty X-Narad-Client header. A query parameter that asks for something the route does not do (such as delay, ttl or dry_run), an unknown body field, and a body on a route that takes none are rejected with 400. Other unknown query parameters are ignored, and named in the response header X-Narad-Ignored-Parameters. With security off no credentials are needed."
+  description: Every GET route except consume also supports HEAD. A POST, PUT or PATCH must have the Content-Type application/json or application/octet-stream, or a non-empty X-Narad-Client header. The server returns 400 for a query parameter that asks for something the route does not support (such as delay, ttl or dry_run), for an unknown body field, and for a body on a route that takes none. It ignores other unknown query parameters and lists them in the response header X-Narad-Ignored-Parameters. No credentials are needed when security is disabled.
 servers:
   - url: http://localhost:7942
 security:
@@ -14,11 +14,11 @@ paths:
   /v1/topics:
     get:
       operationId: listTopics
-      summary: List topics by name
+      summary: List topics, sorted by name
       parameters:
         - name: limit
           in: query
-          description: page size; above 1000 counts as 1000
+          description: Page size. Values above 1000 are treated as 1000.
           schema:
             type: integer
             format: int32
@@ -26,18 +26,18 @@ paths:
             default: 100
         - name: messages
           in: query
-          description: with the depth of each topic
+          description: Include each topic's backlog (ready and leased messages).
           schema:
             type: boolean
             default: false
         - name: page_token
           in: query
-          description: the last name of the previous page
+          description: The next_page_token of the previous page, which is the last topic name on it.
           schema:
             type: string
       responses:
         "200":
-          description: A page. It may be short or empty while the token is set.
+          description: A page of topics. Continue while next_page_token is set, even if a page is short or empty.
           content:
             application/json:
               schema:
@@ -63,7 +63,7 @@ paths:
               $ref: "#/components/schemas/CreateTopic"
       responses:
         "201":
-          description: The topic, ready for use; without role unless it is a child.
+          description: The topic, ready for use. The role field is present only for a child.
           content:
             application/json:
               schema:
@@ -97,7 +97,7 @@ paths:
       parameters:
         - name: partition
           in: query
-          description: this partition alone
+          description: Only this partition.
           schema:
             type: integer
             format: int32
@@ -166,7 +166,7 @@ paths:
       parameters:
         - name: force
           in: query
-          description: abandon what remote children have not shipped, or have shipped to a target that is gone
+          description: Delete even if remote children have unsent messages, or sent messages to a target that no longer exists.
           schema:
             type: boolean
             default: false
@@ -194,10 +194,10 @@ paths:
       - $ref: "#/components/parameters/topic"
     get:
       operationId: getSchema
-      summary: The topic's schema history, oldest version first
+      summary: Get a topic's schema history, oldest version first
       responses:
         "200":
-          description: The history; version 0 and no versions without a schema.
+          description: The history. A topic without a schema has version 0 and no versions.
           content:
             application/json:
               schema:
@@ -221,23 +221,23 @@ paths:
       - $ref: "#/components/parameters/topic"
     get:
       operationId: peek
-      summary: Look at unsettled messages without taking any
+      summary: List unacked messages without leasing them
       parameters:
         - name: state
           in: query
-          description: which messages
+          description: Whether to list ready or leased messages.
           schema:
             type: string
             enum: [ready, leased]
             default: ready
         - name: after
           in: query
-          description: the next of the previous page
+          description: The next field of the previous page.
           schema:
             type: string
         - name: limit
           in: query
-          description: page size
+          description: Page size.
           schema:
             type: integer
             format: int32
@@ -246,7 +246,7 @@ paths:
             default: 20
         - name: preview_bytes
           in: query
-          description: payloads are cut to this
+          description: Truncate each payload to this many bytes.
           schema:
             type: integer
             format: int32
@@ -255,14 +255,14 @@ paths:
             default: 1024
         - name: partition
           in: query
-          description: this partition alone
+          description: Only this partition.
           schema:
             type: integer
             format: int32
             minimum: 0
       responses:
         "200":
-          description: A page, by partition and offset. It may be short while next is set.
+          description: A page of messages, sorted by partition and offset. Continue while next is set, even if a page is short.
           content:
             application/json:
               schema:
@@ -292,24 +292,24 @@ paths:
       - $ref: "#/components/parameters/topic"
     get:
       operationId: findOffsets
-      summary: The first offset of each partition that was committed at a time or later
+      summary: Find each partition's first offset committed at or after a time
       parameters:
         - name: at
           in: query
           required: true
-          description: a time (RFC 3339, 2026-01-31, 2026-01-31 23:59:00, in UTC without a zone), Unix seconds or milliseconds, oldest or newest
+          description: A time (RFC 3339, 2026-01-31 or 2026-01-31 23:59:00; UTC if it has no zone), Unix seconds or milliseconds, oldest or newest.
           schema:
             type: string
         - name: partition
           in: query
-          description: this partition alone
+          description: Only this partition.
           schema:
             type: integer
             format: int32
             minimum: 0
       responses:
         "200":
-          description: The offsets; the end of a partition that has nothing so new.
+          description: The offsets. A partition with no such message reports its end offset.
           content:
             application/json:
               schema:
@@ -339,12 +339,12 @@ paths:
       - $ref: "#/components/parameters/topic"
     get:
       operationId: replay
-      summary: Read consecutive stored messages, acked or not, without leases
+      summary: Read consecutive stored messages, acked or not, without leasing them
       parameters:
         - name: partition
           in: query
           required: true
-          description: the partition to read
+          description: The partition to read.
           schema:
             type: integer
             format: int32
@@ -352,14 +352,14 @@ paths:
         - name: offset
           in: query
           required: true
-          description: of the first message
+          description: The offset of the first message.
           schema:
             type: integer
             format: int64
             minimum: 0
         - name: max
           in: query
-          description: messages to return at most
+          description: Maximum number of messages to return.
           schema:
             type: integer
             format: int32
@@ -368,7 +368,7 @@ paths:
             default: 100
       responses:
         "200":
-          description: Messages from offset on, without receipt handles. A short batch does not mean that the partition ends there.
+          description: Messages starting at offset, without receipt handles. A short batch does not mean that the partition ends there.
           content:
             application/json:
               schema:
@@ -402,23 +402,23 @@ paths:
       - $ref: "#/components/parameters/topic"
     post:
       operationId: purge
-      summary: Settle everything that is ready
+      summary: Discard all ready messages
       parameters:
         - name: storage
           in: query
-          description: also remove what is settled from the disks
+          description: Also delete the purged and the acked messages from disk.
           schema:
             type: boolean
             default: false
         - name: acked_only
           in: query
-          description: do only that; what is ready stays
+          description: Only delete acked messages from disk, and keep the ready ones.
           schema:
             type: boolean
             default: false
         - name: partition
           in: query
-          description: this partition alone
+          description: Only this partition.
           schema:
             type: integer
             format: int32
@@ -426,7 +426,7 @@ paths:
         - $ref: "#/components/parameters/client"
       responses:
         "200":
-          description: Done on every partition and every copy in sync.
+          description: Applied on every partition and every in-sync replica.
           content:
             application/json:
               schema:
@@ -454,11 +454,11 @@ paths:
       - $ref: "#/components/parameters/topic"
     post:
       operationId: seek
-      summary: Deliver everything from a time on, and nothing before
+      summary: Rewind or fast-forward delivery to a point in time
       parameters:
         - name: partition
           in: query
-          description: this partition alone
+          description: Only this partition.
           schema:
             type: integer
             format: int32
@@ -471,7 +471,7 @@ paths:
               $ref: "#/components/schemas/Seek"
       responses:
         "200":
-          description: Where each partition goes on.
+          description: The offset at which each partition resumes.
           content:
             application/json:
               schema:
@@ -501,23 +501,23 @@ paths:
       - $ref: "#/components/parameters/parent"
     get:
       operationId: listChildren
-      summary: The parent's children, in the order they were attached, and how far behind each is
+      summary: List a topic's children and their lag, in the order they were attached
       parameters:
         - name: partitions
           in: query
-          description: the state of each partition, of remote children
+          description: Include the per-partition state of remote children.
           schema:
             type: boolean
             default: false
         - name: confirmed
           in: query
-          description: answer only once the leader has confirmed that the parent is still this one, or that there is none, else 503
+          description: Respond only after the Raft leader confirms that the parent is still the same topic, or does not exist. Returns 503 if it cannot.
           schema:
             type: boolean
             default: false
       responses:
         "200":
-          description: The children. Asking opens no log.
+          description: The children. This request opens no log, so it is cheap.
           content:
             application/json:
               schema:
@@ -538,7 +538,7 @@ paths:
           $ref: "#/components/responses/Unavailable"
     post:
       operationId: attachChild
-      summary: Copy what is committed to the parent into another topic from now on
+      summary: Attach a child topic, which gets a copy of every new message
       requestBody:
         required: true
         content:
@@ -547,7 +547,7 @@ paths:
               $ref: "#/components/schemas/AttachChild"
       responses:
         "200":
-          description: The parent after the attach of a local child, or what a dry run found.
+          description: The parent after a local child was attached, or the result of a dry run.
           content:
             application/json:
               schema:
@@ -555,7 +555,7 @@ paths:
                   - $ref: "#/components/schemas/Topic"
                   - $ref: "#/components/schemas/AttachDryRun"
         "201":
-          description: The stub of a remote child.
+          description: The new remote child, a topic record without partitions.
           content:
             application/json:
               schema:
@@ -588,11 +588,11 @@ paths:
       - $ref: "#/components/parameters/child"
     delete:
       operationId: detachChild
-      summary: Stop copying; the child keeps what it has
+      summary: Detach a child, which keeps its messages
       parameters:
         - name: force
           in: query
-          description: abandon what a remote child has not shipped, or has shipped to a target that is gone
+          description: Detach a remote child even if it has unsent messages, or sent messages to a target that no longer exists.
           schema:
             type: boolean
             default: false
@@ -621,7 +621,7 @@ paths:
       - $ref: "#/components/parameters/child"
     post:
       operationId: pauseChild
-      summary: Stop a remote child where it is
+      summary: Pause a remote child
       parameters:
         - $ref: "#/components/parameters/client"
       requestBody:
@@ -632,7 +632,7 @@ paths:
               $ref: "#/components/schemas/PauseChild"
       responses:
         "200":
-          description: The stub after the change.
+          description: The remote child after the change.
           content:
             application/json:
               schema:
@@ -661,7 +661,7 @@ paths:
       - $ref: "#/components/parameters/child"
     post:
       operationId: resumeChild
-      summary: Check the target of a remote child, and have it go on at once
+      summary: Check a remote child's target and resume it immediately
       parameters:
         - $ref: "#/components/parameters/client"
       requestBody:
@@ -672,7 +672,7 @@ paths:
               $ref: "#/components/schemas/ResumeChild"
       responses:
         "200":
-          description: The stub after the change.
+          description: The remote child after the change.
           content:
             application/json:
               schema:
@@ -705,7 +705,7 @@ paths:
       - $ref: "#/components/parameters/child"
     post:
       operationId: skipRecord
-      summary: Give up the record that a remote child is blocked on
+      summary: Skip the message that blocks a remote child
       requestBody:
         required: true
         content:
@@ -714,7 +714,7 @@ paths:
               $ref: "#/components/schemas/SkipRecord"
       responses:
         "200":
-          description: The stub after the change.
+          description: The remote child after the change.
           content:
             application/json:
               schema:
@@ -742,23 +742,23 @@ paths:
       - $ref: "#/components/parameters/topic"
     post:
       operationId: produce
-      summary: Store one message, the body byte for byte
+      summary: Produce one message, whose payload is the request body
       parameters:
         - name: key
           in: query
-          description: percent-decoded bytes; the same key, the same partition
+          description: The message key, percent-decoded. Messages with the same key go to the same partition.
           schema:
             type: string
         - name: partition
           in: query
-          description: overrides key
+          description: The partition to store the message in. Overrides key.
           schema:
             type: integer
             format: int32
             minimum: 0
         - name: Idempotency-Key
           in: header
-          description: names the message; one that comes again within 10 minutes is answered and not stored
+          description: Deduplication id. If the same message is sent with the same id within 10 minutes, the request succeeds without storing it again.
           schema:
             type: string
             minLength: 1
@@ -766,20 +766,20 @@ paths:
         - $ref: "#/components/parameters/committed"
         - name: idempotency_key
           in: query
-          description: the same as the header Idempotency-Key
+          description: Same as the Idempotency-Key header.
           schema:
             type: string
             minLength: 1
             maxLength: 256
         - name: Content-Encoding
           in: header
-          description: the body is decompressed before it is stored
+          description: The body is decompressed before it is stored.
           schema:
             type: string
             enum: [identity, gzip, zstd]
       requestBody:
         required: true
-        description: 1 byte to 1 MiB once decompressed, whatever its content type.
+        description: The payload, stored byte for byte whatever its content type. 1 byte to 1 MiB after decompression.
         content:
           application/octet-stream:
             schema: {}
@@ -787,13 +787,13 @@ paths:
             schema: {}
       responses:
         "200":
-          description: Committed, with committed=true.
+          description: The message is committed and visible to consumers. Only with committed=true.
           content:
             application/json:
               schema:
                 $ref: "#/components/schemas/Place"
         "202":
-          description: Synced to disk.
+          description: The message is synced to disk.
         "400":
           $ref: "#/components/responses/Refused"
         "401":
@@ -819,8 +819,8 @@ paths:
       - $ref: "#/components/parameters/topic"
     post:
       operationId: produceBatch
-      summary: Store 1 to 1000 messages in order, all or none
-      description: key, partition and idempotency_key belong to each message. In the query they are rejected with 400, and so is an Idempotency-Key header.
+      summary: Produce a batch of 1 to 1000 messages
+      description: "Messages keep their order within each partition. An invalid message rejects the whole batch. With replicas or idempotency keys, a batch that fails for another reason may be partly stored. Set key, partition and idempotency_key on each message: in the query they are rejected with 400, and so is an Idempotency-Key header."
       parameters:
         - name: Content-Encoding
           in: header
@@ -830,20 +830,20 @@ paths:
         - $ref: "#/components/parameters/committed"
       requestBody:
         required: true
-        description: At most 16 MiB, as sent and decompressed.
+        description: At most 16 MiB, both before and after decompression.
         content:
           application/json:
             schema:
               $ref: "#/components/schemas/ProduceBatch"
       responses:
         "200":
-          description: All committed, with committed=true.
+          description: All messages are committed and visible to consumers. Only with committed=true.
           content:
             application/json:
               schema:
                 $ref: "#/components/schemas/Committed"
         "202":
-          description: All synced to disk.
+          description: All messages are synced to disk.
           content:
             application/json:
               schema:
@@ -873,37 +873,37 @@ paths:
       - $ref: "#/components/parameters/topic"
     get:
       operationId: consume
-      summary: Lease the next message, or a batch; with partition and offset read one without a lease
-      description: HEAD is 405 here.
+      summary: Lease the next message or batch, or read one message by offset
+      description: A leased message is hidden from other consumers until it is acked or nacked, or the visibility timeout ends. With partition and offset, the message is read without a lease. HEAD returns 405.
       parameters:
         - name: wait
           in: query
-          description: "how long to wait for a message: a Go duration such as 500ms or 10s"
+          description: How long to wait for a message (long polling), as a Go duration such as 500ms or 10s.
           schema:
             type: string
             default: 0s
         - name: partition
           in: query
-          description: this partition alone
+          description: Only this partition.
           schema:
             type: integer
             format: int32
             minimum: 0
         - name: offset
           in: query
-          description: read this stored message, leased or not, acked or not; needs partition
+          description: Read the stored message at this offset, even if it is leased or acked. Requires partition.
           schema:
             type: integer
             format: int64
             minimum: 0
         - name: since
           in: query
-          description: as offset, the first message committed then or later; a time (RFC 3339, 2026-01-31, 2026-01-31 23:59:00, in UTC without a zone), Unix seconds or milliseconds, oldest or newest
+          description: Like offset, but reads the first message committed at or after a time (RFC 3339, 2026-01-31 or 2026-01-31 23:59:00; UTC if it has no zone), Unix seconds or milliseconds, oldest or newest.
           schema:
             type: string
         - name: max
           in: query
-          description: answer with a batch of at most this many; needs an X-Narad-Client header, excludes offset
+          description: Return a batch of at most this many messages. Requires an X-Narad-Client header, and cannot be used with offset.
           schema:
             type: integer
             format: int32
@@ -911,17 +911,17 @@ paths:
             maximum: 100
         - name: X-Narad-Client
           in: header
-          description: any text, such as the name of your program; required with max
+          description: Any text, such as the name of your program. Required with max.
           schema:
             type: string
             minLength: 1
             default: openapi
       responses:
         "200":
-          description: A message, or with max a batch.
+          description: One message, or a batch if max is set.
           headers:
             X-Narad-Wait-Clamped:
-              description: The wait that was used, when the one asked for is longer than the node allows.
+              description: The wait that the node used, if the requested one exceeds its limit.
               schema:
                 type: string
           content:
@@ -931,10 +931,10 @@ paths:
                   - $ref: "#/components/schemas/Message"
                   - $ref: "#/components/schemas/MessageBatch"
         "204":
-          description: Nothing within wait, or an offset not reached yet.
+          description: No message arrived within wait, or the offset is at or past the end.
           headers:
             X-Narad-Wait-Clamped:
-              description: As with 200.
+              description: Same as for 200.
               schema:
                 type: string
         "400":
@@ -964,19 +964,19 @@ paths:
       - $ref: "#/components/parameters/topic"
     post:
       operationId: ack
-      summary: Acknowledge one message, or up to 100; they are not delivered again
+      summary: Acknowledge up to 100 messages, so that they are not delivered again
       parameters:
         - $ref: "#/components/parameters/receiptHandle"
         - name: extend
           in: query
-          description: the older form of the routes extend (true or 1) and nack (0); false or absent acks
+          description: Older form of the extend route (true or 1) and the nack route (0). If false or absent, the request acks.
           schema:
             type: string
             enum: ["false", "true", "0", "1"]
         - $ref: "#/components/parameters/client"
       requestBody:
         required: false
-        description: The batch form, at most 64 KiB.
+        description: A batch of receipt handles, at most 64 KiB.
         content:
           application/json:
             schema:
@@ -1021,13 +1021,13 @@ paths:
       - $ref: "#/components/parameters/topic"
     post:
       operationId: nack
-      summary: Give back one message, or up to 100, to be delivered again
+      summary: Release up to 100 leased messages for redelivery
       parameters:
         - $ref: "#/components/parameters/receiptHandle"
         - $ref: "#/components/parameters/client"
       requestBody:
         required: false
-        description: The batch form, at most 64 KiB.
+        description: A batch of receipt handles, at most 64 KiB.
         content:
           application/json:
             schema:
@@ -1072,13 +1072,13 @@ paths:
       - $ref: "#/components/parameters/topic"
     post:
       operationId: extend
-      summary: Restart one lease, or up to 100, for the topic's visibility timeout
+      summary: Reset up to 100 leases to the topic's full visibility timeout
       parameters:
         - $ref: "#/components/parameters/receiptHandle"
         - $ref: "#/components/parameters/client"
       requestBody:
         required: false
-        description: The batch form, at most 64 KiB.
+        description: A batch of receipt handles, at most 64 KiB.
         content:
           application/json:
             schema:
@@ -1121,7 +1121,7 @@ paths:
   /v1/users:
     get:
       operationId: listUsers
-      summary: List users by name
+      summary: List users, sorted by name
       responses:
         "200":
           description: Every user.
@@ -1180,7 +1180,7 @@ paths:
       - $ref: "#/components/parameters/username"
     get:
       operationId: getUser
-      summary: One user
+      summary: Get a user
       responses:
         "200":
           description: The user.
@@ -1204,7 +1204,7 @@ paths:
           $ref: "#/components/responses/Unavailable"
     delete:
       operationId: deleteUser
-      summary: Delete a user; its topics lose their owner
+      summary: Delete a user, leaving the user's topics without an owner
       responses:
         "204":
           description: Deleted.
@@ -1271,7 +1271,7 @@ paths:
               $ref: "#/components/schemas/SetPassword"
       responses:
         "204":
-          description: Changed. The old password fails from the next request on.
+          description: Changed. The old password is rejected from the next request on.
         "400":
           $ref: "#/components/responses/Refused"
         "401":
@@ -1291,11 +1291,11 @@ paths:
   /v1/remotes:
     get:
       operationId: listRemotes
-      summary: List remotes by name
+      summary: List remotes, sorted by name
       parameters:
         - name: nodes
           in: query
-          description: Ask every member how it has the remotes.
+          description: Include each member's status for the remotes.
           schema:
             type: boolean
             default: true
@@ -1320,7 +1320,7 @@ paths:
           $ref: "#/components/responses/Unavailable"
     post:
       operationId: createRemote
-      summary: Add a cluster that this one may send to
+      summary: Add a remote, another cluster that topics can be replicated to
       requestBody:
         required: true
         content:
@@ -1329,7 +1329,7 @@ paths:
               $ref: "#/components/schemas/CreateRemote"
       responses:
         "201":
-          description: The remote. Nothing was sent to it.
+          description: The remote. It has not been contacted.
           content:
             application/json:
               schema:
@@ -1357,11 +1357,11 @@ paths:
       - $ref: "#/components/parameters/remote"
     get:
       operationId: getRemote
-      summary: One remote
+      summary: Get a remote
       parameters:
         - name: nodes
           in: query
-          description: Ask every member how it has the remotes.
+          description: Include each member's status for the remotes.
           schema:
             type: boolean
             default: true
@@ -1388,8 +1388,8 @@ paths:
           $ref: "#/components/responses/Unavailable"
     patch:
       operationId: updateRemote
-      summary: Change a remote; url, username and ca_pem only with password
-      description: If another user set the last password, a new one needs url, and ca_pem if the remote has one; else 409.
+      summary: Change a remote
+      description: Changing url, username or ca_pem requires password. If another user set the current password, a new password also requires url, and ca_pem if the remote has one; otherwise the response is 409.
       requestBody:
         required: true
         content:
@@ -1429,7 +1429,7 @@ paths:
       parameters:
         - name: force
           in: query
-          description: Even while remote children use it.
+          description: Delete even if remote children use the remote.
           schema:
             type: boolean
             default: false
@@ -1459,7 +1459,7 @@ paths:
       - $ref: "#/components/parameters/remote"
     post:
       operationId: testRemote
-      summary: Check that a topic of a remote can take records
+      summary: Check that a topic on a remote can accept messages
       requestBody:
         required: true
         content:
@@ -1468,7 +1468,7 @@ paths:
               $ref: "#/components/schemas/TestRemote"
       responses:
         "200":
-          description: The verdict, pass or fail.
+          description: The result of the check, pass or fail.
           content:
             application/json:
               schema:
@@ -1492,12 +1492,12 @@ paths:
   /v1/cluster/reencrypt-remotes:
     post:
       operationId: reencryptRemotes
-      summary: Seal the passwords of remotes under the current cluster secret
+      summary: Re-encrypt the remotes' passwords with the current cluster secret
       parameters:
         - $ref: "#/components/parameters/client"
       responses:
         "200":
-          description: What became of each remote.
+          description: The outcome for each remote.
           content:
             application/json:
               schema:
@@ -1523,17 +1523,17 @@ paths:
   /v1/cluster/members:
     get:
       operationId: listMembers
-      summary: List the members of the cluster, as this node knows them
+      summary: List the cluster's members, as seen by the responding node
       parameters:
         - name: detail
           in: query
-          description: also ask every member about itself, for at most 2 s in all
+          description: Also ask each member for its status, which takes at most 2 s in total.
           schema:
             type: boolean
             default: false
       responses:
         "200":
-          description: Every member record, by id.
+          description: All members, sorted by id.
           content:
             application/json:
               schema:
@@ -1561,7 +1561,7 @@ paths:
     post:
       operationId: forgetServer
       summary: Remove a Raft server that never became a member
-      description: It touches no data. A server with a member record, or named by an assignment, is refused.
+      description: No data is touched. The request is rejected for a server that has a member record or an assigned partition.
       parameters:
         - $ref: "#/components/parameters/client"
       responses:
@@ -1601,31 +1601,31 @@ paths:
           pattern: "^[A-Za-z0-9._-]{1,128}$"
     post:
       operationId: decommission
-      summary: Have a member leave the cluster
-      description: It takes no more messages, its copies move to the others, and then it is removed. Refused, with the reasons, where that could not end.
+      summary: Drain a member and remove it from the cluster
+      description: The member stops accepting messages, its replicas move to other members, and then it is removed. If that could never finish, the request is rejected with the reasons.
       parameters:
         - name: dry_run
           in: query
-          description: change nothing, and say whether it could leave
+          description: Report whether the member can be decommissioned, and change nothing.
           schema:
             type: boolean
             default: false
         - name: accept_loss
           in: query
-          description: for a dead member whose volume is gone; give up what only that had
+          description: For a dead member whose data directory is lost. Gives up the messages that only this member had.
           schema:
             type: boolean
             default: false
         - $ref: "#/components/parameters/client"
       responses:
         "200":
-          description: The answer to a dry run.
+          description: The result of a dry run.
           content:
             application/json:
               schema:
                 $ref: "#/components/schemas/DecommissionCheck"
         "204":
-          description: It leaves.
+          description: The decommission has started.
         "400":
           $ref: "#/components/responses/Refused"
         "401":
@@ -1648,10 +1648,10 @@ paths:
           $ref: "#/components/responses/Unavailable"
     delete:
       operationId: abortDecommission
-      summary: Have a member stay after all
+      summary: Cancel a decommission
       responses:
         "204":
-          description: It stays.
+          description: The decommission is canceled.
         "400":
           $ref: "#/components/responses/Refused"
         "401":
@@ -1671,17 +1671,17 @@ paths:
   /v1/cluster/backup:
     post:
       operationId: backup
-      summary: Take a backup of the whole cluster
+      summary: Back up the whole cluster
       parameters:
         - name: without
           in: query
-          description: Members that are down, with commas between them, of which what they have accepted and not handed on is left out.
+          description: Comma-separated members that are down. The backup omits messages that they accepted but have not forwarded.
           schema:
             type: string
         - $ref: "#/components/parameters/client"
       responses:
         "200":
-          description: The archive, as it is read. If the backup fails on its way, the connection ends before the answer does.
+          description: The archive, streamed. If the backup fails midway, the connection closes before the response is complete.
           content:
             application/octet-stream:
               schema:
@@ -1706,7 +1706,7 @@ paths:
   /v1/cluster/moves:
     get:
       operationId: listMoves
-      summary: List the copies of partitions that are on their way
+      summary: List the replica moves in progress
       parameters:
         - name: detail
           in: query
@@ -1715,7 +1715,7 @@ paths:
             default: false
       responses:
         "200":
-          description: Every move, by topic and partition.
+          description: All moves, sorted by topic and partition.
           content:
             application/json:
               schema:
@@ -1735,11 +1735,11 @@ paths:
   /v1/cluster/partitions:
     get:
       operationId: listPartitions
-      summary: List who leads each partition, and who has a copy
+      summary: List each partition's leader, replicas and in-sync replicas
       parameters:
         - name: limit
           in: query
-          description: topics in the answer
+          description: Number of topics per page.
           schema:
             type: integer
             format: int32
@@ -1748,12 +1748,12 @@ paths:
             default: 100
         - name: page_token
           in: query
-          description: next_page_token of the page before
+          description: The next_page_token of the previous page.
           schema:
             type: string
       responses:
         "200":
-          description: The partitions of a page of topics, by name and index.
+          description: The partitions of one page of topics, sorted by topic and partition.
           content:
             application/json:
               schema:
@@ -1773,8 +1773,8 @@ paths:
   /v1/cluster/moves/{topic}/{partition}/abort:
     post:
       operationId: abortMove
-      summary: Have a partition stay where it is
-      description: For a move that is made for the sake of balance. Other partitions may move in its place.
+      summary: Cancel a partition move
+      description: Only for a move that was started to balance the cluster. Other partitions may move instead.
       parameters:
         - $ref: "#/components/parameters/topic"
         - name: partition
@@ -1810,8 +1810,8 @@ paths:
   /v1/cluster/partitions/{topic}/{partition}/recover:
     post:
       operationId: recoverPartition
-      summary: Go on from a copy that is not in sync
-      description: Refused while a member answers that has every committed message.
+      summary: Make an out-of-sync replica the leader (loses messages)
+      description: Rejected while a member that has every committed message responds.
       parameters:
         - $ref: "#/components/parameters/topic"
         - name: partition
@@ -1823,13 +1823,13 @@ paths:
         - name: from
           in: query
           required: true
-          description: the member whose copy is to lead
+          description: The member whose replica becomes the leader.
           schema:
             type: string
         - name: accept_loss
           in: query
           required: true
-          description: must be true; the messages that the copy lacks are given up
+          description: Must be true, to confirm that the messages this replica lacks are lost.
           schema:
             type: boolean
         - $ref: "#/components/parameters/client"
@@ -1859,19 +1859,19 @@ paths:
   /v1/cluster/rebalance:
     post:
       operationId: rebalance
-      summary: Have copies set out now that should be on another member
-      description: The cluster does so by itself within seconds of a change, at most 8 partitions at a time.
+      summary: Start moving replicas to balance the cluster
+      description: At most 8 partitions move at a time. The cluster also does this automatically within seconds of a change.
       parameters:
         - name: dry_run
           in: query
-          description: change nothing, and list all that is to move in the end, up to 1000 partitions
+          description: List all planned moves, for up to 1000 partitions, without starting any.
           schema:
             type: boolean
             default: false
         - $ref: "#/components/parameters/client"
       responses:
         "200":
-          description: What sets out by it.
+          description: The moves that were started, or for a dry run those that are planned.
           content:
             application/json:
               schema:
@@ -1895,7 +1895,7 @@ paths:
   /v1/openapi.yaml:
     get:
       operationId: getOpenAPI
-      summary: This document
+      summary: Get this OpenAPI document
       responses:
         "200":
           description: The document.
@@ -1916,11 +1916,11 @@ paths:
   /healthz:
     get:
       operationId: healthz
-      summary: Whether the process runs and is to go on running
+      summary: Liveness check
       security: []
       responses:
         "200":
-          description: It does.
+          description: The process is running and does not need a restart.
           content:
             application/json:
               schema:
@@ -1930,11 +1930,11 @@ paths:
   /readyz:
     get:
       operationId: readyz
-      summary: Whether the node can do its part
+      summary: Readiness check
       security: []
       responses:
         "200":
-          description: It can.
+          description: The node is ready for requests.
           content:
             application/json:
               schema:
@@ -1944,11 +1944,11 @@ paths:
   /metrics:
     get:
       operationId: metrics
-      summary: Series for Prometheus
-      description: Only on http.metrics_addr once that is set; needs no credentials with http.metrics_unauthenticated.
+      summary: Get Prometheus metrics
+      description: If http.metrics_addr is set, served only on that address. Needs no credentials if http.metrics_unauthenticated is set.
       responses:
         "200":
-          description: The series.
+          description: The metrics.
           content:
             text/plain:
               schema:
@@ -1971,7 +1971,7 @@ components:
       name: X-Narad-Client
       in: header
       required: true
-      description: any text, such as the name of your program; a request that has no JSON body gets 415 without it
+      description: Any text, such as the name of your program. Without it, a request that has no JSON body gets 415.
       schema:
         type: string
         minLength: 1
@@ -1979,7 +1979,7 @@ components:
     receiptHandle:
       name: receipt_handle
       in: query
-      description: one handle; leave it out to send a list in the body
+      description: One receipt handle. Omit it to send a list in the body.
       schema:
         type: string
     remote:
@@ -2012,7 +2012,7 @@ components:
     committed:
       name: committed
       in: query
-      description: answer 200 once consumers can get what was produced, and where it is
+      description: Wait until the messages are visible to consumers, and return 200 with their partitions and offsets.
       schema:
         type: boolean
     username:
@@ -2024,13 +2024,13 @@ components:
         pattern: "^[A-Za-z0-9._-]{1,64}$"
   responses:
     Refused:
-      description: The request breaks a rule; do not repeat it.
+      description: The request is invalid. Do not retry it unchanged.
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/Error"
     Unauthorized:
-      description: No credentials, or wrong ones.
+      description: Credentials are missing or wrong.
       headers:
         WWW-Authenticate:
           schema:
@@ -2040,37 +2040,37 @@ components:
           schema:
             $ref: "#/components/schemas/Error"
     Forbidden:
-      description: A right is missing; the text says which.
+      description: The user lacks a permission, which the error text names.
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/Error"
     NotFound:
-      description: There is no such topic, user or server.
+      description: The topic, user or server does not exist.
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/Error"
     Conflict:
-      description: The current state does not allow it; read it again.
+      description: The request conflicts with the current state. Read the state again before you retry.
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/Error"
     CheckFailed:
-      description: A member cannot check the target, or something else answers in its place.
+      description: A member cannot check the target, or something other than the target responded.
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/Error"
     Gone:
-      description: The lease has ended, or the record is no longer there.
+      description: The lease has ended, or the message is no longer stored.
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/Error"
     Precondition:
-      description: The settings or the release of a node do not allow it.
+      description: A node's settings or release do not allow the request.
       content:
         application/json:
           schema:
@@ -2082,22 +2082,22 @@ components:
           schema:
             $ref: "#/components/schemas/Error"
     MediaType:
-      description: Neither an accepted Content-Type nor X-Narad-Client, or a Content-Encoding that the route does not take.
+      description: The request has neither an accepted Content-Type nor X-Narad-Client, or has a Content-Encoding that the route does not support.
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/Error"
     Moved:
-      description: The partition moved during the request; retry.
+      description: The partition moved during the request. Retry.
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/Error"
     TryLater:
-      description: Too much in flight for this identity, or too many failed logins; retry after Retry-After.
+      description: The user has too many requests in flight, or too many logins have failed. Retry after Retry-After.
       headers:
         Retry-After:
-          description: seconds
+          description: Seconds to wait.
           schema:
             type: integer
             format: int32
@@ -2106,28 +2106,28 @@ components:
           schema:
             $ref: "#/components/schemas/Error"
     Failed:
-      description: The node failed; a produce may still be delivered.
+      description: Internal error. A produced message may still be delivered.
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/Error"
     TooOld:
-      description: The leader runs a release that does not know the operation.
+      description: The Raft leader runs a release that does not support the operation.
       content:
         application/json:
           schema:
             $ref: "#/components/schemas/Error"
     NoAnswer:
-      description: The owner of the partition did not answer; an ack may have been applied. Retry.
+      description: The partition leader did not respond. An ack may have been applied. Retry.
       content:
         text/plain:
           schema:
             type: string
     OwnerUnavailable:
-      description: Not now; retry. In plain text, when the owner of the partition is down or was not reached.
+      description: Temporarily unavailable. Retry. The body is plain text if the partition leader is down or unreachable.
       headers:
         Retry-After:
-          description: seconds, where it is known
+          description: Seconds to wait, if known.
           schema:
             type: integer
             format: int32
@@ -2139,10 +2139,10 @@ components:
           schema:
             type: string
     Unavailable:
-      description: Not now, or not here, as this node is behind the others; retry, elsewhere if there are other nodes.
+      description: Temporarily unavailable, possibly only on this node, for example because it lags behind the others. Retry, on another node if there is one.
       headers:
         Retry-After:
-          description: seconds, where it is known
+          description: Seconds to wait, if known.
           schema:
             type: integer
             format: int32
@@ -2167,50 +2167,50 @@ components:
           type: string
         addr:
           type: string
-          description: host:port of its API
+          description: The host:port of the member's API.
         zone:
           type: string
-          description: its cluster.zone, if it has one
+          description: The member's cluster.zone, if set.
         release:
           type: string
-          description: the release it last said it runs
+          description: The release that the member last reported.
         status:
           type: string
           enum: [alive, dead, unknown]
-          description: as the leader found; unknown where the node that answers sees none
+          description: As determined by the Raft leader; unknown if the responding node sees no leader.
         unreachable:
           type: boolean
-          description: true if the member has not responded to the leader's heartbeats for 2 s, or if it is the leader and the node that responds cannot connect to it; omitted otherwise. The status stays alive for the first 30 s
+          description: True if the member has not responded to the leader's heartbeats for 2 s, or if it is the leader and the responding node cannot connect to it; omitted otherwise. The status stays alive for the first 30 s.
         draining:
           type: boolean
-          description: being decommissioned
+          description: The member is being decommissioned.
         owned_partitions:
           type: integer
           format: int32
         copies:
           type: integer
           format: int32
-          description: of partitions that others lead
+          description: Number of follower replicas, which are those of partitions that other members lead.
         outbound_moves:
           type: integer
           format: int32
-          description: copies on their way to another member
+          description: Number of replicas that are moving to another member.
         voter:
           type: boolean
-          description: counts toward the quorum
+          description: The member counts toward the Raft quorum.
         leader:
           type: boolean
         heartbeat_age_seconds:
           type: number
-          description: by the clock of the node that answers
+          description: Measured by the responding node's clock.
         node_status:
           $ref: "#/components/schemas/NodeStatus"
         status_error:
           type: string
-          description: with detail, why there is no node_status
+          description: With detail, the reason why node_status is missing.
         decommission_blocked:
           type: array
-          description: what keeps it from leaving, while it is being decommissioned
+          description: What prevents a decommission in progress from finishing.
           items:
             $ref: "#/components/schemas/Blocker"
     Blocker:
@@ -2222,7 +2222,7 @@ components:
           enum: [below_min_voters, no_healthy_majority, no_receivers, owner_dead, node_status_unavailable, held_back]
         message:
           type: string
-          description: for people, with the numbers
+          description: Human-readable explanation.
     DecommissionCheck:
       type: object
       required: [member, would_decommission, reasons, owned_partitions, copies]
@@ -2233,7 +2233,7 @@ components:
           type: boolean
         reasons:
           type: array
-          description: against it
+          description: Why the member cannot be decommissioned.
           items:
             $ref: "#/components/schemas/Blocker"
         owned_partitions:
@@ -2242,10 +2242,10 @@ components:
         copies:
           type: integer
           format: int32
-          description: of partitions that others lead
+          description: Number of follower replicas, which are those of partitions that other members lead.
     NodeStatus:
       type: object
-      description: with detail, what the member says of itself; its field moves is deprecated in favour of listMoves
+      description: With detail, the member's report on its own state. Its moves field is deprecated; use listMoves.
     Forgotten:
       type: object
       required: [id, voter]
@@ -2254,7 +2254,7 @@ components:
           type: string
         voter:
           type: boolean
-          description: it counted toward the quorum
+          description: The removed server counted toward the Raft quorum.
     MoveList:
       type: object
       required: [moves]
@@ -2274,10 +2274,10 @@ components:
           format: int32
         from:
           type: string
-          description: empty for one copy more
+          description: Empty if a replica is being added.
         to:
           type: string
-          description: empty for one copy fewer
+          description: Empty if a replica is being removed.
         from_status:
           type: string
           enum: [alive, dead, draining, not_a_member]
@@ -2293,11 +2293,11 @@ components:
         blocked:
           type: string
           enum: [source_dead, target_dead, target_not_member, target_stuck]
-          description: target_stuck with detail alone
+          description: Why the move is blocked. target_stuck is reported only with detail.
         copied_bytes:
           type: integer
           format: int64
-          description: with detail, of a copy that is being made
+          description: With detail, the progress of the new replica.
         remaining_bytes:
           type: integer
           format: int64
@@ -2307,7 +2307,7 @@ components:
       properties:
         next_page_token:
           type: string
-          description: empty on the last page
+          description: Empty on the last page.
         partitions:
           type: array
           items:
@@ -2323,43 +2323,43 @@ components:
           format: int32
         leader:
           type: string
-          description: empty while nobody does
+          description: Empty while the partition has no leader.
         replicas:
           type: array
-          description: members meant to have a copy, the preferred leader first
+          description: Members assigned a replica, the preferred leader first.
           items:
             type: string
         in_sync:
           type: array
-          description: members that have every committed message
+          description: Members that have every committed message.
           items:
             type: string
         epoch:
           type: integer
           format: int64
-          description: grows with every change
+          description: Increases with every change.
         wanted:
           type: integer
           format: int32
-          description: copies that its topic is to have; `replicas` follows a change of that within seconds
+          description: The topic's replica count. `replicas` follows a change within seconds.
     Error:
       type: object
       required: [error, code]
       properties:
         error:
           type: string
-          description: for people
+          description: Human-readable message.
         class:
           type: string
-          description: of remote_check_failed, what is wrong
+          description: For remote_check_failed, the kind of failure.
         checks:
           type: array
-          description: of remote_check_failed, what each member found
+          description: For remote_check_failed, each member's result.
           items:
             $ref: "#/components/schemas/RemoteCheck"
         reasons:
           type: array
-          description: of a conflict that rejects a decommission, what its dry run lists
+          description: For a rejected decommission, the reasons that a dry run lists.
           items:
             $ref: "#/components/schemas/Blocker"
         blocked_at:
@@ -2367,21 +2367,21 @@ components:
         lag_messages:
           type: integer
           format: int64
-          description: of unshipped_records, committed and not at the target
+          description: For unshipped_records, the number of committed messages that the target lacks.
         lag_complete:
           type: boolean
-          description: of unshipped_records, every partition has reported, and no member came or went meanwhile
+          description: For unshipped_records, true if every partition reported and the membership did not change meanwhile.
         dispatch_backlog:
           type: object
-          description: of unshipped_records, accepted and not committed, by member
+          description: For unshipped_records, the number of accepted but uncommitted messages, by member.
         not_answering:
           type: array
-          description: of unshipped_records, members whose backlog is not known
+          description: For unshipped_records, the members whose backlog is unknown.
           items:
             type: string
         code:
           type: string
-          description: for programs; docs/errors.md says what each means
+          description: Stable code for programs. docs/errors.md explains each one.
           enum:
             - invalid_argument
             - invalid_json
@@ -2478,11 +2478,11 @@ components:
           type: string
         id:
           type: string
-          description: this life of the name
+          description: Changes when the topic is deleted and recreated.
           pattern: "^[0-9a-f]{16}$"
         restore_id:
           type: string
-          description: of a topic that came from a backup; another after each restore
+          description: Set if the topic was restored from a backup. Changes with each restore.
           pattern: "^[0-9a-f]{32}$"
         partitions:
           type: integer
@@ -2490,30 +2490,30 @@ components:
         retention_ms:
           type: integer
           format: int64
-          description: 0 keeps forever
+          description: How long messages are kept. 0 means forever.
         visibility_timeout_ms:
           type: integer
           format: int64
-          description: length of a lease
+          description: Length of a lease.
         max_in_flight_per_partition:
           type: integer
           format: int64
         max_acked_ahead_per_partition:
           type: integer
           format: int64
-          description: gaps among its acked messages at which a partition delivers only what is in them
+          description: Limit on the gaps between a partition's acked messages. At the limit, the partition delivers only the messages in those gaps.
         created_at:
           type: integer
           format: int64
-          description: Unix seconds
+          description: Unix seconds.
         replicas:
           type: integer
           format: int32
-          description: copies that each partition is to have; absent for one
+          description: Number of replicas of each partition. Omitted if 1.
         min_in_sync:
           type: integer
           format: int32
-          description: copies that have to have a message before it is visible; absent for one copy
+          description: Number of replicas that must have a message before it is visible. Omitted if the topic has one replica.
         owner:
           type: string
         role:
@@ -2521,25 +2521,25 @@ components:
           enum: [standalone, parent, child]
         children:
           type: array
-          description: of a parent, in the order they were attached
+          description: For a parent, its children in the order they were attached.
           items:
             type: string
         parent:
           type: string
-          description: of a child
+          description: For a child, its parent.
         attach_epoch:
           type: string
-          description: of a child; new on each attach
+          description: For a child. Changes with each attach.
           pattern: "^[0-9a-f]{16}$"
         fanout_delay_ms:
           type: integer
           format: int64
-          description: of a delay child
+          description: For a child, the delay before a message is copied.
         remote:
           $ref: "#/components/schemas/RemoteChild"
         attach_offsets:
           type: array
-          description: of a child; where its copy begins, by partition of the parent
+          description: For a child, the offset in each parent partition at which copying starts.
           items:
             type: integer
             format: int64
@@ -2551,10 +2551,10 @@ components:
           type: string
         parent_id:
           type: string
-          description: the parent's life
+          description: The parent's id.
         parent_restore_id:
           type: string
-          description: the parent's restore_id, if it has one
+          description: The parent's restore_id, if it has one.
         children:
           type: array
           items:
@@ -2571,44 +2571,44 @@ components:
         lag_messages:
           type: integer
           format: int64
-          description: committed to the parent and not in the child yet
+          description: Number of committed parent messages that the child does not have yet.
         lag_complete:
           type: boolean
-          description: false while a partition does not report; the lag is a lower bound then
+          description: False if a partition did not report. The lag is then a lower bound.
         remote:
           $ref: "#/components/schemas/RemoteChild"
         paused:
           type: boolean
-          description: this and all below are of remote children
+          description: This field and the following ones are set only for remote children.
         state:
           type: string
-          description: of the worst partition; running, paused, unknown, or why nothing is sent
+          description: The state of the worst partition, which is running, paused, unknown, or the reason why nothing is sent.
         needs_attention:
           type: boolean
-          description: the state lasts until a person acts
+          description: The state lasts until an operator acts.
         advice:
           type: string
-          description: what is wrong, and the way out
+          description: What is wrong and how to fix it.
         lag_seconds:
           type: number
-          description: the recovery point, the age of the oldest record that the target lacks
+          description: The recovery point, which is the age of the oldest message that the target lacks.
         retention_headroom_seconds:
           type: number
-          description: until retention may take that record; absent if it never does
+          description: Time until retention may delete that message. Omitted if it never will.
         source_drained:
           type: boolean
-          description: all before the start offsets is acked in the parent
+          description: Every parent message before the start offsets is acked.
         blocked_at:
           $ref: "#/components/schemas/BlockedRecord"
         target_verified_at:
           type: [string, "null"]
-          description: the oldest of the last checks that the owners passed
+          description: The oldest of the partition leaders' last successful checks of the target.
         last_success_at:
           type: [string, "null"]
-          description: when the target last accepted records
+          description: When the target last accepted messages.
         partitions:
           type: array
-          description: with partitions=true
+          description: Only with partitions=true.
           items:
             $ref: "#/components/schemas/RemotePartition"
     RemoteChild:
@@ -2617,13 +2617,13 @@ components:
       properties:
         name:
           type: string
-          description: of the remote
+          description: The name of the remote.
         topic:
           type: string
-          description: the target
+          description: The target topic.
         target_id:
           type: string
-          description: the id of the target that was attached, and after a dot its restore_id if it has one
+          description: The id of the target topic when it was attached, followed by a dot and its restore_id if it has one.
         from:
           type: string
           enum: [attach, unconsumed, earliest]
@@ -2636,19 +2636,19 @@ components:
           type: string
         paused_by:
           type: string
-          description: for admins
+          description: Shown only to admins.
         paused_at_ms:
           type: integer
           format: int64
         skip:
           type: object
-          description: offsets that were given up, by partition
+          description: Skipped offsets, by partition.
         skip_committed_at_ms:
           type: object
-          description: when each of those records was committed, by partition and offset; a later record of that offset is not given up
+          description: When each skipped message was committed, by partition and offset. A later message at the same offset is not skipped.
         created_by:
           type: string
-          description: for admins
+          description: Shown only to admins.
     RemotePartition:
       type: object
       required: [partition, node, start_offset, state]
@@ -2664,14 +2664,14 @@ components:
         next_offset:
           type: [integer, "null"]
           format: int64
-          description: the first that the target may lack; null where the owner did not report
+          description: The first offset that the target may lack. Null if the partition leader did not report.
         high_watermark:
           type: [integer, "null"]
           format: int64
         ack_frontier:
           type: [integer, "null"]
           format: int64
-          description: the first that is not acked in the parent
+          description: The first offset that is not acked in the parent.
         state:
           type: string
         last_success_at:
@@ -2694,7 +2694,7 @@ components:
         committed_at_ms:
           type: integer
           format: int64
-          description: when it was committed to the parent, in Unix milliseconds
+          description: When the message was committed to the parent, in Unix milliseconds.
     CreatedStub:
       allOf:
         - $ref: "#/components/schemas/Topic"
@@ -2730,13 +2730,13 @@ components:
       properties:
         reason:
           type: string
-          description: printable, 256 bytes at most
+          description: Printable text, at most 256 bytes.
     ResumeChild:
       type: object
       properties:
         accept_target:
           type: boolean
-          description: also if the target was made again or restored
+          description: Resume even if the target topic was recreated or restored.
     SkipRecord:
       type: object
       required: [partition, offset]
@@ -2756,20 +2756,20 @@ components:
         delay_ms:
           type: integer
           format: int64
-          description: fixed as long as the child is attached
+          description: Delay before a message is copied. Cannot be changed while the child is attached.
         remote:
           type: string
-          description: makes a remote child; the fields below need it
+          description: Creates a remote child on this remote. The following fields require it.
         remote_topic:
           type: string
-          description: the target, by default named like the parent
+          description: The target topic. Defaults to the parent's name.
         from:
           type: string
           enum: [attach, unconsumed, earliest]
         lanes:
           type: integer
           format: int32
-          description: requests in flight for each partition, 1 (the default) to 8
+          description: Requests in flight per partition, 1 (the default) to 8.
         dry_run:
           type: boolean
     TopicPage:
@@ -2778,7 +2778,7 @@ components:
       properties:
         next_page_token:
           type: string
-          description: empty at the end
+          description: Empty on the last page.
         topics:
           type: array
           items:
@@ -2792,7 +2792,7 @@ components:
               $ref: "#/components/schemas/Depth"
             partial:
               type: boolean
-              description: some partition is not counted
+              description: The counts omit at least one partition.
     Depth:
       type: object
       required: [ready, leased, oldest_ready_age_ms, oldest_unsettled_age_ms]
@@ -2806,15 +2806,15 @@ components:
         oldest_ready_age_ms:
           type: integer
           format: int64
-          description: since its commit; 0 without any
+          description: Time since the oldest ready message was committed, or 0 if there is none.
         oldest_unsettled_age_ms:
           type: integer
           format: int64
-          description: the same, ready or leased
+          description: The same for the oldest message that is ready or leased.
         pending:
           type: integer
           format: int64
-          description: accepted and not yet visible to consumers; only of a whole topic, and absent when 0
+          description: Messages that are accepted but not yet visible to consumers. Reported only for a whole topic, and omitted if 0.
     PeekPage:
       type: object
       required: [messages, next]
@@ -2825,13 +2825,13 @@ components:
             $ref: "#/components/schemas/Peeked"
         missing_partitions:
           type: array
-          description: that did not answer
+          description: Partitions that did not respond.
           items:
             type: integer
             format: int32
         next:
           type: string
-          description: empty at the end
+          description: Empty on the last page.
     Peeked:
       allOf:
         - $ref: "#/components/schemas/Message"
@@ -2843,14 +2843,14 @@ components:
             size:
               type: integer
               format: int32
-              description: bytes of the whole payload
+              description: Size of the full payload in bytes.
             age_ms:
               type: integer
               format: int64
             lease_ends_in_ms:
               type: integer
               format: int64
-              description: 0 of a ready one
+              description: 0 for a ready message.
     Offsets:
       type: object
       required: [offsets]
@@ -2861,7 +2861,7 @@ components:
             $ref: "#/components/schemas/PartitionOffset"
         missing_partitions:
           type: array
-          description: that did not answer
+          description: Partitions that did not respond.
           items:
             type: integer
             format: int32
@@ -2882,22 +2882,22 @@ components:
         purged:
           type: integer
           format: int64
-          description: ready messages that were settled
+          description: Number of ready messages that were discarded.
         freed_bytes:
           type: integer
           format: int64
-          description: of one copy
+          description: Bytes freed on one replica.
         kept:
           type: integer
           format: int64
-          description: records that a purge of storage had to leave
+          description: Number of messages that could not be deleted from disk.
     Seek:
       type: object
       required: [to]
       properties:
         to:
           type: string
-          description: a time (RFC 3339, 2026-01-31, 2026-01-31 23:59:00, in UTC without a zone), Unix seconds or milliseconds, oldest or newest; at most a minute in the future
+          description: A time (RFC 3339, 2026-01-31 or 2026-01-31 23:59:00; UTC if it has no zone), Unix seconds or milliseconds, oldest or newest. At most one minute in the future. Every message from there on is delivered, acked or not, and no earlier one.
     TopicDetails:
       allOf:
         - $ref: "#/components/schemas/Topic"
@@ -2907,7 +2907,7 @@ components:
             schema_version:
               type: integer
               format: int32
-              description: 0 without a schema
+              description: 0 if the topic has no schema.
             schema: {}
             messages:
               $ref: "#/components/schemas/Depth"
@@ -2917,7 +2917,7 @@ components:
                 $ref: "#/components/schemas/PartitionStats"
             partial:
               type: boolean
-              description: some entry stands for an owner that did not answer
+              description: At least one partition's leader did not respond.
     PartitionStats:
       type: object
       required: [index, segments, oldest_offset, next_offset, high_watermark, size_bytes, owner_node, status]
@@ -2937,24 +2937,24 @@ components:
         high_watermark:
           type: integer
           format: int64
-          description: one past the last visible offset
+          description: One past the last visible offset.
         first_unsettled_offset:
           type: integer
           format: int64
-          description: the first offset that is not acked
+          description: The first offset that is not acked.
         size_bytes:
           type: integer
           format: int64
         oldest_segment_at:
           type: integer
           format: int64
-          description: Unix seconds
+          description: Unix seconds.
         owner_node:
           type: string
         status:
           type: string
           enum: [ok, under_replicated, owner_unavailable, waiting_for_leader]
-          description: under_replicated serves, with fewer copies in sync than the topic is to have; the last two have zeros for numbers
+          description: An under_replicated partition is available, but has fewer in-sync replicas than the topic's replica count. With owner_unavailable and waiting_for_leader, the numbers are zero.
         owner_liveness:
           type: string
           enum: [dead, unreachable, unknown, unassigned]
@@ -2962,27 +2962,27 @@ components:
           $ref: "#/components/schemas/Depth"
         replicas:
           type: array
-          description: nodes meant to hold a copy, the preferred leader first; absent where there never was another one than the owner's
+          description: Nodes assigned a replica, the preferred leader first. Omitted if the partition has only ever had one replica.
           items:
             type: string
         in_sync:
           type: array
-          description: nodes that hold every committed message
+          description: Nodes that have every committed message.
           items:
             type: string
         epoch:
           type: integer
           format: int64
-          description: grows with each change of who leads, is to hold a copy or is in sync
+          description: Increases with every change of the leader, the replicas or the in-sync replicas.
         behind_bytes:
           type: object
-          description: what each copy lacks that is being made, by node
+          description: Bytes that each new replica still lacks, by node.
           additionalProperties:
             type: integer
             format: int64
         stuck:
           type: array
-          description: those of these nodes whose copies have got no further for a minute, and the one that has refused the lead for as long
+          description: The nodes in behind_bytes whose replica has made no progress for a minute, and a node that has rejected the leadership for as long.
           items:
             type: string
     CreateTopic:
@@ -3009,31 +3009,31 @@ components:
         replicas:
           type: integer
           format: int32
-          description: copies of each partition, each on another node
+          description: Number of replicas of each partition, each on a different node.
         min_in_sync:
           type: integer
           format: int32
-          description: copies that have to have a message before it is visible; 0 is most of replicas
+          description: Number of replicas that must have a message before it is visible. 0 means a majority.
         schema:
           type: [object, boolean]
-          description: a JSON Schema, or true
+          description: A JSON Schema, or true.
         parent:
           type: string
-          description: make it a child of this topic
+          description: Create the topic as a child of this topic.
         fanout_delay_ms:
           type: integer
           format: int64
-          description: of a child
+          description: For a child, the delay before a message is copied.
         owner:
           type: string
-          description: ignored
+          description: Ignored.
     AlterTopic:
       type: object
       properties:
         visibility_timeout_ms:
           type: integer
           format: int64
-          description: of leases taken or extended from now on; 0 is the default
+          description: Applies to leases taken or extended from now on. 0 means the default.
         retention_ms:
           type: integer
           format: int64
@@ -3046,22 +3046,22 @@ components:
         replicas:
           type: integer
           format: int32
-          description: up and down; the partitions follow
+          description: Can be raised or lowered. Existing partitions gain or lose replicas.
         min_in_sync:
           type: integer
           format: int32
-          description: 0 is most of replicas
+          description: 0 means a majority of the replicas.
         partitions:
           type: integer
           format: int32
-          description: more than there are
+          description: Can only be increased.
         schema:
           type: [object, boolean, "null"]
-          description: the next version; null removes the schema
+          description: The next schema version. null removes the schema.
         schema_base_version:
           type: integer
           format: int32
-          description: apply schema only on this version; 0 is none
+          description: Apply schema only if this is the current version. 0 means that there is none yet.
     SchemaHistory:
       type: object
       required: [topic, version, versions]
@@ -3087,12 +3087,12 @@ components:
       required: [messages]
       properties:
         origin:
-          description: names an ordered stream, of which nothing is stored twice; one batch of it at a time. Choose one that nobody can guess and keep it secret, for whoever knows it can have later messages taken for repeats
+          description: Identifies an ordered stream whose messages are deduplicated. Send one batch of it at a time. Choose an unguessable value and keep it secret, because anyone who knows it can make later messages count as duplicates.
           type: string
           minLength: 1
           maxLength: 256
         topic_id:
-          description: with origin, the id that the topic must have, and after a dot its restore_id if it has one
+          description: With origin, the id that the topic must have, followed by a dot and its restore_id if it has one.
           type: string
         messages:
           type: array
@@ -3103,7 +3103,7 @@ components:
             required: [payload]
             properties:
               payload:
-                description: any JSON, stored as written; base64 with payload_encoding base64
+                description: Any JSON value, stored as written, or a base64 string if payload_encoding is base64.
               payload_encoding:
                 type: string
                 enum: [base64, json]
@@ -3118,18 +3118,18 @@ components:
               source_offset:
                 type: integer
                 format: int64
-                description: required with origin; rises
+                description: Required with origin. Must increase.
                 minimum: 0
               source_time_ms:
                 type: integer
                 format: int64
-                description: required with origin; when the source stored it; does not fall
+                description: Required with origin. When the source stored the message. Must not decrease.
                 minimum: 0
               attributes:
                 type: string
                 description: only with origin; what a remote child sends of a message besides key and payload. Opaque, in base64
               idempotency_key:
-                description: as the header of a single produce
+                description: Same as the Idempotency-Key header of a single produce.
                 type: string
                 minLength: 1
                 maxLength: 256
@@ -3158,7 +3158,7 @@ components:
           type: integer
           format: int32
         positions:
-          description: Of each message, in the order of the batch.
+          description: The position of each message, in batch order.
           type: array
           items:
             $ref: "#/components/schemas/Place"
@@ -3180,22 +3180,22 @@ components:
           type: string
           enum: [base64]
         payload:
-          description: the JSON that was stored as it stands, or text or base64 in a string; JSON that common parsers cannot read (over 100 levels deep, a number over 1000 characters, half a surrogate pair) comes as text
+          description: The stored JSON unchanged, or a string with text or base64. JSON that common parsers cannot read (over 100 levels deep, a number over 1000 characters, half a surrogate pair) is returned as text.
         payload_encoding:
           type: string
           enum: [base64, json]
-          description: what a string is, base64 or the JSON string that was stored; absent when it is text
+          description: For a string payload, base64 for binary data, or json if the stored bytes are that JSON string. Omitted for text.
         timestamp:
           type: integer
           format: int64
-          description: commit time, Unix seconds
+          description: Commit time in Unix seconds.
         receipt_handle:
           type: string
-          description: of the lease; absent when read by offset
+          description: Identifies the lease for ack, nack and extend. Omitted when read by offset.
         delivery_count:
           type: integer
           format: int32
-          description: 1 for the first delivery; absent when read by offset
+          description: 1 for the first delivery. Omitted when read by offset.
     MessageBatch:
       type: object
       required: [messages]
@@ -3228,7 +3228,7 @@ components:
               status:
                 type: integer
                 format: int32
-                description: what the single form would have answered
+                description: The status that a request for this handle alone would have returned.
               error:
                 type: string
               code:
@@ -3242,11 +3242,11 @@ components:
         username:
           type: string
         password:
-          description: 24 to 72 bytes
+          description: 24 to 72 bytes.
           type: string
           writeOnly: true
         ca_pem:
-          description: 1 to 16 certificates; empty for the roots of the system
+          description: 1 to 16 certificates. Empty selects the system's root CAs.
           type: string
         limits:
           $ref: "#/components/schemas/RemoteLimits"
@@ -3338,7 +3338,7 @@ components:
         links:
           type: array
           items:
-            description: parent/child
+            description: A remote child, as parent/child.
             type: string
         nodes:
           type: array
@@ -3364,10 +3364,10 @@ components:
           type: string
           format: date-time
         last_error:
-          description: class of the last batch or check, if it failed
+          description: The kind of failure, if the last batch or check failed.
           type: string
         rtt_ms:
-          description: of the last connect; only with remotes.allowed_hosts
+          description: Round-trip time of the last connect. Only with remotes.allowed_hosts.
           type: number
         server_cert_not_after:
           type: string
@@ -3401,12 +3401,12 @@ components:
             required: [name, holding]
             properties:
               name:
-                description: a deleted remote
+                description: The name of a deleted remote.
                 type: string
               holding:
                 type: array
                 items:
-                  description: a member that still has it
+                  description: A member that still holds the remote.
                   type: string
         not_answering:
           type: array
@@ -3417,10 +3417,10 @@ components:
       required: [topic]
       properties:
         topic:
-          description: at the remote
+          description: The target topic on the remote.
           type: string
         source:
-          description: the topic here that is to be copied
+          description: The local topic to replicate.
           type: string
     RemoteVerdict:
       type: object
@@ -3432,7 +3432,7 @@ components:
           type: string
           enum: [pass, fail]
         class:
-          description: why it failed
+          description: Why the check failed.
           type: string
         advice:
           type: string
@@ -3456,7 +3456,7 @@ components:
           type: string
           enum: [pass, fail]
         class:
-          description: why it failed
+          description: Why the check failed.
           type: string
         credential_version:
           type: integer
@@ -3464,7 +3464,7 @@ components:
         target_id:
           type: string
         rtt_ms:
-          description: of the last connect; only with remotes.allowed_hosts
+          description: Round-trip time of the last connect. Only with remotes.allowed_hosts.
           type: number
         server_cert_not_after:
           type: string
@@ -3532,7 +3532,7 @@ components:
           enum: [produce, consume, read, create, admin]
         patterns:
           type: array
-          description: topic names, or prefixes that end in an asterisk; none with admin
+          description: Topic names, or prefixes followed by an asterisk. The admin action takes none.
           items:
             type: string
     CreateUser:
@@ -3543,7 +3543,7 @@ components:
           type: string
         password:
           type: string
-          description: 1 to 72 bytes without NUL
+          description: 1 to 72 bytes, without NUL.
         grants:
           type: array
           items:
@@ -3562,7 +3562,7 @@ components:
       properties:
         new_password:
           type: string
-          description: 1 to 72 bytes without NUL
+          description: 1 to 72 bytes, without NUL.
         current_password:
           type: string
-          description: needed of who is no admin
+          description: Required unless the caller is an admin.

@@ -13,7 +13,7 @@ import (
 // In the examples addr is the base URL of a node, such as http://127.0.0.1:7942.
 
 func ExampleNew() {
-	// Any nodes of the cluster, or a balancer in front of them.
+	// List one or more nodes of the cluster, or a load balancer in front of them.
 	c, err := client.New("http://10.0.0.1:7942,http://10.0.0.2:7942",
 		client.WithBasicAuth("billing", "secret"),
 		client.WithName("billing"))
@@ -36,7 +36,7 @@ func ExampleClient_Produce() {
 		log.Fatal(err)
 	}
 	err = c.Produce(ctx, "orders", client.Message{
-		Key:     []byte("customer-7"), // messages with one key go to one partition
+		Key:     []byte("customer-7"), // messages with the same key go to the same partition
 		Payload: []byte(`{"id":1}`),
 	})
 	fmt.Println("stored:", err == nil)
@@ -103,7 +103,7 @@ func ExampleProducer() {
 			log.Fatal(err)
 		}
 	}
-	err = p.Close(ctx) // sends what is left and waits for every outcome
+	err = p.Close(ctx) // sends the remaining messages and waits for their results
 	fmt.Println("all stored:", err == nil)
 	// Output: all stored: true
 }
@@ -176,7 +176,7 @@ func ExampleClient_Replay() {
 			log.Fatal(err)
 		}
 	}
-	waitFor(c, "ledger", 2) // a stored message can be read a moment later
+	waitFor(c, "ledger", 2) // a stored message becomes visible a moment later
 	for d, err := range c.Replay(ctx, "ledger", client.ReplayOptions{Pin: client.Partition(0)}) {
 		if err != nil {
 			log.Fatal(err)

@@ -54,7 +54,7 @@ func TestBAK1BackupAndRestoreOfASecuredNode(t *testing.T) {
 	if verified, _ := must(t, "", "restore", file, "--verify-only"); verified != out {
 		t.Errorf("taken:\n%sverified:\n%s", out, verified)
 	}
-	failsWith(t, "overwrites nothing", "", "backup", file)
+	failsWith(t, "never overwrites", "", "backup", file)
 	failsWith(t, "overwrites nothing", "", "restore", file, "--data-dir", from.Dir)
 	failsWith(t, "a node is running on this directory", "", "server", "check", "--addr", "127.0.0.1:0", "--node-id", "n1", "--data-dir", from.Dir)
 	piped, _ := must(t, "", "backup", "-")

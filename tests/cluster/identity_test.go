@@ -180,7 +180,7 @@ func TestRecoverFromTheLastVolume(t *testing.T) {
 		t.Errorf("recover beside the running node: %v, %s", err, out)
 	}
 	c.kill(n1)
-	if out, err := recovery(t, n1, "no\n"); err == nil || !strings.Contains(out, "Type n1 to go on: ") || !strings.Contains(out, "nothing was changed") {
+	if out, err := recovery(t, n1, "no\n"); err == nil || !strings.Contains(out, "Type n1 to continue: ") || !strings.Contains(out, "nothing was changed") {
 		t.Errorf("recover without confirmation: %v, %s", err, out)
 	}
 	if out, err := recovery(t, n1, "n1\n"); err != nil {

@@ -41,9 +41,9 @@ func TestDEP5_DEP6_OutAndInAgain(t *testing.T) {
 	awaitMembers(t, cl, 5)
 
 	delete(c.dns, podName(4)+"."+domain) // as a pod that waits for a machine
-	refuses(t, c.guard("replicaCount=4"), "would leave out narad-4,")
-	refuses(t, c.guard("replicaCount=3,allowScaleInTo=4"), "would leave out narad-3, narad-4,")
-	refuses(t, c.guard("replicaCount=3,allowScaleInTo=3,scaleInGuard.decommission=false"), "would leave out")
+	refuses(t, c.guard("replicaCount=4"), "would delete narad-4,")
+	refuses(t, c.guard("replicaCount=3,allowScaleInTo=4"), "would delete narad-3, narad-4,")
+	refuses(t, c.guard("replicaCount=3,allowScaleInTo=3,scaleInGuard.decommission=false"), "would delete")
 	refuses(t, c.guard("replicaCount=3,allowScaleInTo=3,security.adminPasswordKey=missing"), "narad-3 would be deleted")
 	succeeds(t, c.guard("replicaCount=3,allowScaleInTo=3"))
 	for _, p := range c.pods[3:] {
@@ -76,6 +76,6 @@ func TestDEP2_DEP7_ClusterThatDoesNotAnswer(t *testing.T) {
 	succeeds(t, alone.narad("server health --wait 2m"))
 	eventually(t, func() error {
 		out, err := alone.narad("server health --ready").CombinedOutput()
-		return expect(err != nil && bytes.Contains(out, []byte("/readyz answers 503")), "without its peers: %v, %s", err, out)
+		return expect(err != nil && bytes.Contains(out, []byte("/readyz returned 503")), "without its peers: %v, %s", err, out)
 	})
 }

@@ -28,7 +28,7 @@ func TestTheWayToASecuredCluster(t *testing.T) {
 
 func rehearseUpgrade(t *testing.T) {
 	out := rehearse(t, shellBlocks(t, "docs/secure-cluster.md"))
-	if strings.Count(out, "all copies in sync") != 6 || !strings.Contains(out, `{"id":1}`) || !strings.Contains(out, `{"id":2}`) {
+	if strings.Count(out, "all replicas are in sync") != 6 || !strings.Contains(out, `{"id":1}`) || !strings.Contains(out, `{"id":2}`) {
 		t.Error("want a whole cluster six times, and its messages after the upgrade and the restore")
 	}
 }
@@ -41,7 +41,7 @@ func rehearseChangesOfMembers(t *testing.T) {
 		[]string{"./narad consume orders --wait 1m\n"},
 		all[len(all)-1:], // the end of the rehearsal
 	))
-	for _, want := range []string{"n4 is no member any more", "n3 is no member any more", `{"id":1}`} {
+	for _, want := range []string{"n4 is no longer a member", "n3 is no longer a member", `{"id":1}`} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%s was not printed", want)
 		}

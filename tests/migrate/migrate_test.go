@@ -149,7 +149,7 @@ func TestMIG3TheArchiveIsPrivateCompleteAndNew(t *testing.T) {
 		t.Errorf("the archive has mode %v and %d bytes, want 0600 and %d", info.Mode(), info.Size(), report.Archive.Bytes)
 	}
 	before := snapshot(t, []string{to})
-	fails("overwrites nothing", old, "--to", archive)
+	fails("never overwrites", old, "--to", archive)
 	if !maps.Equal(before, snapshot(t, []string{to})) {
 		t.Error("the existing archive was changed")
 	}

@@ -195,7 +195,7 @@ func TestConsumeRestsWhatFails(t *testing.T) {
 	if n := bad.Load(); n > 20 { // 20 ms, doubling
 		t.Errorf("tried %d times", n)
 	}
-	if !strings.Contains(lines.String(), `msg="handler failed: message goes back"`) || !strings.Contains(lines.String(), "err=always") {
+	if !strings.Contains(lines.String(), `msg="handler failed; message will be redelivered"`) || !strings.Contains(lines.String(), "err=always") {
 		t.Errorf("logged %s", lines.String())
 	}
 	if n := left(t, c, topic); n != 1 {
@@ -355,7 +355,7 @@ func TestConsumeStubbornHandler(t *testing.T) {
 		return nil
 	}, client.ConsumeOptions{Grace: time.Millisecond})
 	<-begun
-	if err := stop(); err == nil || err.Error() != fmt.Sprintf("consume %s: 1 handlers do not return", topic) {
+	if err := stop(); err == nil || err.Error() != fmt.Sprintf("consume %s: 1 handlers did not return after their contexts were canceled", topic) {
 		t.Errorf("got %v", err)
 	}
 	close(end) // and it does no harm when it returns after all

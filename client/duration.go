@@ -94,7 +94,7 @@ func (c *ChildStatus) wire() *childWire {
 	return &childWire{c, fieldsOnly{}, (*millis)(&c.Delay), (*seconds)(&c.Behind), (*seconds)(&c.Headroom)}
 }
 
-// MarshalJSON writes the API's form.
+// MarshalJSON encodes the value as the HTTP API does.
 func (c ChildStatus) MarshalJSON() ([]byte, error) {
 	defaultMS(&c.Delay, c.DelayMS)
 	w := c.wire()
@@ -107,7 +107,7 @@ func (c ChildStatus) MarshalJSON() ([]byte, error) {
 	return json.Marshal(w)
 }
 
-// UnmarshalJSON reads the API's form.
+// UnmarshalJSON decodes the JSON of the HTTP API.
 func (c *ChildStatus) UnmarshalJSON(b []byte) error {
 	c.Headroom = Forever // unless the response has the field
 	err := json.Unmarshal(b, c.wire())
@@ -129,10 +129,10 @@ func (l *RemoteLimits) wire() any {
 	}{l, fieldsOnly{}, (*millis)(&l.RequestTimeout), (*millis)(&l.IdleConnTimeout), (*millis)(&l.ConnMaxAge), (*millis)(&l.CheckInterval)}
 }
 
-// MarshalJSON writes the API's form.
+// MarshalJSON encodes the value as the HTTP API does.
 func (l RemoteLimits) MarshalJSON() ([]byte, error) { return json.Marshal(l.wire()) }
 
-// UnmarshalJSON reads the API's form.
+// UnmarshalJSON decodes the JSON of the HTTP API.
 func (l *RemoteLimits) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, l.wire()) }
 
 func (m *Member) wire() any {
@@ -143,10 +143,10 @@ func (m *Member) wire() any {
 	}{m, fieldsOnly{}, (*seconds)(&m.HeartbeatAge)}
 }
 
-// MarshalJSON writes the API's form.
+// MarshalJSON encodes the value as the HTTP API does.
 func (m Member) MarshalJSON() ([]byte, error) { return json.Marshal(m.wire()) }
 
-// UnmarshalJSON reads the API's form.
+// UnmarshalJSON decodes the JSON of the HTTP API.
 func (m *Member) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, m.wire()) }
 
 func (d *Depth) wire() any {
@@ -158,8 +158,8 @@ func (d *Depth) wire() any {
 	}{d, fieldsOnly{}, (*millis)(&d.OldestReadyAge), (*millis)(&d.OldestUnsettledAge)}
 }
 
-// MarshalJSON writes the API's form.
+// MarshalJSON encodes the value as the HTTP API does.
 func (d Depth) MarshalJSON() ([]byte, error) { return json.Marshal(d.wire()) }
 
-// UnmarshalJSON reads the API's form.
+// UnmarshalJSON decodes the JSON of the HTTP API.
 func (d *Depth) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, d.wire()) }

@@ -139,13 +139,13 @@ func (t *Topic) wire() any {
 	}{t, fieldsOnly{}, durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
 }
 
-// MarshalJSON writes the API's form.
+// MarshalJSON encodes the value as the HTTP API does.
 func (t Topic) MarshalJSON() ([]byte, error) {
 	t.useMS()
 	return json.Marshal(t.wire())
 }
 
-// UnmarshalJSON reads the API's form.
+// UnmarshalJSON decodes the JSON of the HTTP API.
 func (t *Topic) UnmarshalJSON(b []byte) error {
 	err := json.Unmarshal(b, t.wire())
 	t.fillMS()
@@ -160,13 +160,13 @@ func (t *TopicDetails) wire() any {
 	}{t, fieldsOnly{}, durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
 }
 
-// MarshalJSON writes the API's form.
+// MarshalJSON encodes the value as the HTTP API does.
 func (t TopicDetails) MarshalJSON() ([]byte, error) {
 	t.useMS()
 	return json.Marshal(t.wire())
 }
 
-// UnmarshalJSON reads the API's form.
+// UnmarshalJSON decodes the JSON of the HTTP API.
 func (t *TopicDetails) UnmarshalJSON(b []byte) error {
 	err := json.Unmarshal(b, t.wire())
 	t.fillMS()
@@ -181,7 +181,7 @@ func (t *CreateTopic) wire() any {
 	}{t, fieldsOnly{}, durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
 }
 
-// MarshalJSON writes the API's form.
+// MarshalJSON encodes the value as the HTTP API does.
 func (t CreateTopic) MarshalJSON() ([]byte, error) {
 	overrideRetentionMS(&t.Retention, t.RetentionMS)
 	overrideMS(&t.VisibilityTimeout, t.VisibilityTimeoutMS)
@@ -189,7 +189,7 @@ func (t CreateTopic) MarshalJSON() ([]byte, error) {
 	return json.Marshal(t.wire())
 }
 
-// UnmarshalJSON reads the API's form.
+// UnmarshalJSON decodes the JSON of the HTTP API.
 func (t *CreateTopic) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, t.wire()) }
 
 func (t *AlterTopic) wire() any {
@@ -200,13 +200,13 @@ func (t *AlterTopic) wire() any {
 	}{t, fieldsOnly{}, durationsAt(&t.Retention, &t.VisibilityTimeout, nil)}
 }
 
-// MarshalJSON writes the API's form.
+// MarshalJSON encodes the value as the HTTP API does.
 func (t AlterTopic) MarshalJSON() ([]byte, error) {
 	overrideRetentionMS(&t.Retention, t.RetentionMS)
 	return json.Marshal(t.wire())
 }
 
-// UnmarshalJSON reads the API's form.
+// UnmarshalJSON decodes the JSON of the HTTP API.
 func (t *AlterTopic) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, t.wire()) }
 
 // CreateTopic creates a topic, which is ready for use when the call returns. It returns ErrExists

@@ -119,7 +119,7 @@ func restoreCommand(r *remote) *cobra.Command {
 	settings := nodeFlags(c)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if !verify && (r.given("server") || r.given("ctx")) {
-			return usageError{errors.New("a restore sends nothing to a server: give the --data-dir of a new node on this machine, without --server or --ctx")}
+			return usageError{errors.New("a restore sends nothing to a server: want the --data-dir of a new node on this machine, without --server or --ctx")}
 		}
 		archive := r.in
 		if args[0] != "-" {

@@ -130,7 +130,7 @@ func TestCommandsAgainstANode(t *testing.T) {
 	}
 	must(t, "", "cluster", "decommission", "n1", "--abort")
 	_, _, errOut = cli(t, "", "cluster", "decommission", "n1", "--status")
-	want(t, "cluster decommission --status", errOut, `narad: decommission "n1": it is not being decommissioned; --dry-run says whether it could leave, and what to do if not\n`)
+	want(t, "cluster decommission --status", errOut, `narad: decommission "n1": the member is not being decommissioned; use --dry-run to check whether it can be\n`)
 	if code, _, errOut = cli(t, "", "cluster", "members", "forget", "n1"); code != exitFailure || !strings.HasPrefix(errOut, `narad: forget server "n1": 4`) {
 		t.Errorf("forget of the only member: exit code %d, %s", code, errOut)
 	}
@@ -354,7 +354,7 @@ func TestACommandSaysWhatItWaitsFor(t *testing.T) {
 	defer server.Close()
 	t.Setenv("NARAD_ADDR", server.URL)
 	_, errOut := must(t, "", "topic", "list")
-	want(t, "topic list", errOut, `msg="waiting to try again" for=1s method=GET path=/v1/topics err="narad: 429: too many passwords are being checked on this node; retry"\n`)
+	want(t, "topic list", errOut, `msg="waiting to retry" for=1s method=GET path=/v1/topics err="narad: 429: too many passwords are being checked on this node; retry"\n`)
 }
 
 // replaysSince is for the three messages of orders.

@@ -29,17 +29,17 @@ func TestClusterDevRefusals(t *testing.T) {
 		code int
 		text string
 	}{
-		{[]string{"--nodes", "2"}, exitUsage, `--nodes 2: want 3 to 9; 'narad server start --dev' runs one`},
+		{[]string{"--nodes", "2"}, exitUsage, `--nodes 2: want 3 to 9; for a single node use 'narad server start --dev'`},
 		{[]string{"--nodes", "10"}, exitUsage, `--nodes 10: want 3 to 9`},
 		{[]string{"--base-port", "65530"}, exitUsage, `--base-port 65530: want 1 to 65517`},
 		{[]string{"--log-level", "loud"}, exitUsage, `--log-level "loud": want debug, info, warn or error`},
-		{[]string{"--dir", dir, "--nodes", "3"}, exitUsage, `holds a cluster of 4; the nodes left out would count as dead`},
-		{[]string{"--dir", dir, "--base-port", "9000"}, exitUsage, `began on port 20000, which its nodes know each other by`},
+		{[]string{"--dir", dir, "--nodes", "3"}, exitUsage, `holds a cluster of 4 nodes; the omitted nodes would count as dead`},
+		{[]string{"--dir", dir, "--base-port", "9000"}, exitUsage, `was created on port 20000, and its nodes cannot change their ports`},
 		{[]string{"start", "n3"}, exitUsage, `--dir is missing`},
 		{[]string{"start", "n3", "--dir", t.TempDir()}, exitFailure, `holds no cluster`},
 		{[]string{"start", "n5", "--dir", dir}, exitFailure, `has no node "n5", only n1 to n4`},
-		{[]string{"start", "n3", "--dir", dir}, exitFailure, `the cluster does not run`},
-		{[]string{"--dir", broken}, exitFailure, `lists 0 nodes, of which 0 formed the cluster`},
+		{[]string{"start", "n3", "--dir", dir}, exitFailure, `the cluster is not running`},
+		{[]string{"--dir", broken}, exitFailure, `lists 0 nodes, 0 of them initial members`},
 		{[]string{"--dir", t.TempDir(), "--base-port", strconv.Itoa(min(port, basePortMax))}, exitFailure, `port `},
 	} {
 		code, _, errOut := cli(t, "", append([]string{"cluster", "dev"}, tc.args...)...)

@@ -153,7 +153,7 @@ func TestClusterDevScratch(t *testing.T) {
 	if err := p.stop(t); err != nil {
 		t.Errorf("it ended with %v\n%s", err, p.err.String())
 	}
-	if said := p.err.String(); strings.Contains(said, "they are killed") {
+	if said := p.err.String(); strings.Contains(said, "killing them") {
 		t.Errorf("a paused node did not stop gracefully: %s", said)
 	}
 	if left, err := os.ReadDir(tmp); err != nil || len(left) > 0 {

@@ -33,7 +33,7 @@ func TestDEP11AKilledMemberThatIsListedAsAlive(t *testing.T) {
 	defer cl.Close()
 	for _, healthy := range []string{healthyAll, healthyAllButLast} {
 		err := (&scaleIn{set: "narad", replicas: 3, healthy: healthy}).checkMembers(t.Context(), cl)
-		want(t, healthy, fmt.Sprint(err), "member narad-1 does not answer: no answer within 2s")
+		want(t, healthy, fmt.Sprint(err), "member narad-1 does not respond: no answer within 2s")
 	}
 }
 

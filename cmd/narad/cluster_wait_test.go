@@ -17,13 +17,13 @@ func TestCLI20WhatClusterWaitWaitsFor(t *testing.T) {
 	for _, tc := range [][2]string{
 		{membersLack([]client.Member{up}), ""},
 		{membersLack([]client.Member{up, {ID: "n2", Status: "dead"}}), "member n2 is dead"},
-		{membersLack([]client.Member{up, {ID: "n2", Status: "alive", StatusError: "timeout"}}), "member n2 does not answer: timeout"},
-		{membersLack([]client.Member{up, {ID: "n2", Status: "alive", NodeStatus: up.NodeStatus}}), "member n2 does not vote yet"},
+		{membersLack([]client.Member{up, {ID: "n2", Status: "alive", StatusError: "timeout"}}), "member n2 does not respond: timeout"},
+		{membersLack([]client.Member{up, {ID: "n2", Status: "alive", NodeStatus: up.NodeStatus}}), "member n2 is not a voter yet"},
 		{membersLack([]client.Member{up, {ID: "n2", Status: "alive", NodeStatus: up.NodeStatus, Draining: true}}), ""},
 		{copies("n1", "n2", "n1"), ""},
-		{copies("n1", "n1", "n3"), "the copy of t/0 on n2 is not in sync"},
+		{copies("n1", "n1", "n3"), "the replica of t/0 on n2 is not in sync"},
 		{copies(""), "t/0 has no leader"},
-		{copiesLack(raised, []client.Member{up, {ID: "n2"}}), "t/0 has 1 of its 3 copies"},
+		{copiesLack(raised, []client.Member{up, {ID: "n2"}}), "t/0 has 1 of its 3 replicas"},
 		{copiesLack(raised, []client.Member{up, {ID: "n2", Draining: true}}), ""},
 	} {
 		want(t, "the reason", tc[0], tc[1])
@@ -44,7 +44,7 @@ func TestCLI20AnAddressOfNoMemberIsWaitedForOnlyInTheFlag(t *testing.T) {
 	_, said := must(t, "", "cluster", "wait", "--timeout", "1m")
 	want(t, "from a context", said, `(?s).*warning: no member is at http://127.0.0.1:1: .*`)
 	code, _, said := cli(t, "", "cluster", "wait", "--timeout", "0", "-s", servers)
-	if code != exitFailure || !strings.Contains(said, "127.0.0.1:1 is no member") {
+	if code != exitFailure || !strings.Contains(said, "127.0.0.1:1 is not a member") {
 		t.Errorf("from --server: exit code %d, %s", code, said)
 	}
 }

@@ -128,7 +128,7 @@ func TestFollowersOutliveChangesOfTheTopicAndARestart(t *testing.T) {
 	both(1, "before")
 
 	node.Kill()
-	peek.await("trying again")
+	peek.await("retrying")
 	node.Start()
 	both(1, "restarted")
 
@@ -198,7 +198,7 @@ func TestSubPeekOutlivesTroubleWithAPartition(t *testing.T) {
 	}))
 	f.await("a\nb\nc\n")
 	f.stop()
-	want(t, "notes", f.errOut.String(), `.*its leader n2 is dead; trying again\n.*offset 6 is damaged.*\n.*can be read again\n.*ends at offset 2 now.*\n3 message\(s\)\n`)
+	want(t, "notes", f.errOut.String(), `.*its leader n2 is dead; retrying\n.*offset 6 is damaged.*\n.*can be read again\n.*now ends at offset 2.*\n3 message\(s\)\n`)
 }
 
 func TestAThrottledAckIsRetried(t *testing.T) {
@@ -207,7 +207,7 @@ func TestAThrottledAckIsRetried(t *testing.T) {
 		"/v1/topics/t/consume": {`200 {"messages":[{"payload":"a","receipt_handle":"0:0:1"},{"payload":"b","receipt_handle":"0:1:1"}]}`, `503 later`},
 		"/v1/topics/t/ack":     {busy, busy, busy, busy, busy, "204"},
 	}))
-	f.await("503: later (after 4 attempts); trying again")
+	f.await("503: later (after 4 attempts); retrying")
 	f.stop()
 	want(t, "sub", f.out.String(), "a\nb\n")
 }

@@ -28,7 +28,7 @@ func (*partitionFlag) Type() string { return "int" }
 // Set implements pflag.Value.
 func (p *partitionFlag) Set(s string) (err error) {
 	if p.given {
-		return errors.New("may be given only once: run the command for each partition")
+		return errors.New("want it only once: run the command for each partition")
 	}
 	p.given = true
 	if *p.to, err = strconv.Atoi(s); err != nil || *p.to < client.AnyPartition {

@@ -155,7 +155,7 @@ func TestINP5LinesWaitForAnOverloadedNode(t *testing.T) {
 		return request <= client.DefaultRetries
 	})
 	_, said := must(t, "a\nb\n", "produce", "t", "-s", s.url, "--lines")
-	if got := s.take(); !slices.Equal(got, []string{"a", "b"}) || !strings.Contains(said, "0 messages accepted; trying again in 1s") {
+	if got := s.take(); !slices.Equal(got, []string{"a", "b"}) || !strings.Contains(said, "0 messages accepted; retrying in 1s") {
 		t.Errorf("accepted %q, and said %q", got, said)
 	}
 }

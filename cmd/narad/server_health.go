@@ -70,7 +70,7 @@ func serverHealth(r *remote) *cobra.Command {
 // server.
 func (r *remote) localOnly(cmd *cobra.Command, _ []string) error {
 	if r.given("server") || r.given("ctx") {
-		return usageError{fmt.Errorf("'%s' checks the node on this machine: give its settings, without --server or --ctx; "+
+		return usageError{fmt.Errorf("'%s' checks the node on this machine: want its settings, without --server or --ctx; "+
 			"use 'narad cluster wait' for other nodes", cmd.CommandPath())}
 	}
 	return nil

@@ -17,7 +17,7 @@ import (
 )
 
 func topicCommand(r *remote) *cobra.Command {
-	c := group("topic", "Create, list, alter, link and delete topics; peek, purge and seek in them",
+	c := group("topic", "Manage topics, their messages and their children (fan-out copies of a topic)",
 		topicCreate(r), topicList(r), topicDescribe(r), topicAlter(r), topicSchema(r), topicDelete(r),
 		topicAttach(r), topicDetach(r), topicChildren(r), topicWait(r), topicPause(r), topicResume(r), topicSkip(r),
 		topicPeek(r), topicPurge(r), topicSeek(r))
@@ -76,7 +76,7 @@ func topicCreate(r *remote) *cobra.Command {
 
 func topicList(r *remote) *cobra.Command {
 	return &cobra.Command{
-		Use: "list", Aliases: []string{"ls"}, Short: "List every topic, with the messages that wait in it", Args: cobra.NoArgs,
+		Use: "list", Aliases: []string{"ls"}, Short: "List the topics with their ready and leased message counts", Args: cobra.NoArgs,
 		RunE: r.ask("list topics", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
 			topics := []client.Topic{}
 			for t, err := range cl.TopicsWithDepth(ctx) {
@@ -124,7 +124,7 @@ func topicAlter(r *remote) *cobra.Command {
 			case in == (client.AlterTopic{}) && document == nil:
 				return usageError{errors.New("nothing to change: give at least one flag")}
 			case baseGiven && document == nil:
-				return usageError{errors.New("--schema-base-version goes with --schema")}
+				return usageError{errors.New("--schema-base-version needs --schema")}
 			}
 			cl, err := r.open()
 			if err != nil {
@@ -217,7 +217,7 @@ func topicSchema(r *remote) *cobra.Command {
 			return h.Versions[len(h.Versions)-1].Schema, nil
 		}),
 	}
-	c.Flags().BoolVar(&current, "current", false, "print the current document alone")
+	c.Flags().BoolVar(&current, "current", false, "print only the current schema")
 	return c
 }
 
@@ -235,7 +235,7 @@ func topicDelete(r *remote) *cobra.Command {
 			return nil, cl.DeleteTopic(ctx, args[0])
 		}),
 	}
-	c.Flags().BoolVarP(&force, "force", "f", false, "do not ask")
+	c.Flags().BoolVarP(&force, "force", "f", false, "do not ask for confirmation")
 	return c
 }
 
@@ -243,7 +243,7 @@ func topicDelete(r *remote) *cobra.Command {
 // pass --force.
 func confirm(io stdio, question string) error {
 	if !interactive(io.in) {
-		return errors.New("refusing without a terminal to ask on: pass --force")
+		return errors.New("there is no terminal to ask for confirmation: pass --force")
 	}
 	fmt.Fprintf(io.err, "%s [y/N] ", question)
 	line, err := bufio.NewReader(io.in).ReadString('\n')

@@ -43,7 +43,7 @@ func TestLinkCommandsAgainstANode(t *testing.T) {
 	}{
 		{exitFailure, "no such fan-out link", []string{"topic", "detach", "orders", "audit"}},
 		{exitFailure, "already a child", []string{"topic", "attach", "audit", "orders-due"}},
-		{exitFailure, "is no child of", []string{"topic", "wait", "orders", "audit", "--lag-zero"}},
+		{exitFailure, "is not a child of", []string{"topic", "wait", "orders", "audit", "--lag-zero"}},
 		{exitUsage, "--lag-zero", []string{"topic", "wait", "orders", "audit"}},
 		{exitUsage, "must be positive", []string{"topic", "wait", "orders", "audit", "--lag-zero", "--interval", "0s"}},
 		{exitFailure, "needs parent", []string{"topic", "create", "x", "--delay", "1s"}},

@@ -20,13 +20,13 @@ func printTopics(w io.Writer, topics []client.Topic) {
 		}
 		depth := depthColumns(t.Messages)
 		if d := t.Messages; d != nil && t.Partial {
-			depth = atLeast(d.Ready) + "\t" + atLeast(d.Leased) + "\t? (some partitions did not answer: see 'narad topic describe " + t.Name + "')"
+			depth = atLeast(d.Ready) + "\t" + atLeast(d.Leased) + "\t? (some partitions did not respond: see 'narad topic describe " + t.Name + "')"
 		}
 		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\n", t.Name, t.Partitions, durationText(t.Retention), roleText(t.Role), depth)
 	}
 }
 
-// atLeast is a count that lacks some partitions.
+// atLeast formats a count that omits some partitions.
 func atLeast(n int64) string {
 	if n == 0 {
 		return "?"
@@ -44,12 +44,12 @@ func depthColumns(d *client.Depth) string {
 
 func partialText(t client.Topic) string {
 	if t.Partial {
-		return " (without partitions that did not answer)"
+		return " (without partitions that did not respond)"
 	}
 	return ""
 }
 
-// ageText is durationText to the second, where it is that long.
+// ageText is durationText, truncated to seconds if d is at least one second.
 func ageText(d time.Duration) string { return durationText(cmp.Or(d.Truncate(time.Second), d)) }
 
 func roleText(role string) string {

@@ -20,8 +20,8 @@ var topicSettings = []struct {
 	label             string // of the line that shows a value other than zero; "" = printTopic shows it
 }{
 	{flag: "partitions", field: "Partitions", usage: "number of partitions (0 = server default)", alterUsage: "new number of partitions; can only grow"},
-	{flag: "visibility", field: "VisibilityTimeout", label: "Visibility timeout", usage: "lease length (0 = server default)", alterUsage: "length of leases taken or extended from now on"},
-	{flag: "max-in-flight", field: "MaxInFlight", usage: "maximum leases per partition (0 = server default)"},
+	{flag: "visibility", field: "VisibilityTimeout", label: "Visibility timeout", usage: "visibility timeout: how long a received message stays leased (0 = server default)", alterUsage: "visibility timeout of leases taken or extended from now on"},
+	{flag: "max-in-flight", field: "MaxInFlight", usage: "maximum leased messages per partition (0 = server default)"},
 	{flag: "max-acked-ahead", field: "MaxAckedAhead", usage: "maximum gaps between the acked messages of a partition (0 = server default)"},
 	{flag: "replicas", field: "Replicas", usage: "replicas of each partition, each on a different node (0 = server default)"},
 	{flag: "min-in-sync", field: "MinInSync", usage: "replicas that must store a message before it is visible (0 = a majority)"},

@@ -41,7 +41,7 @@ func TestUserAndSchemaCommands(t *testing.T) {
 		t.Errorf("a payload the schema refuses: exit code %d, want %d", code, exitFailure)
 	}
 	_, _, errOut = cli(t, "{\"id\":1}\n\n{}\n{\"id\":2}\n", "produce", "orders", "--lines")
-	want(t, "a line the schema refuses", errOut, `(?s).*lines 1 to 4 of standard input was refused for line 3: 400: [^m].*`)
+	want(t, "a line the schema refuses", errOut, `(?s).*lines 1 to 4 of standard input was rejected because of line 3: 400: [^m].*`)
 	must(t, "", "produce", "orders", `{"id":1}`, "-u", "svc", "-p", "svc-s3cret")
 	code, _, errOut = cli(t, "", "consume", "orders", "-u", "svc", "-p", "svc-s3cret")
 	want(t, "consume without the grant", errOut, `narad: consume "orders": 403: consume not allowed on this topic\n`)

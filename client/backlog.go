@@ -72,7 +72,7 @@ func (c *Client) Peek(ctx context.Context, topic string, o PeekOptions) iter.Seq
 				Missing  []int `json:"missing_partitions"`
 				Next     string
 			}
-			if err := c.doJSON(ctx, &request{op: opRead, method: http.MethodGet, path: topicPath(topic, "/messages"), query: q, want: http.StatusOK}, nil, &page); err != nil {
+			if err := c.doJSON(ctx, getRequest(topicPath(topic, "/messages"), q), nil, &page); err != nil {
 				yield(Peeked{}, err)
 				return
 			}
@@ -114,7 +114,7 @@ func At(t time.Time) Moment { return Moment(t.UTC().Format(time.RFC3339Nano)) }
 func (c *Client) Offsets(ctx context.Context, topic string, at Moment, pin Pin) ([]Place, error) {
 	q := pin.query()
 	q.Set("at", string(at))
-	return c.offsets(ctx, &request{op: opRead, method: http.MethodGet, path: topicPath(topic, "/offsets"), query: q, want: http.StatusOK}, nil)
+	return c.offsets(ctx, getRequest(topicPath(topic, "/offsets"), q), nil)
 }
 
 // Seek moves the delivery position of a topic, or of its pinned partition. Every message from that moment on
@@ -159,9 +159,7 @@ func (c *Client) Purge(ctx context.Context, topic string, o PurgeOptions) (Purge
 	q := o.Pin.query()
 	q.Set("storage", strconv.FormatBool(o.Storage))
 	q.Set("acked_only", strconv.FormatBool(o.AckedOnly))
-	var out Purged
-	err := c.doJSON(ctx, &request{op: opChange, method: http.MethodPost, path: topicPath(topic, "/purge"), query: q, want: http.StatusOK}, nil, &out)
-	return out, err
+	return fetch[Purged](ctx, c, &request{op: opChange, method: http.MethodPost, path: topicPath(topic, "/purge"), query: q, want: http.StatusOK}, nil)
 }
 
 // query returns a new query with the pinned partition, if there is one.

@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// backupSilenceMax is how long a backup stream may stall. The node inspects every partition before it sends
+// backupStallMax is how long a backup stream may stall. The node inspects every partition before it sends
 // the first one.
-const backupSilenceMax = 10 * time.Minute
+const backupStallMax = 10 * time.Minute
 
-var errBackupSilent = errors.New("narad client: timed out waiting for backup data")
+var errBackupStalled = errors.New("narad client: timed out waiting for backup data")
 
 // Backup streams a backup of the whole cluster, in the format that "narad restore" reads. The caller must
 // close the stream. The backup is complete only if reading ends with io.EOF. The client's timeout applies only
@@ -31,14 +31,14 @@ func (c *Client) Backup(ctx context.Context, without ...string) (io.ReadCloser, 
 	for attempt := 1; !c.closed.Load(); attempt++ {
 		n = c.nodes.pick(time.Now(), n)
 		stream, cancel := context.WithCancelCause(ctx)
-		silence := time.AfterFunc(c.opt.timeout, func() { cancel(errBackupSilent) })
+		stall := time.AfterFunc(c.opt.timeout, func() { cancel(errBackupStalled) })
 		resp, err := c.open(stream, n.base, r)
-		if silence.Stop(); err == nil {
-			return &archive{resp.Body, silence, cancel}, nil
+		if stall.Stop(); err == nil {
+			return &archive{resp.Body, stall, cancel}, nil
 		}
 		cancel(nil)
 		d, ok := c.delay(err, r.op, n, attempt)
-		if !ok || attempt >= c.opt.retries || !safeToRepeat(err, r.op, false) || !pause(ctx, d) {
+		if !ok || attempt >= c.opt.retries || !safeToRetry(err, r.op, false) || !pause(ctx, d) {
 			return nil, wrap(err, r.op, attempt, false)
 		}
 	}
@@ -47,15 +47,15 @@ func (c *Client) Backup(ctx context.Context, without ...string) (io.ReadCloser, 
 
 // archive is the body of a backup.
 type archive struct {
-	body    io.ReadCloser
-	silence *time.Timer // runs during a read
-	cancel  context.CancelCauseFunc
+	body   io.ReadCloser
+	stall  *time.Timer // runs during a read
+	cancel context.CancelCauseFunc
 }
 
 // Read implements io.Reader.
 func (a *archive) Read(b []byte) (int, error) {
-	a.silence.Reset(backupSilenceMax)
-	defer a.silence.Stop()
+	a.stall.Reset(backupStallMax)
+	defer a.stall.Stop()
 	return a.body.Read(b)
 }
 

@@ -36,10 +36,10 @@ type request struct {
 
 // reply is the response to a request.
 type reply struct {
-	status   int
-	body     []byte
-	attempts int
-	unsure   bool // an earlier attempt may have taken effect
+	status    int
+	body      []byte
+	attempts  int
+	uncertain bool // an earlier attempt may have taken effect
 }
 
 // longPause is the retry delay from which a retry is logged as a warning.
@@ -49,28 +49,28 @@ const longPause = time.Second
 // safe.
 func (c *Client) do(ctx context.Context, r *request) (reply, error) {
 	var (
-		last   *node
-		unsure bool
-		limit  = c.opt.retries
+		last      *node
+		uncertain bool
+		limit     = c.opt.retries
 	)
 	if r.limit > 0 {
 		limit = r.limit
 	}
 	for attempt := 1; ; attempt++ {
 		if c.closed.Load() {
-			return reply{attempts: attempt - 1, unsure: unsure}, wrap(ErrClosed, r.op, attempt-1, unsure)
+			return reply{attempts: attempt - 1, uncertain: uncertain}, wrap(ErrClosed, r.op, attempt-1, uncertain)
 		}
 		n := c.nodes.pick(time.Now(), last)
 		last = n
 		rep, err := c.attempt(ctx, n, r)
 		if err == nil {
-			rep.attempts, rep.unsure = attempt, unsure
+			rep.attempts, rep.uncertain = attempt, uncertain
 			return rep, nil
 		}
-		if ctx.Err() != nil || attempt >= limit || !safeToRepeat(err, r.op, c.opt.cautious && !r.once) {
-			return reply{attempts: attempt, unsure: unsure}, wrap(err, r.op, attempt, unsure)
+		if ctx.Err() != nil || attempt >= limit || !safeToRetry(err, r.op, c.opt.cautious && !r.once) {
+			return reply{attempts: attempt, uncertain: uncertain}, wrap(err, r.op, attempt, uncertain)
 		}
-		unsure = unsure || mayHaveApplied(err, r.op)
+		uncertain = uncertain || mayHaveApplied(err, r.op)
 		d, ok := c.delay(err, r.op, n, attempt)
 		if ok {
 			level := slog.LevelDebug
@@ -80,7 +80,7 @@ func (c *Client) do(ctx context.Context, r *request) (reply, error) {
 			c.opt.log.Log(ctx, level, "waiting to retry", "for", d, "method", r.method, "path", r.path, "err", err)
 		}
 		if !ok || !pause(ctx, d) {
-			return reply{attempts: attempt, unsure: unsure}, wrap(err, r.op, attempt, unsure)
+			return reply{attempts: attempt, uncertain: uncertain}, wrap(err, r.op, attempt, uncertain)
 		}
 	}
 }
@@ -95,20 +95,20 @@ func (c *Client) attempt(ctx context.Context, n *node, r *request) (reply, error
 	tctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	rep, err := c.send(tctx, n.base, r)
-	var refused *Error
+	var apiErr *Error
 	switch {
 	case err == nil:
 		c.nodes.ok(n)
-	case errors.As(err, &refused):
-		c.judge(n, refused, r.op)
+	case errors.As(err, &apiErr):
+		c.recordError(n, apiErr, r.op)
 	case ctx.Err() == nil, r.wait == 0 && errors.Is(ctx.Err(), context.DeadlineExceeded):
 		c.nodes.failed(n, time.Now(), err)
 	}
 	return rep, err
 }
 
-// judge updates the health of a node from its error response.
-func (c *Client) judge(n *node, e *Error, o op) {
+// recordError updates the health of a node from its error response.
+func (c *Client) recordError(n *node, e *Error, o op) {
 	about := aboutNode(e, o)
 	if e.RetryAfter > 0 && about {
 		c.nodes.pause(n, time.Now().Add(min(e.RetryAfter, retryAfterMax)))
@@ -215,7 +215,7 @@ func (c *Client) open(ctx context.Context, base string, r *request) (*http.Respo
 	}
 	if resp.StatusCode != r.want && (!r.orEmpty || resp.StatusCode != http.StatusNoContent) {
 		defer resp.Body.Close()
-		return nil, refusal(resp, base)
+		return nil, responseError(resp, base)
 	}
 	return resp, nil
 }
@@ -246,7 +246,7 @@ func readBody(resp *http.Response) ([]byte, error) {
 	return b, err
 }
 
-func refusal(resp *http.Response, base string) *Error {
+func responseError(resp *http.Response, base string) *Error {
 	e := &Error{Status: resp.StatusCode, Node: base, RetryAfter: retryAfter(resp.Header.Get("Retry-After"))}
 	b, err := io.ReadAll(io.LimitReader(resp.Body, errorBytesMax))
 	if err != nil {
@@ -297,6 +297,17 @@ func (c *Client) doJSON(ctx context.Context, r *request, in, out any) error {
 		return unreadable(fmt.Errorf("narad client: %s %s: decode response: %w", r.method, r.path, err), r.op)
 	}
 	return nil
+}
+
+// fetch is doJSON that returns the decoded response.
+func fetch[T any](ctx context.Context, c *Client, r *request, in any) (out T, err error) {
+	err = c.doJSON(ctx, r, in, &out)
+	return out, err
+}
+
+// getRequest returns a GET request that expects 200.
+func getRequest(path string, query url.Values) *request {
+	return &request{op: opRead, method: http.MethodGet, path: path, query: query, want: http.StatusOK}
 }
 
 func topicPath(topic, rest string) string { return "/v1/topics/" + url.PathEscape(topic) + rest }

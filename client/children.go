@@ -38,9 +38,7 @@ func (c *Client) Attach(ctx context.Context, parent, child string, delay time.Du
 		Child string `json:"child"`
 		Delay millis `json:"delay_ms,omitempty"`
 	}{child, millis(delay)}
-	var out Topic
-	err := c.doJSON(ctx, &request{op: opChange, method: http.MethodPost, path: topicPath(parent, "/children"), want: http.StatusOK}, in, &out)
-	return out, err
+	return fetch[Topic](ctx, c, &request{op: opChange, method: http.MethodPost, path: topicPath(parent, "/children"), want: http.StatusOK}, in)
 }
 
 // Detach stops copying messages to a child, which keeps the messages it has. It returns [ErrConflict] for a
@@ -63,7 +61,5 @@ func (c *Client) Children(ctx context.Context, parent string) (Children, error) 
 }
 
 func (c *Client) children(ctx context.Context, parent string, query url.Values) (Children, error) {
-	var out Children
-	err := c.doJSON(ctx, &request{op: opRead, method: http.MethodGet, path: topicPath(parent, "/children"), query: query, want: http.StatusOK}, nil, &out)
-	return out, err
+	return fetch[Children](ctx, c, getRequest(topicPath(parent, "/children"), query), nil)
 }

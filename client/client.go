@@ -21,6 +21,7 @@ package client
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"fmt"
 	"net"
@@ -75,7 +76,7 @@ func New(addrs string, opts ...Option) (*Client, error) {
 		},
 	}
 	if o.user != "" || o.password != "" {
-		c.auth = basicAuth(o.user, o.password)
+		c.auth = "Basic " + base64.StdEncoding.EncodeToString([]byte(o.user+":"+o.password))
 	}
 	return c, nil
 }

@@ -100,21 +100,13 @@ type Placement struct {
 // Members lists the cluster's members, sorted by id. With detail it also asks each member for its status,
 // which takes up to 2 s. Admins only.
 func (c *Client) Members(ctx context.Context, detail bool) ([]Member, error) {
-	var out struct {
-		Members []Member `json:"members"`
-	}
-	r := &request{op: opRead, method: http.MethodGet, path: "/v1/cluster/members", query: flag("detail", detail), want: http.StatusOK}
-	err := c.doJSON(ctx, r, nil, &out)
+	out, err := fetch[struct{ Members []Member }](ctx, c, getRequest("/v1/cluster/members", flag("detail", detail)), nil)
 	return out.Members, err
 }
 
 // Moves lists the moves in progress, sorted by topic and partition. Admins only.
 func (c *Client) Moves(ctx context.Context, detail bool) ([]Move, error) {
-	var out struct {
-		Moves []Move `json:"moves"`
-	}
-	r := &request{op: opRead, method: http.MethodGet, path: "/v1/cluster/moves", query: flag("detail", detail), want: http.StatusOK}
-	err := c.doJSON(ctx, r, nil, &out)
+	out, err := fetch[struct{ Moves []Move }](ctx, c, getRequest("/v1/cluster/moves", flag("detail", detail)), nil)
 	return out.Moves, err
 }
 
@@ -126,8 +118,7 @@ func (c *Client) Placements(ctx context.Context) (all []Placement, err error) {
 			Next       string `json:"next_page_token"`
 			Partitions []Placement
 		}
-		r := &request{op: opRead, method: http.MethodGet, path: "/v1/cluster/partitions", query: q, want: http.StatusOK}
-		if err := c.doJSON(ctx, r, nil, &page); err != nil {
+		if err := c.doJSON(ctx, getRequest("/v1/cluster/partitions", q), nil, &page); err != nil {
 			return nil, err
 		}
 		all = append(all, page.Partitions...)
@@ -142,11 +133,8 @@ func (c *Client) Placements(ctx context.Context) (all []Placement, err error) {
 // automatically, a few at a time. With dryRun it changes nothing and returns all planned moves, for up to
 // 1,000 partitions. Admins only.
 func (c *Client) Rebalance(ctx context.Context, dryRun bool) ([]Move, error) {
-	var out struct {
-		Moves []Move `json:"moves"`
-	}
 	r := &request{op: opChange, method: http.MethodPost, path: "/v1/cluster/rebalance", query: flag("dry_run", dryRun), want: http.StatusOK}
-	err := c.doJSON(ctx, r, nil, &out)
+	out, err := fetch[struct{ Moves []Move }](ctx, c, r, nil)
 	return out.Moves, err
 }
 
@@ -183,10 +171,9 @@ type DecommissionCheck struct {
 }
 
 // CheckDecommission reports whether a member can be decommissioned, and changes nothing. Admins only.
-func (c *Client) CheckDecommission(ctx context.Context, id string) (check DecommissionCheck, err error) {
+func (c *Client) CheckDecommission(ctx context.Context, id string) (DecommissionCheck, error) {
 	r := &request{op: opRead, method: http.MethodPost, path: decommissionPath(id), query: flag("dry_run", true), want: http.StatusOK}
-	err = c.doJSON(ctx, r, nil, &check)
-	return check, err
+	return fetch[DecommissionCheck](ctx, c, r, nil)
 }
 
 // AbortDecommission cancels a decommission in progress. Admins only.
@@ -203,11 +190,8 @@ func decommissionPath(id string) string {
 // touches no data, and returns [ErrConflict] for a server that has a member record or an assigned partition.
 // Admins only.
 func (c *Client) ForgetServer(ctx context.Context, id string) (voter bool, err error) {
-	var out struct {
-		Voter bool `json:"voter"`
-	}
 	r := &request{op: opChange, method: http.MethodPost, path: "/v1/cluster/members/" + url.PathEscape(id) + "/forget", want: http.StatusOK}
-	err = c.doJSON(ctx, r, nil, &out)
+	out, err := fetch[struct{ Voter bool }](ctx, c, r, nil)
 	return out.Voter, err
 }
 

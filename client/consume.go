@@ -1,9 +1,11 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -22,11 +24,11 @@ const (
 	inFlightMax = 1 << 20
 	// lingerMax is how long a finished message waits for others to share an ack request.
 	lingerMax = 2 * time.Millisecond
-	// stubbornWait is how long handlers have to return after their contexts are canceled.
-	stubbornWait = time.Second
-	// pollPatience is how long receive requests in flight may continue after a shutdown begins. A response
+	// cancelWait is how long handlers have to return after their contexts are canceled.
+	cancelWait = time.Second
+	// receiveGrace is how long receive requests in flight may continue after a shutdown begins. A response
 	// that nobody reads would leave its messages leased until they time out.
-	pollPatience = 100 * time.Millisecond
+	receiveGrace = 100 * time.Millisecond
 	// settleWait is the minimum time that a shutdown allows for the last acks and nacks.
 	settleWait = 5 * time.Second
 )
@@ -58,18 +60,9 @@ type ConsumeOptions struct {
 }
 
 func (o *ConsumeOptions) fill() error {
-	if o.Workers == 0 {
-		o.Workers = 1
-	}
-	if o.InFlight == 0 {
-		o.InFlight = 2 * o.Workers
-	}
-	if o.Wait == 0 {
-		o.Wait = DefaultWait
-	}
-	if o.Grace == 0 {
-		o.Grace = DefaultGrace
-	}
+	o.Workers = cmp.Or(o.Workers, 1)
+	o.InFlight = cmp.Or(o.InFlight, 2*o.Workers)
+	o.Wait, o.Grace = cmp.Or(o.Wait, DefaultWait), cmp.Or(o.Grace, DefaultGrace)
 	switch {
 	case o.Workers < 1 || o.Workers > workersMax:
 		return fmt.Errorf("narad client: consume: %d workers: want 1 to %d", o.Workers, workersMax)
@@ -120,8 +113,8 @@ type consumer struct {
 	ackers  *settler
 	nackers *settler
 
-	rests   sync.WaitGroup // failed messages that are waiting to be nacked
-	resting atomic.Int64   // their number
+	delayed      sync.WaitGroup // failed messages that are waiting to be nacked
+	delayedCount atomic.Int64   // their number
 
 	base   context.Context // for handlers, acks and nacks; outlives the caller's context
 	cancel context.CancelCauseFunc
@@ -147,14 +140,14 @@ func (k *consumer) run(ctx context.Context) error {
 	defer stop(nil)
 	receiving, abort := context.WithCancel(k.base)
 	defer abort()
-	context.AfterFunc(polling, func() { time.AfterFunc(pollPatience, abort) })
+	context.AfterFunc(polling, func() { time.AfterFunc(receiveGrace, abort) })
 
 	var settlers, extending, pollers, workers sync.WaitGroup
 	k.ackers.start(&settlers)
 	k.nackers.start(&settlers)
 	extendCtx, stopExtending := context.WithCancel(k.base)
 	defer stopExtending()
-	extending.Go(func() { k.followVisibility(extendCtx) })
+	extending.Go(func() { k.refreshVisibility(extendCtx) })
 	extending.Go(func() { k.leases.run(extendCtx) })
 	for range k.opt.Workers {
 		workers.Go(func() { k.worker(polling) })
@@ -169,8 +162,8 @@ func (k *consumer) run(ctx context.Context) error {
 	pollers.Wait()
 	close(k.work) // the workers nack what is left
 	began := time.Now()
-	stubborn := k.drain(&workers)
-	k.rests.Wait()
+	drainErr := k.drain(&workers)
+	k.delayed.Wait()
 	giveUp := time.AfterFunc(max(k.opt.Grace-time.Since(began), settleWait), func() { k.cancel(context.Canceled) })
 	defer giveUp.Stop()
 	close(k.ackers.done)
@@ -181,17 +174,17 @@ func (k *consumer) run(ctx context.Context) error {
 	stopExtending()
 	extending.Wait()
 	if cause := context.Cause(polling); ctx.Err() == nil && cause != nil {
-		return errors.Join(fmt.Errorf("consume %s: %w", k.topic, cause), stubborn)
+		return errors.Join(fmt.Errorf("consume %s: %w", k.topic, cause), drainErr)
 	}
-	return stubborn
+	return drainErr
 }
 
 // drain waits for the handlers: first for Grace, then briefly after canceling their contexts.
 func (k *consumer) drain(workers *sync.WaitGroup) error {
 	done := make(chan struct{})
 	go func() { workers.Wait(); close(done) }()
-	for _, patience := range []time.Duration{k.opt.Grace, stubbornWait} {
-		t := time.NewTimer(patience)
+	for _, wait := range []time.Duration{k.opt.Grace, cancelWait} {
+		t := time.NewTimer(wait)
 		select {
 		case <-done:
 			t.Stop()
@@ -240,16 +233,15 @@ func (k *consumer) worker(ctx context.Context) {
 	for l := range k.work {
 		k.slots.taken()
 		if ctx.Err() != nil {
-			k.leases.drop(l)
 			k.nackers.put(l)
 			continue
 		}
-		k.one(ctx, l)
+		k.process(ctx, l)
 	}
 }
 
-// one runs the handler on one message and queues the ack or nack. polling ends when the consumer stops.
-func (k *consumer) one(polling context.Context, l *lease) {
+// process runs the handler on one message and queues the ack or nack. polling ends when the consumer stops.
+func (k *consumer) process(polling context.Context, l *lease) {
 	ctx, ok := k.leases.begin(k.base, l)
 	if !ok { // its lease was lost while it waited
 		k.slots.give(1)
@@ -259,15 +251,14 @@ func (k *consumer) one(polling context.Context, l *lease) {
 	err := errGoexit
 	defer func() {
 		k.busy.Add(-1)
-		k.conclude(polling, l, err)
+		k.handleResult(polling, l, err)
 	}()
 	err = k.call(ctx, l.d)
 }
 
-// conclude acks, nacks or abandons a message according to its handler's result.
-func (k *consumer) conclude(polling context.Context, l *lease, err error) {
+// handleResult acks, nacks or abandons a message according to its handler's result.
+func (k *consumer) handleResult(polling context.Context, l *lease, err error) {
 	if err == nil {
-		k.leases.drop(l)
 		k.ackers.put(l)
 		return
 	}
@@ -279,32 +270,30 @@ func (k *consumer) conclude(polling context.Context, l *lease, err error) {
 		return
 	}
 	k.c.opt.log.Warn("handler failed; message will be redelivered", about...)
-	k.rest(polling, l)
+	k.nackAfterDelay(polling, l)
 }
 
-// rest nacks a failed message after a delay that grows with its delivery count. The message frees its slot
+// nackAfterDelay nacks a failed message after a delay that grows with its delivery count. The message frees its slot
 // during the delay, unless InFlight messages are already delayed. That slows down a consumer for which
 // everything fails.
-func (k *consumer) rest(polling context.Context, l *lease) {
+func (k *consumer) nackAfterDelay(polling context.Context, l *lease) {
 	k.leases.end(l)
 	if polling.Err() != nil {
-		k.leases.drop(l)
 		k.nackers.put(l)
 		return
 	}
-	if k.resting.Add(1) <= int64(k.opt.InFlight) {
+	if k.delayedCount.Add(1) <= int64(k.opt.InFlight) {
 		l.slots = 0
 		k.slots.give(1)
 	}
-	k.rests.Go(func() {
+	k.delayed.Go(func() {
 		t := time.NewTimer(k.c.backoff(l.d.DeliveryCount))
 		defer t.Stop()
 		select {
 		case <-t.C:
 		case <-polling.Done():
 		}
-		k.resting.Add(-1)
-		k.leases.drop(l)
+		k.delayedCount.Add(-1)
 		k.nackers.put(l)
 	})
 }
@@ -316,7 +305,7 @@ func (k *consumer) idle() bool { return k.busy.Load() == 0 && k.slots.waiting.Lo
 func (k *consumer) call(ctx context.Context, d Delivery) (err error) {
 	defer func() {
 		if p := recover(); p != nil {
-			err = panicked(p)
+			err = fmt.Errorf("handler panicked: %v\n%s", p, debug.Stack())
 		}
 	}()
 	return k.handle(ctx, d)

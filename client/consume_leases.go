@@ -20,8 +20,8 @@ type lease struct {
 	lost   bool
 	cancel context.CancelCauseFunc // cancels the running handler; nil if none is running
 
-	slots  int  // slots held: 1, or 0 if it was freed during the nack delay
-	unsure bool // an earlier ack or nack may have been applied; used only by its settler
+	slots     int  // slots held: 1, or 0 if it was freed during the nack delay
+	uncertain bool // an earlier ack or nack may have been applied; used only by its settler
 }
 
 // leases tracks the messages that a consumer holds until they are queued for an ack or nack. It extends each
@@ -106,7 +106,7 @@ func (q *leases) lose(l *lease) {
 	}
 	delete(q.held, l)
 	l.lost = true
-	q.k.visibility.doubt()
+	q.k.visibility.markStale()
 	if l.cancel != nil {
 		l.cancel(ErrLeaseLost)
 	}

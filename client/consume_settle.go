@@ -33,8 +33,9 @@ func (s *settler) start(wg *sync.WaitGroup) {
 	}
 }
 
-// put queues l. After a shutdown has timed out it drops l, whose lease then expires.
+// put stops extending l and queues it. After a shutdown has timed out it drops l, whose lease then expires.
 func (s *settler) put(l *lease) {
+	s.k.leases.drop(l)
 	select {
 	case s.queue <- l:
 	case <-s.done:
@@ -49,7 +50,7 @@ func (s *settler) run() {
 			return
 		}
 		if again := s.settle(batch); len(again) > 0 {
-			s.retry.Go(func() { s.persist(again) })
+			s.retry.Go(func() { s.retryBatch(again) })
 		}
 	}
 }
@@ -113,15 +114,15 @@ func (s *settler) settle(ls []*lease) (again []*lease) {
 			e = errs[i]
 		}
 		switch {
-		case e == nil, s.mode.landed(e, l.unsure):
+		case e == nil, s.mode.alreadyApplied(e, l.uncertain):
 			done += l.slots
 		case Retryable(e) && s.k.leases.alive(l):
-			l.unsure = l.unsure || Uncertain(e)
+			l.uncertain = l.uncertain || Uncertain(e)
 			again = append(again, l)
 		default:
 			done += l.slots
 			if errors.Is(e, ErrLeaseLost) {
-				s.k.visibility.doubt()
+				s.k.visibility.markStale()
 			}
 			s.k.c.opt.log.Warn("ack or nack failed; message will be redelivered", "topic", s.k.topic,
 				"partition", l.d.Partition, "offset", l.d.Offset, "ack", s.mode == modeAck, "err", e)
@@ -131,9 +132,9 @@ func (s *settler) settle(ls []*lease) (again []*lease) {
 	return again
 }
 
-// persist retries leases until they are settled or expire. Each batch has its own goroutine, so that one
+// retryBatch retries leases until they are settled or expire. Each batch has its own goroutine, so that one
 // leader that is down does not delay the others. There are never more such goroutines than messages in flight.
-func (s *settler) persist(ls []*lease) {
+func (s *settler) retryBatch(ls []*lease) {
 	for fails := 1; len(ls) > 0; fails++ {
 		if !pause(s.k.base, min(s.k.c.backoff(fails), s.k.visibility.get()/4)) {
 			for _, l := range ls {

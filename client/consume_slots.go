@@ -2,8 +2,6 @@ package client
 
 import (
 	"context"
-	"fmt"
-	"runtime/debug"
 	"sync"
 	"sync/atomic"
 )
@@ -70,6 +68,3 @@ func (s *slots) taken() {
 	defer s.mu.Unlock()
 	s.cond.Signal()
 }
-
-// panicked converts a handler's panic to an error.
-func panicked(p any) error { return fmt.Errorf("handler panicked: %v\n%s", p, debug.Stack()) }

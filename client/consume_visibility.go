@@ -9,46 +9,46 @@ import (
 	"time"
 )
 
-// visibilityRest is the minimum time between two refreshes of the visibility timeout.
-const visibilityRest = 5 * time.Second
+// visibilityRefreshMin is the minimum time between two refreshes of the visibility timeout.
+const visibilityRefreshMin = 5 * time.Second
 
 // visibility caches a topic's visibility timeout. If the topic's timeout were shortened and the consumer kept
 // the old value, it would extend too late and lose every slow message repeatedly.
 type visibility struct {
-	timeout          atomic.Int64
-	doubted, changed chan struct{} // one slot each
+	timeout        atomic.Int64
+	stale, changed chan struct{} // one slot each
 }
 
 func newVisibility(timeout time.Duration) *visibility {
-	v := &visibility{doubted: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
+	v := &visibility{stale: make(chan struct{}, 1), changed: make(chan struct{}, 1)}
 	v.timeout.Store(int64(timeout))
 	return v
 }
 
 func (v *visibility) get() time.Duration { return time.Duration(v.timeout.Load()) }
 
-// doubt requests a refresh of the timeout. It never blocks.
-func (v *visibility) doubt() { nudge(v.doubted) }
+// markStale requests a refresh of the timeout. It never blocks.
+func (v *visibility) markStale() { notify(v.stale) }
 
-func nudge(c chan<- struct{}) {
+func notify(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
 	}
 }
 
-// followVisibility refreshes the timeout on request until ctx ends. After an error, the next lost lease
+// refreshVisibility refreshes the timeout on request until ctx ends. After an error, the next lost lease
 // requests it again.
-func (k *consumer) followVisibility(ctx context.Context) {
-	for more := true; more; more = pause(ctx, visibilityRest) {
+func (k *consumer) refreshVisibility(ctx context.Context) {
+	for more := true; more; more = pause(ctx, visibilityRefreshMin) {
 		select {
-		case <-k.visibility.doubted:
+		case <-k.visibility.stale:
 		case <-ctx.Done():
 			return
 		}
 		if timeout, err := k.c.visibilityOf(ctx, k.topic, k.opt.Pin); err == nil && timeout != k.visibility.get() {
 			k.visibility.timeout.Store(int64(timeout))
-			nudge(k.visibility.changed)
+			notify(k.visibility.changed)
 		}
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// answerDepthMax bounds the nesting of a response: the deepest payload that a server returns as JSON, plus the
+// responseDepthMax bounds the nesting of a response: the deepest payload that a server returns as JSON, plus the
 // envelope.
-const answerDepthMax = 10_000 + 8
+const responseDepthMax = 10_000 + 8
 
 var (
 	errNotJSON  = errors.New("unexpected JSON")
@@ -33,7 +33,7 @@ func members(p []byte, f func(name, value []byte) error) error {
 			return i, errNotJSON
 		}
 		from := i + 1
-		if end, ok = jsonValue(p, skipSpace(p, from), answerDepthMax); !ok {
+		if end, ok = jsonValue(p, skipSpace(p, from), responseDepthMax); !ok {
 			return end, errNotJSON
 		}
 		end = skipSpace(p, end)
@@ -44,7 +44,7 @@ func members(p []byte, f func(name, value []byte) error) error {
 // elements calls f with each element of the array p.
 func elements(p []byte, f func(value []byte) error) error {
 	return each(p, '[', ']', func(i int) (int, error) {
-		end, ok := jsonValue(p, i, answerDepthMax)
+		end, ok := jsonValue(p, i, responseDepthMax)
 		if !ok {
 			return end, errNotJSON
 		}

@@ -57,7 +57,7 @@ func TestDecodeSparesTheOthers(t *testing.T) {
 
 func TestDecodeRefuses(t *testing.T) {
 	for _, body := range []string{``, `{`, `[]`, `null`, `{"messages"`, `{"messages":[`, `{"messages":[{}`, `{"messages":{}}`, `{"messages":[]}x`, `{"messages":[{}{}]}`,
-		`{"messages":[1,]}`, `{messages:[]}`, `{"messages":[{"a":tru}]}`, `{"a":` + strings.Repeat("[", answerDepthMax+1) + strings.Repeat("]", answerDepthMax+1) + `}`} {
+		`{"messages":[1,]}`, `{messages:[]}`, `{"messages":[{"a":tru}]}`, `{"a":` + strings.Repeat("[", responseDepthMax+1) + strings.Repeat("]", responseDepthMax+1) + `}`} {
 		if ds, _, err := decodeMessages([]byte(body), "t"); err == nil {
 			t.Errorf("%.60q: %d messages and no error", body, len(ds))
 		}

@@ -146,16 +146,16 @@ func (e *callError) Unwrap() error { return e.err }
 // cluster could not serve it. The client has already used up its own attempts, or stopped because a retry
 // might not be safe (see [Uncertain]).
 func Retryable(err error) bool {
-	var e *callError
-	return errors.As(err, &e) && e.retryable
+	e, ok := errors.AsType[*callError](err)
+	return ok && e.retryable
 }
 
 // Uncertain reports whether the call that returned err may have taken effect anyway, because an attempt got no
 // response or the server failed while processing it. Reads are never uncertain, and neither are requests that
 // a node rejected before processing them.
 func Uncertain(err error) bool {
-	var e *callError
-	return errors.As(err, &e) && e.uncertain
+	e, ok := errors.AsType[*callError](err)
+	return ok && e.uncertain
 }
 
 // op is the kind of a call, which decides when it may be retried.
@@ -171,17 +171,15 @@ const (
 
 // wrap returns the error of a call. err is nil, an *Error, a *ConnError, or an error found before sending. The
 // last kind is returned unchanged unless an earlier attempt may have taken effect.
-func wrap(err error, o op, attempts int, unsure bool) error {
+func wrap(err error, o op, attempts int, uncertain bool) error {
 	if err == nil {
 		return nil
 	}
-	var refused *Error
-	var broken *ConnError
-	if !errors.As(err, &refused) && !errors.As(err, &broken) && !unsure {
+	if !errors.As(err, new(*Error)) && !errors.As(err, new(*ConnError)) && !uncertain {
 		return err
 	}
-	unsure = unsure || mayHaveApplied(err, o)
-	return &callError{err: err, attempts: attempts, uncertain: unsure, retryable: transient(err)}
+	uncertain = uncertain || mayHaveApplied(err, o)
+	return &callError{err: err, attempts: attempts, uncertain: uncertain, retryable: transient(err)}
 }
 
 // unreadable returns the error of a call that succeeded but whose response cannot be decoded.
@@ -227,8 +225,8 @@ func mayHaveApplied(err error, o op) bool {
 	return e.Status >= 500
 }
 
-// safeToRepeat reports whether an attempt that failed with err may be retried.
-func safeToRepeat(err error, o op, cautious bool) bool {
+// safeToRetry reports whether an attempt that failed with err may be retried.
+func safeToRetry(err error, o op, cautious bool) bool {
 	if !transient(err) {
 		return false
 	}

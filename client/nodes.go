@@ -1,6 +1,7 @@
 package client
 
 import (
+	"slices"
 	"sync"
 	"time"
 )
@@ -68,7 +69,7 @@ func (ns *nodes) pick(now time.Time, avoid *node) *node {
 	if again != nil {
 		return ns.chosen(again, now)
 	}
-	return ns.chosen(ns.leastBad(), now)
+	return ns.chosen(ns.oldestFailure(), now)
 }
 
 // chosen records that n gets a request. The caller holds mu.
@@ -79,27 +80,16 @@ func (ns *nodes) chosen(n *node, now time.Time) *node {
 	return n
 }
 
-// leastBad returns the node that failed longest ago. The caller holds mu.
-func (ns *nodes) leastBad() *node {
-	best := ns.all[0]
-	for _, n := range ns.all[1:] {
-		if n.failedAt.Before(best.failedAt) {
-			best = n
-		}
-	}
-	return best
+// oldestFailure returns the node that failed longest ago. The caller holds mu.
+func (ns *nodes) oldestFailure() *node {
+	return slices.MinFunc(ns.all, func(a, b *node) int { return a.failedAt.Compare(b.failedAt) })
 }
 
 // other reports whether a node besides n could take a request now.
 func (ns *nodes) other(n *node, now time.Time) bool {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	for _, o := range ns.all {
-		if o != n && o.usable(now) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(ns.all, func(o *node) bool { return o != n && o.usable(now) })
 }
 
 // ok records a response that shows that n is healthy.
@@ -134,6 +124,6 @@ func (ns *nodes) pause(n *node, until time.Time) {
 	defer ns.mu.Unlock()
 	if until.After(n.pausedTo) {
 		n.pausedTo = until
-		n.failedAt = until // leastBad then prefers the node whose pause ends first
+		n.failedAt = until // oldestFailure then prefers the node whose pause ends first
 	}
 }

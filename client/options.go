@@ -2,7 +2,6 @@ package client
 
 import (
 	"crypto/tls"
-	"encoding/base64"
 	"fmt"
 	"log/slog"
 	"time"
@@ -133,7 +132,3 @@ func WithIdleConnections(n int) Option { return func(o *options) { o.idleConnect
 // WithLogger sets the logger for background events: failed handlers, lost leases, retries, and circuit breaker
 // changes. The default is slog.Default().
 func WithLogger(l *slog.Logger) Option { return func(o *options) { o.log = l } }
-
-func basicAuth(user, password string) string {
-	return "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))
-}

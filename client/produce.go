@@ -34,9 +34,7 @@ func (c *Client) ProduceCommitted(ctx context.Context, topic string, m Message) 
 	if err != nil {
 		return Place{}, err
 	}
-	var at Place
-	err = c.doJSON(ctx, r.committed(), nil, &at)
-	return at, err
+	return fetch[Place](ctx, c, r.committed(), nil)
 }
 
 // commitWaitMax is how long a node waits for a commit.
@@ -56,12 +54,9 @@ func produceRequest(topic string, m Message) (*request, error) {
 	if err := m.check(); err != nil {
 		return nil, fmt.Errorf("produce to %s: %w", topic, err)
 	}
-	q := url.Values{}
+	q := m.Pin.query()
 	if len(m.Key) > 0 {
 		q.Set("key", string(m.Key))
-	}
-	if m.Pin.set() {
-		q.Set("partition", strconv.Itoa(m.Pin.number()))
 	}
 	return &request{
 		op: opProduce, method: http.MethodPost, path: topicPath(topic, "/produce"), query: q,
@@ -76,7 +71,7 @@ func produceRequest(topic string, m Message) (*request, error) {
 func (c *Client) ProduceBatch(ctx context.Context, topic string, ms []Message) error {
 	body, err := batchBody(topic, ms)
 	if err == nil {
-		_, err = c.produceBody(ctx, topic, body)
+		_, err = c.do(ctx, batchRequest(topic, body))
 	}
 	return err
 }
@@ -88,14 +83,14 @@ func (c *Client) ProduceBatchCommitted(ctx context.Context, topic string, ms []M
 	if err != nil {
 		return nil, err
 	}
-	var answer struct{ Positions []Place }
-	if err := c.doJSON(ctx, batchRequest(topic, body).committed(), nil, &answer); err != nil {
+	var out struct{ Positions []Place }
+	if err := c.doJSON(ctx, batchRequest(topic, body).committed(), nil, &out); err != nil {
 		return nil, err
 	}
-	if len(answer.Positions) != len(ms) {
-		return nil, unreadable(fmt.Errorf("produce to %s: the response has %d positions for %d messages", topic, len(answer.Positions), len(ms)), opProduce)
+	if len(out.Positions) != len(ms) {
+		return nil, unreadable(fmt.Errorf("produce to %s: the response has %d positions for %d messages", topic, len(out.Positions), len(ms)), opProduce)
 	}
-	return answer.Positions, nil
+	return out.Positions, nil
 }
 
 func batchBody(topic string, ms []Message) ([]byte, error) {
@@ -112,11 +107,6 @@ func batchBody(topic string, ms []Message) ([]byte, error) {
 		return nil, fmt.Errorf("produce to %s: %w: %d bytes, at most %d", topic, ErrBatchFull, len(body), BatchBytesMax)
 	}
 	return body, nil
-}
-
-// produceBody sends an encoded batch.
-func (c *Client) produceBody(ctx context.Context, topic string, body []byte) (reply, error) {
-	return c.do(ctx, batchRequest(topic, body))
 }
 
 func batchRequest(topic string, body []byte) *request {

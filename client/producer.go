@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 )
@@ -47,17 +49,11 @@ func (o *ProducerOptions) fill() error {
 		{"BufferMessages", &o.BufferMessages, 2 * cmp.Or(o.InFlight, DefaultBatchesSent) * cmp.Or(o.BatchMessages, DefaultBatchMessages), 1 << 24},
 		{"BufferBytes", &o.BufferBytes, DefaultBufferBytes, 1 << 34},
 	} {
-		if *f.v == 0 {
-			*f.v = f.def
-		}
-		if *f.v < 1 || *f.v > f.max {
+		if *f.v = cmp.Or(*f.v, f.def); *f.v < 1 || *f.v > f.max {
 			return fmt.Errorf("narad client: producer: %s %d: want 1 to %d", f.name, *f.v, f.max)
 		}
 	}
-	if o.Linger == 0 {
-		o.Linger = DefaultLinger
-	}
-	if o.Linger < 0 {
+	if o.Linger = cmp.Or(o.Linger, DefaultLinger); o.Linger < 0 {
 		return fmt.Errorf("narad client: producer: linger %v: want 0 or more", o.Linger)
 	}
 	return nil
@@ -262,10 +258,7 @@ func (p *Producer) finish(b *batch) {
 func (p *Producer) Flush(ctx context.Context) error {
 	p.mu.Lock()
 	p.seal()
-	wait := make([]*batch, 0, len(p.live))
-	for b := range p.live {
-		wait = append(wait, b)
-	}
+	wait := slices.Collect(maps.Keys(p.live))
 	p.mu.Unlock()
 	for _, b := range wait {
 		select {

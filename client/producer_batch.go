@@ -60,7 +60,7 @@ func (b *batch) add(encoded []byte, done func(error)) {
 	b.encoded += len(encoded)
 }
 
-func (b *batch) tell(it item, err error) {
+func (b *batch) report(it item, err error) {
 	switch {
 	case it.done != nil:
 		it.done(err)
@@ -84,7 +84,7 @@ func (p *Producer) send(b *batch) {
 		if own == nil {
 			break
 		}
-		b.tell(rest[i], own)
+		b.report(rest[i], own)
 		rest = append(slices.Clone(rest[:i]), rest[i+1:]...)
 		switch {
 		case len(rest) == 0:
@@ -96,7 +96,7 @@ func (p *Producer) send(b *batch) {
 		_, err = p.post(b.bodyOf(rest))
 	}
 	for _, it := range rest {
-		b.tell(it, err)
+		b.report(it, err)
 	}
 }
 
@@ -107,7 +107,7 @@ func (p *Producer) sendEach(b *batch, items []item) {
 		if _, own := RefusedMessage(err, 1); own != nil {
 			err = own
 		}
-		b.tell(it, err)
+		b.report(it, err)
 	}
 }
 
@@ -127,7 +127,7 @@ func (p *Producer) post(body []byte) (reply, error) {
 	if p.ctx.Err() != nil {
 		return reply{}, fmt.Errorf("produce to %s: %w", p.topic, ErrClosed)
 	}
-	return p.c.produceBody(p.ctx, p.topic, body)
+	return p.c.do(p.ctx, batchRequest(p.topic, body))
 }
 
 // RefusedMessage finds the message that caused the server to reject a batch of n messages. It returns the

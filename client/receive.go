@@ -22,15 +22,11 @@ type ReceiveOptions struct {
 // A message that cannot be decoded is omitted; Receive then returns the other messages together with an error.
 // If a response is lost, its messages stay leased and are redelivered after the visibility timeout.
 func (c *Client) Receive(ctx context.Context, topic string, o ReceiveOptions) ([]Delivery, error) {
-	q := url.Values{"max": {strconv.Itoa(max(o.Max, 1))}}
-	if o.Wait > 0 {
-		q.Set("wait", o.Wait.String())
-	}
-	if o.Pin.set() {
-		q.Set("partition", strconv.Itoa(o.Pin.number()))
-	}
+	q := o.Pin.query()
+	q.Set("max", strconv.Itoa(max(o.Max, 1)))
 	r := request{op: opReceive, method: http.MethodGet, path: topicPath(topic, "/consume"), query: q, want: http.StatusOK, orEmpty: true}
 	if o.Wait > 0 {
+		q.Set("wait", o.Wait.String())
 		r.wait = o.Wait + waitMargin
 	}
 	rep, err := c.do(ctx, &r)

@@ -95,7 +95,7 @@ type Attachment struct {
 // AttachRemote creates a remote child, which replicates parent to a topic on another cluster. child is the
 // local name of that link. If the target fails its checks, the error is an [*Error] with the code
 // remote_check_failed.
-func (c *Client) AttachRemote(ctx context.Context, parent, child string, to AttachRemote) (out Attachment, err error) {
+func (c *Client) AttachRemote(ctx context.Context, parent, child string, to AttachRemote) (Attachment, error) {
 	in := struct {
 		AttachRemote
 		Child string `json:"child"`
@@ -105,8 +105,7 @@ func (c *Client) AttachRemote(ctx context.Context, parent, child string, to Atta
 	if to.DryRun {
 		req.want = http.StatusOK
 	}
-	err = c.doJSON(ctx, req, in, &out)
-	return out, err
+	return fetch[Attachment](ctx, c, req, in)
 }
 
 // PauseChild pauses a remote child. The parent's retention still applies, so a long pause can lose messages.
@@ -125,9 +124,8 @@ func (c *Client) SkipRecord(ctx context.Context, parent, child string, at Place)
 	return c.changeChild(ctx, parent, child, "/skip", at)
 }
 
-func (c *Client) changeChild(ctx context.Context, parent, child, verb string, in any) (stub Topic, err error) {
-	err = c.doJSON(ctx, &request{op: opChange, method: http.MethodPost, path: childPath(parent, child) + verb, want: http.StatusOK}, in, &stub)
-	return stub, err
+func (c *Client) changeChild(ctx context.Context, parent, child, verb string, in any) (Topic, error) {
+	return fetch[Topic](ctx, c, &request{op: opChange, method: http.MethodPost, path: childPath(parent, child) + verb, want: http.StatusOK}, in)
 }
 
 // Abandon is like [Client.Detach], but also detaches a remote child that has unsent messages.

@@ -104,19 +104,17 @@ type Reencrypted struct {
 }
 
 // CreateRemote adds a remote without contacting it. It returns [ErrExists] if the name is in use.
-func (c *Client) CreateRemote(ctx context.Context, name string, s RemoteSettings) (out Remote, err error) {
+func (c *Client) CreateRemote(ctx context.Context, name string, s RemoteSettings) (Remote, error) {
 	in := struct {
 		Name string `json:"name"`
 		RemoteSettings
 	}{name, s}
-	err = c.doJSON(ctx, &request{op: opChange, method: http.MethodPost, path: "/v1/remotes", want: http.StatusCreated}, in, &out)
-	return out, err
+	return fetch[Remote](ctx, c, &request{op: opChange, method: http.MethodPost, path: "/v1/remotes", want: http.StatusCreated}, in)
 }
 
 // UpdateRemote changes a remote on all nodes.
-func (c *Client) UpdateRemote(ctx context.Context, name string, s RemoteSettings) (out Remote, err error) {
-	err = c.doJSON(ctx, &request{op: opChange, method: http.MethodPatch, path: remotePath(name, ""), want: http.StatusOK}, s, &out)
-	return out, err
+func (c *Client) UpdateRemote(ctx context.Context, name string, s RemoteSettings) (Remote, error) {
+	return fetch[Remote](ctx, c, &request{op: opChange, method: http.MethodPatch, path: remotePath(name, ""), want: http.StatusOK}, s)
 }
 
 // DeleteRemote removes a remote. It returns [ErrConflict] while remote children use the remote, unless force
@@ -127,15 +125,13 @@ func (c *Client) DeleteRemote(ctx context.Context, name string, force bool) erro
 }
 
 // Remotes returns all remotes, sorted by name, with their status on each member.
-func (c *Client) Remotes(ctx context.Context) (out RemoteList, err error) {
-	err = c.doJSON(ctx, &request{op: opRead, method: http.MethodGet, path: "/v1/remotes", want: http.StatusOK}, nil, &out)
-	return out, err
+func (c *Client) Remotes(ctx context.Context) (RemoteList, error) {
+	return fetch[RemoteList](ctx, c, getRequest("/v1/remotes", nil), nil)
 }
 
 // DescribeRemote returns one remote.
-func (c *Client) DescribeRemote(ctx context.Context, name string) (out Remote, err error) {
-	err = c.doJSON(ctx, &request{op: opRead, method: http.MethodGet, path: remotePath(name, ""), want: http.StatusOK}, nil, &out)
-	return out, err
+func (c *Client) DescribeRemote(ctx context.Context, name string) (Remote, error) {
+	return fetch[Remote](ctx, c, getRequest(remotePath(name, ""), nil), nil)
 }
 
 // remoteTestWait is how long a node may wait for a remote and the other members.
@@ -143,16 +139,14 @@ const remoteTestWait = 30 * time.Second
 
 // TestRemote checks whether a topic on a remote can accept the messages of the local topic source, which may
 // be "". It stores nothing. A failed check is reported in the verdict, not as an error.
-func (c *Client) TestRemote(ctx context.Context, name, topic, source string) (out RemoteVerdict, err error) {
+func (c *Client) TestRemote(ctx context.Context, name, topic, source string) (RemoteVerdict, error) {
 	in := map[string]string{"topic": topic, "source": source}
-	err = c.doJSON(ctx, &request{op: opRead, method: http.MethodPost, path: remotePath(name, "/test"), want: http.StatusOK, wait: remoteTestWait}, in, &out)
-	return out, err
+	return fetch[RemoteVerdict](ctx, c, &request{op: opRead, method: http.MethodPost, path: remotePath(name, "/test"), want: http.StatusOK, wait: remoteTestWait}, in)
 }
 
 // ReencryptRemotes re-encrypts the remotes' passwords with the current cluster secret. It is idempotent.
-func (c *Client) ReencryptRemotes(ctx context.Context) (out Reencrypted, err error) {
-	err = c.doJSON(ctx, &request{op: opChange, method: http.MethodPost, path: "/v1/cluster/reencrypt-remotes", want: http.StatusOK}, nil, &out)
-	return out, err
+func (c *Client) ReencryptRemotes(ctx context.Context) (Reencrypted, error) {
+	return fetch[Reencrypted](ctx, c, &request{op: opChange, method: http.MethodPost, path: "/v1/cluster/reencrypt-remotes", want: http.StatusOK}, nil)
 }
 
 func remotePath(name, rest string) string { return "/v1/remotes/" + url.PathEscape(name) + rest }

@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// replayPatience is how long a replay waits for an unavailable partition.
-const replayPatience = 30 * time.Second
+// replayWaitMax is how long a replay waits for an unavailable partition.
+const replayWaitMax = 30 * time.Second
 
 // ReplayOptions configure Replay. The zero value reads the whole topic.
 type ReplayOptions struct {
@@ -37,9 +37,9 @@ func (c *Client) Replay(ctx context.Context, topic string, o ReplayOptions) iter
 			yield(Delivery{Topic: topic, Partition: max(0, o.Pin.number())}, fmt.Errorf("replay %s: %w", topic, err))
 			return
 		}
-		givenUp := map[string]bool{}
+		timedOut := map[string]bool{}
 		for _, stats := range t.PartitionStats {
-			r := replay{c: c, topic: topic, partition: stats.Index, yield: yield, givenUp: givenUp}
+			r := replay{c: c, topic: topic, partition: stats.Index, yield: yield, timedOut: timedOut}
 			if !r.run(ctx, stats, o) {
 				return
 			}
@@ -49,20 +49,20 @@ func (c *Client) Replay(ctx context.Context, topic string, o ReplayOptions) iter
 
 // replay reads one partition.
 type replay struct {
-	c         *Client
-	topic     string
-	partition int
-	yield     func(Delivery, error) bool
-	patient   time.Time       // when waiting for the partition began; zero = it is readable
-	givenUp   map[string]bool // leaders that timed out: their other partitions get one more attempt, without waiting
+	c            *Client
+	topic        string
+	partition    int
+	yield        func(Delivery, error) bool
+	waitingSince time.Time       // when waiting for the partition began; zero = it is readable
+	timedOut     map[string]bool // leaders that timed out: their other partitions get one more attempt, without waiting
 }
 
 // run reads the partition; false ends the whole replay.
 func (r *replay) run(ctx context.Context, stats PartitionStats, o ReplayOptions) bool {
 	for fails := 1; !stats.Answered(); fails++ {
 		away := &Error{Status: 503, Message: fmt.Sprintf("partition leader %s is %s", stats.OwnerNode, stats.OwnerLiveness)}
-		if fails > 1 && r.givenUp[stats.OwnerNode] || !r.wait(ctx, fails, away) {
-			r.givenUp[stats.OwnerNode] = true
+		if fails > 1 && r.timedOut[stats.OwnerNode] || !r.wait(ctx, fails, away) {
+			r.timedOut[stats.OwnerNode] = true
 			return r.report(ctx, o.From, fmt.Errorf("replay %s/%d: %w", r.topic, r.partition, &callError{err: away, retryable: true}))
 		}
 		var err error
@@ -70,7 +70,7 @@ func (r *replay) run(ctx context.Context, stats PartitionStats, o ReplayOptions)
 			return r.report(ctx, o.From, err)
 		}
 	}
-	r.patient = time.Time{}
+	r.waitingSince = time.Time{}
 	end := stats.HighWatermark
 	if o.To > 0 {
 		end = min(end, o.To)
@@ -83,16 +83,16 @@ func (r *replay) run(ctx context.Context, stats PartitionStats, o ReplayOptions)
 		}
 	}
 	for fails := 0; at < end; {
-		next, err := r.stretch(ctx, at, end)
+		next, err := r.readRange(ctx, at, end)
 		if next > at {
-			at, fails, r.patient = next, 0, time.Time{}
+			at, fails, r.waitingSince = next, 0, time.Time{}
 		}
 		switch {
 		case err == nil:
 		case errors.Is(err, errStopped):
 			return false
 		case errors.Is(err, ErrUnreadable):
-			if !r.yield(r.place(at), err) {
+			if !r.yield(r.deliveryAt(at), err) {
 				return false
 			}
 			at++
@@ -141,14 +141,14 @@ func (r *replay) stats(ctx context.Context) (PartitionStats, error) {
 	return PartitionStats{}, fmt.Errorf("replay %s: no partition %d any more", r.topic, r.partition)
 }
 
-// wait sleeps before the next attempt. It returns false once replayPatience is used up or ctx has ended.
+// wait sleeps before the next attempt. It returns false once replayWaitMax is used up or ctx has ended.
 func (r *replay) wait(ctx context.Context, fails int, why error) bool {
 	now := time.Now()
-	if r.patient.IsZero() {
-		r.patient = now
-		r.c.opt.log.Warn("waiting for a partition that cannot be read", "topic", r.topic, "partition", r.partition, "at_most", replayPatience, "err", why)
+	if r.waitingSince.IsZero() {
+		r.waitingSince = now
+		r.c.opt.log.Warn("waiting for a partition that cannot be read", "topic", r.topic, "partition", r.partition, "at_most", replayWaitMax, "err", why)
 	}
-	return now.Sub(r.patient) < replayPatience && pause(ctx, r.c.backoff(fails))
+	return now.Sub(r.waitingSince) < replayWaitMax && pause(ctx, r.c.backoff(fails))
 }
 
 // report yields an error; false ends the whole replay.
@@ -156,16 +156,16 @@ func (r *replay) report(ctx context.Context, at int64, err error) bool {
 	if ctx.Err() != nil {
 		err = fmt.Errorf("replay %s: %w", r.topic, ctx.Err())
 	}
-	return r.yield(r.place(at), err) && Retryable(err)
+	return r.yield(r.deliveryAt(at), err) && Retryable(err)
 }
 
-func (r *replay) place(at int64) Delivery {
+func (r *replay) deliveryAt(at int64) Delivery {
 	return Delivery{Topic: r.topic, Partition: r.partition, Offset: at}
 }
 
-// stretch yields the messages in [at, end), batch by batch, until a read fails. It returns the offset that it
+// readRange yields the messages in [at, end), batch by batch, until a read fails. It returns the offset that it
 // reached and the error that stopped it.
-func (r *replay) stretch(ctx context.Context, at, end int64) (int64, error) {
+func (r *replay) readRange(ctx context.Context, at, end int64) (int64, error) {
 	for at < end {
 		batch, err := r.c.ReadBatch(ctx, r.topic, r.partition, at, int(min(end-at, ReadMax)))
 		if err != nil {

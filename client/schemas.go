@@ -22,9 +22,7 @@ type SchemaVersion struct {
 
 // Schemas returns the schema history of a topic.
 func (c *Client) Schemas(ctx context.Context, topic string) (SchemaHistory, error) {
-	var out SchemaHistory
-	err := c.doJSON(ctx, &request{op: opRead, method: http.MethodGet, path: topicPath(topic, "/schema"), want: http.StatusOK}, nil, &out)
-	return out, err
+	return fetch[SchemaHistory](ctx, c, getRequest(topicPath(topic, "/schema"), nil), nil)
 }
 
 // SetSchema registers the next version of a topic's JSON Schema. The new version must accept every payload
@@ -54,7 +52,5 @@ func (c *Client) setSchema(ctx context.Context, topic string, schema json.RawMes
 		Schema json.RawMessage `json:"schema"`
 		Base   *int            `json:"schema_base_version,omitempty"`
 	}{schema, base}
-	var out Topic
-	err := c.doJSON(ctx, &request{op: opChange, method: http.MethodPatch, path: topicPath(topic, ""), want: http.StatusOK}, in, &out)
-	return out, err
+	return fetch[Topic](ctx, c, &request{op: opChange, method: http.MethodPatch, path: topicPath(topic, ""), want: http.StatusOK}, in)
 }

@@ -17,10 +17,10 @@ const (
 	modeNack   mode = "0"
 )
 
-// landed reports whether a lost lease shows that an earlier attempt, whose response was lost, was applied. An
+// alreadyApplied reports whether a lost lease shows that an earlier attempt, whose response was lost, was applied. An
 // ack or a nack ends the lease, but an extend does not.
-func (m mode) landed(err error, unsure bool) bool {
-	return unsure && m != modeExtend && errors.Is(err, ErrLeaseLost)
+func (m mode) alreadyApplied(err error, uncertain bool) bool {
+	return uncertain && m != modeExtend && errors.Is(err, ErrLeaseLost)
 }
 
 // Ack acknowledges a message, so that it is not delivered again. [ErrLeaseLost] means that the lease had
@@ -49,7 +49,7 @@ func (c *Client) settle(ctx context.Context, topic, handle string, m mode) error
 		q.Set("extend", string(m))
 	}
 	rep, err := c.do(ctx, &request{op: opSettle, method: http.MethodPost, path: topicPath(topic, "/ack"), query: q, want: http.StatusNoContent})
-	if m.landed(err, rep.unsure) {
+	if m.alreadyApplied(err, rep.uncertain) {
 		return nil
 	}
 	return err
@@ -76,10 +76,10 @@ func (c *Client) NackBatch(ctx context.Context, topic string, handles []string) 
 // request that fails as a whole is retried like any other.
 func (c *Client) settleBatch(ctx context.Context, topic string, handles []string, m mode, limit int) ([]error, error) {
 	var (
-		out    = make([]error, len(handles))
-		unsure = make([]bool, len(handles))
-		left   = make([]int, len(handles)) // which handles are still to be settled
-		now    = handles
+		out       = make([]error, len(handles))
+		uncertain = make([]bool, len(handles))
+		left      = make([]int, len(handles)) // which handles are still to be settled
+		now       = handles
 	)
 	for i := range left {
 		left[i] = i
@@ -96,13 +96,13 @@ func (c *Client) settleBatch(ctx context.Context, topic string, handles []string
 			if err == nil {
 				e = results[k]
 			}
-			unsure[i] = unsure[i] || rep.unsure
-			out[i] = wrap(e, opSettle, attempt, unsure[i])
+			uncertain[i] = uncertain[i] || rep.uncertain
+			out[i] = wrap(e, opSettle, attempt, uncertain[i])
 			switch {
-			case m.landed(e, unsure[i]):
+			case m.alreadyApplied(e, uncertain[i]):
 				out[i] = nil
 			case e != nil && transient(e):
-				unsure[i] = unsure[i] || mayHaveApplied(e, opSettle)
+				uncertain[i] = uncertain[i] || mayHaveApplied(e, opSettle)
 				again = append(again, i)
 			}
 		}

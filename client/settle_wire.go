@@ -40,7 +40,7 @@ func decodeResults(body []byte) ([]error, error) {
 // settled is the exact text of a successful result.
 const settled = `{"status":204}`
 
-func decodeResult(p []byte) (refused, err error) {
+func decodeResult(p []byte) (apiErr, err error) {
 	if string(p) == settled {
 		return nil, nil
 	}

@@ -212,9 +212,7 @@ func (t *AlterTopic) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, t.
 // CreateTopic creates a topic, which is ready for use when the call returns. It returns ErrExists
 // if the name is in use. After an Uncertain error, check whether the topic exists.
 func (c *Client) CreateTopic(ctx context.Context, in CreateTopic) (Topic, error) {
-	var out Topic
-	err := c.doJSON(ctx, &request{op: opChange, method: http.MethodPost, path: "/v1/topics", want: http.StatusCreated}, in, &out)
-	return out, err
+	return fetch[Topic](ctx, c, &request{op: opChange, method: http.MethodPost, path: "/v1/topics", want: http.StatusCreated}, in)
 }
 
 // EnsureTopic returns the topic of that name, and creates it if there is none. It does not compare
@@ -240,18 +238,13 @@ func (c *Client) DescribeTopic(ctx context.Context, topic string) (TopicDetails,
 
 // describe is DescribeTopic, of one partition if pin says so.
 func (c *Client) describe(ctx context.Context, topic string, pin Pin) (TopicDetails, error) {
-	r := request{op: opRead, method: http.MethodGet, path: topicPath(topic, ""), query: pin.query(), want: http.StatusOK}
-	var out TopicDetails
-	err := c.doJSON(ctx, &r, nil, &out)
-	return out, err
+	return fetch[TopicDetails](ctx, c, getRequest(topicPath(topic, ""), pin.query()), nil)
 }
 
 // AlterTopic changes a topic and returns the result. If one setting is invalid, none changes.
 // Partitions are added afterwards; if that fails, the settings stay changed.
 func (c *Client) AlterTopic(ctx context.Context, topic string, in AlterTopic) (Topic, error) {
-	var out Topic
-	err := c.doJSON(ctx, &request{op: opChange, method: http.MethodPatch, path: topicPath(topic, ""), want: http.StatusOK}, in, &out)
-	return out, err
+	return fetch[Topic](ctx, c, &request{op: opChange, method: http.MethodPatch, path: topicPath(topic, ""), want: http.StatusOK}, in)
 }
 
 // DeleteTopic deletes a topic and everything in it.
@@ -282,7 +275,7 @@ func (c *Client) topics(ctx context.Context, depth bool) iter.Seq2[Topic, error]
 				Next   string `json:"next_page_token"`
 				Topics []Topic
 			}
-			if err := c.doJSON(ctx, &request{op: opRead, method: http.MethodGet, path: "/v1/topics", query: q, want: http.StatusOK}, nil, &page); err != nil {
+			if err := c.doJSON(ctx, getRequest("/v1/topics", q), nil, &page); err != nil {
 				yield(Topic{}, err)
 				return
 			}

@@ -42,23 +42,17 @@ func (c *Client) CreateUser(ctx context.Context, username, password string, gran
 		Password string  `json:"password"`
 		Grants   []Grant `json:"grants,omitempty"`
 	}{username, password, grants}
-	var out User
-	err := c.doJSON(ctx, &request{op: opChange, method: http.MethodPost, path: "/v1/users", want: http.StatusCreated}, in, &out)
-	return out, err
+	return fetch[User](ctx, c, &request{op: opChange, method: http.MethodPost, path: "/v1/users", want: http.StatusCreated}, in)
 }
 
 // Users returns all accounts, sorted by name.
 func (c *Client) Users(ctx context.Context) ([]User, error) {
-	var out []User
-	err := c.doJSON(ctx, &request{op: opRead, method: http.MethodGet, path: "/v1/users", want: http.StatusOK}, nil, &out)
-	return out, err
+	return fetch[[]User](ctx, c, getRequest("/v1/users", nil), nil)
 }
 
 // DescribeUser returns one account.
 func (c *Client) DescribeUser(ctx context.Context, username string) (User, error) {
-	var out User
-	err := c.doJSON(ctx, &request{op: opRead, method: http.MethodGet, path: userPath(username, ""), want: http.StatusOK}, nil, &out)
-	return out, err
+	return fetch[User](ctx, c, getRequest(userPath(username, ""), nil), nil)
 }
 
 // DeleteUser deletes an account. Its topics are left without an owner.
@@ -71,9 +65,7 @@ func (c *Client) SetGrants(ctx context.Context, username string, grants ...Grant
 	in := struct {
 		Grants []Grant `json:"grants"`
 	}{append([]Grant{}, grants...)} // never null
-	var out User
-	err := c.doJSON(ctx, &request{op: opChange, method: http.MethodPut, path: userPath(username, "/grants"), want: http.StatusOK}, in, &out)
-	return out, err
+	return fetch[User](ctx, c, &request{op: opChange, method: http.MethodPut, path: userPath(username, "/grants"), want: http.StatusOK}, in)
 }
 
 // SetPassword changes an account's password. Non-admins can change only their own password and must pass the

@@ -17,7 +17,7 @@ import (
 // advice suggests, in terms of this command's flags, how to fix a failure to reach a node. It returns "" if
 // there is nothing to add to the error.
 func advice(err error, root *cobra.Command) string {
-	var refused *client.Error
+	var apiErr *client.Error
 	switch {
 	case errors.As(err, &x509.UnknownAuthorityError{}):
 		return "Pass the CA that signed the node's certificate with --ca-file or NARAD_CA_FILE."
@@ -25,7 +25,7 @@ func advice(err error, root *cobra.Command) string {
 		return "Use a host name that the node's certificate lists, or add this name to the certificate's subjectAltName."
 	case errors.Is(err, http.ErrSchemeMismatch):
 		return "The node does not use TLS: begin --server or NARAD_ADDR with http://."
-	case errors.As(err, &refused) && strings.Contains(refused.Message, "HTTP request to an HTTPS server"): // the text of net/http
+	case errors.As(err, &apiErr) && strings.Contains(apiErr.Message, "HTTP request to an HTTPS server"): // the text of net/http
 		return "The node uses TLS: begin --server or NARAD_ADDR with https://."
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "No node is listening there. Set --server or NARAD_ADDR to one or more comma-separated addresses, or start a node with 'narad server start --dev'."

@@ -26,7 +26,7 @@ import (
 // archiveLineEvery is the minimum time between two progress lines.
 const archiveLineEvery = 2 * time.Second
 
-func backupCommand(r *remote) *cobra.Command {
+func backupCommand(r *app) *cobra.Command {
 	var without []string
 	c := &cobra.Command{
 		Use: "backup FILE", Short: "Back up a running cluster to one file", Args: cobra.ExactArgs(1),
@@ -37,13 +37,13 @@ func backupCommand(r *remote) *cobra.Command {
 		Example: "  narad backup monday.narad\n  narad backup - | zstd > monday.narad.zst",
 		RunE: r.ask("backup", func(ctx context.Context, cl *client.Client, args []string) (_ any, err error) {
 			if args[0] == "" {
-				return nil, usageError{errors.New("FILE is empty: want a name, or - for standard output")}
+				return nil, usagef("FILE is empty: want a name, or - for standard output")
 			}
 			if args[0] == "-" && interactive(r.out) {
-				return nil, usageError{errors.New("standard output is a terminal: redirect it, or name a FILE")}
+				return nil, usagef("standard output is a terminal: redirect it, or name a FILE")
 			}
 			var s backup.Summary
-			take := func(to io.Writer) error {
+			err = writeArchive(r, args[0], func(to io.Writer) error {
 				archive, err := cl.Backup(ctx, without...)
 				if err != nil {
 					return err
@@ -51,13 +51,7 @@ func backupCommand(r *remote) *cobra.Command {
 				defer archive.Close()
 				s, err = backup.Verify(ctx, io.TeeReader(archive, to), archiveProgress(r.err, "backing up"))
 				return err
-			}
-			if args[0] == "-" {
-				err = take(r.out)
-				r.out = r.err // for the summary
-			} else {
-				err = createWhole(args[0], take)
-			}
+			})
 			if err != nil {
 				return nil, err
 			}
@@ -68,9 +62,19 @@ func backupCommand(r *remote) *cobra.Command {
 	return c
 }
 
-// createWhole writes a file that only its owner can read. The file gets its name once it is complete and
+// writeArchive writes an archive to a new file, or for "-" to standard output. In that case the command's
+// summary goes to standard error.
+func writeArchive(r *app, name string, write func(io.Writer) error) error {
+	if name != "-" {
+		return createAtomic(name, write)
+	}
+	defer func() { r.out = r.err }()
+	return write(r.out)
+}
+
+// createAtomic writes a file that only its owner can read. The file gets its name once it is complete and
 // durable.
-func createWhole(name string, write func(io.Writer) error) error {
+func createAtomic(name string, write func(io.Writer) error) error {
 	if _, err := os.Lstat(name); err == nil {
 		return errors.New("the file exists, and a backup never overwrites a file: choose another name")
 	}
@@ -104,7 +108,7 @@ func renameNew(from, to string) error {
 	return nil
 }
 
-func restoreCommand(r *remote) *cobra.Command {
+func restoreCommand(r *app) *cobra.Command {
 	var verify bool
 	t := backup.Target{Logger: slog.New(slog.NewTextHandler(r.err, &slog.HandlerOptions{Level: slog.LevelWarn}))}
 	c := &cobra.Command{
@@ -119,7 +123,7 @@ func restoreCommand(r *remote) *cobra.Command {
 	settings := nodeFlags(c)
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		if !verify && (r.given("server") || r.given("ctx")) {
-			return usageError{errors.New("a restore sends nothing to a server: want the --data-dir of a new node on this machine, without --server or --ctx")}
+			return usagef("a restore sends nothing to a server: want the --data-dir of a new node on this machine, without --server or --ctx")
 		}
 		archive := r.in
 		if args[0] != "-" {
@@ -129,7 +133,7 @@ func restoreCommand(r *remote) *cobra.Command {
 			}
 			defer f.Close()
 			if info, err := f.Stat(); err == nil && info.IsDir() {
-				return usageError{fmt.Errorf("%s is a directory: want a file that 'narad backup' wrote", args[0])}
+				return usagef("%s is a directory: want a file that 'narad backup' wrote", args[0])
 			}
 			archive = f
 		}
@@ -169,7 +173,7 @@ func nameArchive(name string, err error) error {
 	return fmt.Errorf("%s: %w", name, err)
 }
 
-func restore(ctx context.Context, r *remote, archive io.Reader, t backup.Target) error {
+func restore(ctx context.Context, r *app, archive io.Reader, t backup.Target) error {
 	if f, ok := archive.(*os.File); ok { // a regular file can be read twice, so verify it before writing anything
 		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
 			s, err := backup.Verify(ctx, io.NewSectionReader(f, 0, info.Size()), archiveProgress(r.err, "checking"))

@@ -128,7 +128,7 @@ func TestBK3ABackupThatFailsHasNoEnd(t *testing.T) {
 
 func TestBackupOverwritesNoFileThatAppearsMeanwhile(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "b.narad")
-	err := createWhole(name, func(io.Writer) error { return os.WriteFile(name, []byte("another"), 0o600) })
+	err := createAtomic(name, func(io.Writer) error { return os.WriteFile(name, []byte("another"), 0o600) })
 	kept, _ := filepath.Glob(name + ".*")
 	if has, _ := os.ReadFile(name); !errors.Is(err, os.ErrExist) || string(has) != "another" || len(kept) != 1 {
 		t.Errorf("%v; the file has %q, beside it are %v", err, has, kept)

@@ -22,21 +22,21 @@ type benchFlags struct {
 	consumeAt string // URL of the node to consume from; "" = the node that is produced to
 }
 
-func benchCommand(r *remote) *cobra.Command {
+func benchCommand(r *app) *cobra.Command {
 	var f benchFlags
 	c := group("bench", "Measure throughput and latency",
-		benchVerb(r, &f, loadgen.Produce, "Produce as fast as possible, or at a fixed rate",
+		benchSubcommand(r, &f, loadgen.Produce, "Produce as fast as possible, or at a fixed rate",
 			"Each connection sends one message (or batch) at a time. Latency is measured per request."),
-		benchVerb(r, &f, loadgen.Consume, "Consume and ack a backlog",
+		benchSubcommand(r, &f, loadgen.Consume, "Consume and ack a backlog",
 			"Fills the topic first (--fill). Each connection then consumes and acks batches until the topic is\nempty or --duration is over. Latency covers one consume and its ack."),
-		benchVerb(r, &f, loadgen.EndToEnd, "Produce, consume and ack at the same time",
+		benchSubcommand(r, &f, loadgen.EndToEnd, "Produce, consume and ack at the same time",
 			"Half of the connections produce, and half consume and ack. Latency is measured per message, from\njust before its produce request until the consume response that delivers it."),
 	)
 	c.Long = "Measure the throughput and latency of a running node. The benchmark creates a temporary topic and\ndeletes it afterwards, unless --topic names an existing one."
 	return c
 }
 
-func benchVerb(r *remote, f *benchFlags, use loadgen.Workload, short, long string) *cobra.Command {
+func benchSubcommand(r *app, f *benchFlags, use loadgen.Workload, short, long string) *cobra.Command {
 	c := &cobra.Command{
 		Use: string(use), Short: short, Long: short + ".\n\n" + long, Args: cobra.NoArgs,
 		Example: fmt.Sprintf("  narad bench %s --connections 64 --size 1024 --duration 10s --json", use),
@@ -119,7 +119,7 @@ func (f *benchFlags) load() error {
 	return nil
 }
 
-func (f *benchFlags) run(ctx context.Context, r *remote) error {
+func (f *benchFlags) run(ctx context.Context, r *app) error {
 	opts := []client.Option{client.WithIdleConnections(f.Connections + 8), client.WithTimeout(30 * time.Second), client.WithRetries(1)}
 	producer, err := r.open(opts...)
 	if err != nil {

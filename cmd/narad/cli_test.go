@@ -136,7 +136,7 @@ func TestCommandsAgainstANode(t *testing.T) {
 	}
 
 	code, _, errOut = cli(t, "", "topic", "delete", "orders")
-	want(t, "delete without a terminal", errOut, `narad: refusing without a terminal to ask on: pass --force\n`)
+	want(t, "delete without a terminal", errOut, `narad: there is no terminal to ask for confirmation: pass --force\n`)
 	if code != exitFailure {
 		t.Errorf("delete without a terminal: exit code %d, want %d", code, exitFailure)
 	}

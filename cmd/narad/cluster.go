@@ -12,13 +12,13 @@ import (
 	"github.com/narad-mq/narad/client"
 )
 
-func clusterCommand(r *remote) *cobra.Command {
+func clusterCommand(r *app) *cobra.Command {
 	return group("cluster", "Inspect, rebalance, shrink and recover a cluster (admin only), or run a local one",
 		clusterDev(r), clusterMembers(r), clusterWait(r), clusterPartitions(r), clusterMoves(r), clusterRebalance(r), clusterDecommission(r), clusterScaleIn(r), clusterRecover(r))
 }
 
 // clusterMembers lists the members. Its subcommand removes a Raft server that is not a member.
-func clusterMembers(r *remote) *cobra.Command {
+func clusterMembers(r *app) *cobra.Command {
 	var detail bool
 	c := &cobra.Command{
 		Use: "members", Short: "List the members with their status and partition counts", Args: cobra.NoArgs,

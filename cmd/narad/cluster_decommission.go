@@ -13,15 +13,15 @@ import (
 	"github.com/narad-mq/narad/client"
 )
 
-// leavingEvery is the poll interval of decommission --wait.
-const leavingEvery = 2 * time.Second
+// decommissionPollEvery is the poll interval of decommission --wait.
+const decommissionPollEvery = 2 * time.Second
 
 // decommissionFlags are the flags of narad cluster decommission.
 type decommissionFlags struct {
 	dryRun, abort, status, acceptLoss, wait bool
 }
 
-func clusterDecommission(r *remote) *cobra.Command {
+func clusterDecommission(r *app) *cobra.Command {
 	var f decommissionFlags
 	c := &cobra.Command{
 		Use: "decommission <id>", Short: "Drain a member and remove it from the cluster", Args: cobra.ExactArgs(1),
@@ -42,13 +42,13 @@ func clusterDecommission(r *remote) *cobra.Command {
 	return c
 }
 
-func (f *decommissionFlags) run(ctx context.Context, cl *client.Client, r *remote, id string) (answer any, err error) {
+func (f *decommissionFlags) run(ctx context.Context, cl *client.Client, r *app, id string) (_ any, err error) {
 	switch {
 	case f.dryRun:
-		return nil, couldLeave(ctx, cl, r, id)
+		return nil, checkDecommission(ctx, cl, r, id)
 	case f.abort:
 		if err = cl.AbortDecommission(ctx, id); err == nil {
-			err = r.say(departure{ID: id, State: "stays"}, "The decommission of %s is canceled.", id)
+			err = r.say(decommissionState{ID: id, State: "stays"}, "The decommission of %s is canceled.", id)
 		}
 		return nil, err
 	case !f.status:
@@ -60,11 +60,11 @@ func (f *decommissionFlags) run(ctx context.Context, cl *client.Client, r *remot
 }
 
 // follow prints the progress of a decommission: once, or with --wait until the member is removed.
-func (f *decommissionFlags) follow(ctx context.Context, cl *client.Client, r *remote, id string) error {
+func (f *decommissionFlags) follow(ctx context.Context, cl *client.Client, r *app, id string) error {
 	last := ""
 	for seen := !f.status; ; seen = true { // an id that was never a member is a typo
-		d, err := leaving(ctx, cl, id)
-		if f.wait && last != "" && (client.Retryable(err) || errors.Is(err, errStaleList)) && pause(ctx, leavingEvery) {
+		d, err := decommissionStatus(ctx, cl, id)
+		if f.wait && last != "" && (client.Retryable(err) || errors.Is(err, errStaleList)) && pause(ctx, decommissionPollEvery) {
 			continue // for example while a departing Raft leader transfers leadership
 		}
 		if err != nil {
@@ -82,14 +82,14 @@ func (f *decommissionFlags) follow(ctx context.Context, cl *client.Client, r *re
 		if last = text; gone || !f.wait {
 			return nil
 		}
-		if !pause(ctx, leavingEvery) {
+		if !pause(ctx, decommissionPollEvery) {
 			return ctx.Err()
 		}
 	}
 }
 
-// couldLeave prints the result of a dry run. It returns an error if the member cannot be decommissioned.
-func couldLeave(ctx context.Context, cl *client.Client, r *remote, id string) error {
+// checkDecommission prints the result of a dry run. It returns an error if the member cannot be decommissioned.
+func checkDecommission(ctx context.Context, cl *client.Client, r *app, id string) error {
 	check, err := cl.CheckDecommission(ctx, id)
 	if err != nil {
 		return err
@@ -104,31 +104,31 @@ func couldLeave(ctx context.Context, cl *client.Client, r *remote, id string) er
 	return r.say(check, "%s can leave. It leads %d partitions and has %d follower replicas, which will move first.", id, check.OwnedPartitions, check.Copies)
 }
 
-// departure is the progress of a decommission.
-type departure struct {
+// decommissionState is the progress of a decommission.
+type decommissionState struct {
 	ID     string         `json:"id"`
 	State  string         `json:"state"`            // leaving, gone or stays
 	Member *client.Member `json:"member,omitempty"` // while it is leaving
 }
 
-func leaving(ctx context.Context, cl *client.Client, id string) (departure, error) {
+func decommissionStatus(ctx context.Context, cl *client.Client, id string) (decommissionState, error) {
 	members, err := cl.Members(ctx, true)
 	if err != nil {
-		return departure{}, err
+		return decommissionState{}, err
 	}
 	i := slices.IndexFunc(members, func(m client.Member) bool { return m.ID == id })
 	switch {
 	case i >= 0 && members[i].Draining:
-		return departure{ID: id, State: "leaving", Member: &members[i]}, nil
+		return decommissionState{ID: id, State: "leaving", Member: &members[i]}, nil
 	case !isCurrent(members):
-		return departure{}, errStaleList
+		return decommissionState{}, errStaleList
 	case i >= 0:
-		return departure{}, errors.New("the member is not being decommissioned; use --dry-run to check whether it can be")
+		return decommissionState{}, errors.New("the member is not being decommissioned; use --dry-run to check whether it can be")
 	}
-	return departure{ID: id, State: "gone"}, nil
+	return decommissionState{ID: id, State: "gone"}, nil
 }
 
-func (d departure) String() string {
+func (d decommissionState) String() string {
 	m := d.Member
 	if m == nil {
 		return d.ID + " is no longer a member. Stop it and remove its address from --server, contexts and clients. Its data directory is no longer needed."

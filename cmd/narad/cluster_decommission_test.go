@@ -26,7 +26,7 @@ func TestDEP6OnlyACurrentListSaysThatAMemberIsGone(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if d, err := leaving(t.Context(), cl, "n4"); d.State != want || (err == nil) != (want != "") {
+		if d, err := decommissionStatus(t.Context(), cl, "n4"); d.State != want || (err == nil) != (want != "") {
 			t.Errorf("[%s]: %q, %v, want %q", list, d.State, err, want)
 		}
 	}

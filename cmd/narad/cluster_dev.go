@@ -12,7 +12,7 @@ import (
 	"github.com/narad-mq/narad/cmd/narad/internal/devcluster"
 )
 
-func clusterDev(r *remote) *cobra.Command {
+func clusterDev(r *app) *cobra.Command {
 	o := devcluster.Options{Logs: r.out, Events: r.err}
 	c := &cobra.Command{
 		Use: "dev", Short: "Run a local development cluster", Args: cobra.NoArgs,
@@ -53,14 +53,14 @@ func clusterDev(r *remote) *cobra.Command {
 	return c
 }
 
-func clusterDevStart(r *remote) *cobra.Command {
+func clusterDevStart(r *app) *cobra.Command {
 	var dir string
 	c := &cobra.Command{
 		Use: "start <id> --dir <directory>", Short: "Restart a stopped node of a running development cluster", Args: cobra.ExactArgs(1),
 		Example: "  narad cluster dev start n3 --dir ./playground",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if dir == "" {
-				return usageError{errors.New("--dir is missing: the banner of 'narad cluster dev' shows it")}
+				return usagef("--dir is missing: the banner of 'narad cluster dev' shows it")
 			}
 			addr, err := devcluster.StartNode(cmd.Context(), dir, args[0])
 			if err != nil {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -17,7 +18,7 @@ import (
 )
 
 // clusterRecover rebuilds the cluster from one node after a majority of voters have lost their metadata.
-func clusterRecover(r *remote) *cobra.Command {
+func clusterRecover(r *app) *cobra.Command {
 	var file, by string
 	var yes bool
 	c := &cobra.Command{
@@ -31,10 +32,7 @@ func clusterRecover(r *remote) *cobra.Command {
 		Example: "  narad cluster recover --node-id n1 --data-dir /var/lib/narad",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, err := settings(cmd, file)
-			if err != nil {
-				return err
-			}
-			if err := cfg.Validate(); err != nil {
+			if err = cmp.Or(err, cfg.Validate()); err != nil {
 				return err
 			}
 			return recoverCluster(&cfg, r, by, yes)
@@ -66,7 +64,7 @@ func operator() string {
 
 var errNotConfirmed = errors.New("not confirmed; nothing was changed")
 
-func recoverCluster(cfg *config.Config, io *remote, by string, yes bool) error {
+func recoverCluster(cfg *config.Config, io *app, by string, yes bool) error {
 	log := slog.New(slog.NewTextHandler(io.err, &slog.HandlerOptions{Level: slog.LevelWarn}))
 	r, err := node.Recover(cfg, by, log, func(r catalog.Recovery) error {
 		fmt.Fprintf(io.err, "The metadata of node %s, up to index %d of cluster %s, will become a new single-node cluster.\n"+

@@ -26,7 +26,7 @@ const (
 // scaleIn checks a StatefulSet that is about to be scaled to replicas pods. The member id of a pod is its
 // name, <set>-<i>.
 type scaleIn struct {
-	r            *remote
+	r            *app
 	set          string
 	replicas     int
 	domain       string
@@ -34,7 +34,7 @@ type scaleIn struct {
 	healthy      string // which pods have to be healthy; "" = none
 }
 
-func clusterScaleIn(r *remote) *cobra.Command {
+func clusterScaleIn(r *app) *cobra.Command {
 	s := scaleIn{r: r}
 	c := &cobra.Command{
 		Use: "scale-in <statefulset>", Short: "Check that scaling a StatefulSet down deletes no member's pod", Args: cobra.ExactArgs(1),
@@ -44,10 +44,10 @@ func clusterScaleIn(r *remote) *cobra.Command {
 		Example: "  narad cluster scale-in narad --replicas 3 --domain narad-headless.queues.svc.cluster.local --decommission",
 		RunE: r.ask("scale in", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			if s.replicas < 1 || !strings.Contains(s.domain, ".svc.") {
-				return nil, usageError{errors.New("give --replicas, 1 or more, and --domain, as <service>.<namespace>.svc.<cluster domain>")}
+				return nil, usagef("give --replicas, 1 or more, and --domain, as <service>.<namespace>.svc.<cluster domain>")
 			}
 			if !slices.Contains([]string{"", healthyAll, healthyAllButLast}, s.healthy) {
-				return nil, usageError{fmt.Errorf("--require-healthy (or %s) is %q: want %s or %s", requireHealthyEnv, s.healthy, healthyAll, healthyAllButLast)}
+				return nil, usagef("--require-healthy (or %s) is %q: want %s or %s", requireHealthyEnv, s.healthy, healthyAll, healthyAllButLast)
 			}
 			s.set = args[0]
 			return nil, s.guard(ctx, cl)

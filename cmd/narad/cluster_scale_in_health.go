@@ -77,8 +77,8 @@ func (s *scaleIn) checkMembers(ctx context.Context, cl *client.Client) error {
 	slices.Sort(pods)
 	pods, exempt := s.exemptLast(pods)
 	members = slices.DeleteFunc(members, func(m client.Member) bool { return m.ID == exempt })
-	if lack := membersLack(members); lack != "" {
-		return errors.New(lack)
+	if problem := memberProblem(members); problem != "" {
+		return errors.New(problem)
 	}
 	partitions, err := cl.Placements(ctx)
 	if err != nil {

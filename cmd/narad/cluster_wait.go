@@ -19,7 +19,7 @@ import (
 // healthyEvery is the poll interval of cluster wait.
 const healthyEvery = 500 * time.Millisecond
 
-func clusterWait(r *remote) *cobra.Command {
+func clusterWait(r *app) *cobra.Command {
 	var timeout time.Duration
 	c := &cobra.Command{
 		Use: "wait", Short: "Wait until all members are up and all replicas are in sync", Args: cobra.NoArgs,
@@ -37,17 +37,17 @@ func clusterWait(r *remote) *cobra.Command {
 	return c
 }
 
-func awaitCluster(ctx context.Context, cl *client.Client, r *remote, timeout time.Duration) error {
+func awaitCluster(ctx context.Context, cl *client.Client, r *app, timeout time.Duration) error {
 	for deadline, last := time.Now().Add(timeout), ""; ; {
-		lacks, former, err := clusterLacks(ctx, cl)
+		problem, former, err := clusterProblem(ctx, cl)
 		switch {
 		case client.Retryable(err):
-			lacks = errorText(err)
+			problem = errorText(err)
 		case err != nil:
 			return err
-		case lacks != "":
+		case problem != "":
 		case former != nil && r.given("server"):
-			lacks = former[0] + " is not a member: start it, or remove it from --server if it was decommissioned"
+			problem = former[0] + " is not a member: start it, or remove it from --server if it was decommissioned"
 		default:
 			for _, node := range former {
 				fmt.Fprintf(r.err, "warning: no member is at %s: remove it from the context or NARAD_ADDR\n", node)
@@ -55,11 +55,11 @@ func awaitCluster(ctx context.Context, cl *client.Client, r *remote, timeout tim
 			return r.say(map[string]bool{"healthy": true}, "All members are up, and all replicas are in sync.")
 		}
 		if !time.Now().Before(deadline) {
-			return fmt.Errorf("after %v: %w", timeout, cmp.Or(err, errors.New(lacks)))
+			return fmt.Errorf("after %v: %w", timeout, cmp.Or(err, errors.New(problem)))
 		}
 		// The reason why a node does not respond varies between attempts, so it does not count as a change.
-		if what, _, _ := strings.Cut(lacks, " respond: "); what != last {
-			fmt.Fprintln(r.err, "waiting:", lacks)
+		if what, _, _ := strings.Cut(problem, " respond: "); what != last {
+			fmt.Fprintln(r.err, "waiting:", problem)
 			last = what
 		}
 		if !pause(ctx, healthyEvery) {
@@ -68,12 +68,12 @@ func awaitCluster(ctx context.Context, cl *client.Client, r *remote, timeout tim
 	}
 }
 
-// clusterLacks returns the first reason why it is not safe to stop a node now, or "" (CLI-20). If there is
+// clusterProblem returns the first reason why it is not safe to stop a node now, or "" (CLI-20). If there is
 // none, former lists the client's addresses at which there is no member.
-func clusterLacks(ctx context.Context, cl *client.Client) (lacks string, former []string, err error) {
+func clusterProblem(ctx context.Context, cl *client.Client) (problem string, former []string, err error) {
 	for _, node := range cl.Nodes() {
 		if err := cl.Ping(ctx, node); err != nil {
-			if former = append(former, node); !vacant(err) || len(former) == len(cl.Nodes()) {
+			if former = append(former, node); !looksRemoved(err) || len(former) == len(cl.Nodes()) {
 				return "", nil, fmt.Errorf("%s is not ready: %w", node, err)
 			}
 		}
@@ -83,26 +83,26 @@ func clusterLacks(ctx context.Context, cl *client.Client) (lacks string, former 
 		return "", nil, err
 	}
 	partitions, err := cl.Placements(ctx)
-	if lacks = cmp.Or(membersLack(members), copiesLack(partitions, members)); lacks != "" || err != nil {
-		return lacks, nil, err
+	if problem = cmp.Or(memberProblem(members), replicaProblem(partitions, members)); problem != "" || err != nil {
+		return problem, nil, err
 	}
 	for _, node := range former { // check again: a member with another address may just have started there
-		if slices.ContainsFunc(members, func(m client.Member) bool { return strings.HasSuffix(node, "//"+m.Addr) }) || !vacant(cl.Ping(ctx, node)) {
+		if slices.ContainsFunc(members, func(m client.Member) bool { return strings.HasSuffix(node, "//"+m.Addr) }) || !looksRemoved(cl.Ping(ctx, node)) {
 			return node + " is not ready", nil, nil
 		}
 	}
 	return "", former, nil
 }
 
-// vacant reports whether a ping failed the way it does for a removed node, whether or not that node still
+// looksRemoved reports whether a ping failed the way it does for a removed node, whether or not that node still
 // runs.
-func vacant(err error) bool {
+func looksRemoved(err error) bool {
 	var failed *net.OpError
-	var refused *client.Error
-	return errors.As(err, &failed) && failed.Op == "dial" || errors.As(err, &refused) && strings.Contains(refused.Message, "decommissioned")
+	var apiErr *client.Error
+	return errors.As(err, &failed) && failed.Op == "dial" || errors.As(err, &apiErr) && strings.Contains(apiErr.Message, "decommissioned")
 }
 
-func membersLack(members []client.Member) string {
+func memberProblem(members []client.Member) string {
 	for _, m := range members {
 		switch {
 		case m.Status != "alive":
@@ -116,7 +116,7 @@ func membersLack(members []client.Member) string {
 	return ""
 }
 
-func copiesLack(partitions []client.Placement, members []client.Member) string {
+func replicaProblem(partitions []client.Placement, members []client.Member) string {
 	staying := 0
 	for _, m := range members {
 		if !m.Draining {

@@ -11,20 +11,20 @@ import (
 func TestCLI20WhatClusterWaitWaitsFor(t *testing.T) {
 	up := client.Member{ID: "n1", Status: "alive", Voter: true, NodeStatus: &client.NodeStatus{}}
 	copies := func(leader string, inSync ...string) string {
-		return copiesLack([]client.Placement{{Topic: "t", Leader: leader, Replicas: []string{"n1", "n2"}, InSync: inSync}}, nil)
+		return replicaProblem([]client.Placement{{Topic: "t", Leader: leader, Replicas: []string{"n1", "n2"}, InSync: inSync}}, nil)
 	}
 	raised := []client.Placement{{Topic: "t", Leader: "n1", Replicas: []string{"n1"}, InSync: []string{"n1"}, Wanted: 3}}
 	for _, tc := range [][2]string{
-		{membersLack([]client.Member{up}), ""},
-		{membersLack([]client.Member{up, {ID: "n2", Status: "dead"}}), "member n2 is dead"},
-		{membersLack([]client.Member{up, {ID: "n2", Status: "alive", StatusError: "timeout"}}), "member n2 does not respond: timeout"},
-		{membersLack([]client.Member{up, {ID: "n2", Status: "alive", NodeStatus: up.NodeStatus}}), "member n2 is not a voter yet"},
-		{membersLack([]client.Member{up, {ID: "n2", Status: "alive", NodeStatus: up.NodeStatus, Draining: true}}), ""},
+		{memberProblem([]client.Member{up}), ""},
+		{memberProblem([]client.Member{up, {ID: "n2", Status: "dead"}}), "member n2 is dead"},
+		{memberProblem([]client.Member{up, {ID: "n2", Status: "alive", StatusError: "timeout"}}), "member n2 does not respond: timeout"},
+		{memberProblem([]client.Member{up, {ID: "n2", Status: "alive", NodeStatus: up.NodeStatus}}), "member n2 is not a voter yet"},
+		{memberProblem([]client.Member{up, {ID: "n2", Status: "alive", NodeStatus: up.NodeStatus, Draining: true}}), ""},
 		{copies("n1", "n2", "n1"), ""},
 		{copies("n1", "n1", "n3"), "the replica of t/0 on n2 is not in sync"},
 		{copies(""), "t/0 has no leader"},
-		{copiesLack(raised, []client.Member{up, {ID: "n2"}}), "t/0 has 1 of its 3 replicas"},
-		{copiesLack(raised, []client.Member{up, {ID: "n2", Draining: true}}), ""},
+		{replicaProblem(raised, []client.Member{up, {ID: "n2"}}), "t/0 has 1 of its 3 replicas"},
+		{replicaProblem(raised, []client.Member{up, {ID: "n2", Draining: true}}), ""},
 	} {
 		want(t, "the reason", tc[0], tc[1])
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/narad-mq/narad/client"
+	"github.com/narad-mq/narad/internal/base/clock"
 )
 
 const (
@@ -28,7 +29,7 @@ type consumeFlags struct {
 	raw       bool
 }
 
-func consumeCommand(r *remote) *cobra.Command {
+func consumeCommand(r *app) *cobra.Command {
 	var f consumeFlags
 	c := &cobra.Command{
 		Use: "consume <topic>", Short: "Receive messages and print them",
@@ -41,7 +42,7 @@ func consumeCommand(r *remote) *cobra.Command {
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if f.max < 1 || f.max > 100 {
-				return usageError{fmt.Errorf("--max %d: want 1 to 100", f.max)}
+				return usagef("--max %d: want 1 to 100", f.max)
 			}
 			cl, err := r.open()
 			if err != nil {
@@ -72,7 +73,7 @@ func consumeCommand(r *remote) *cobra.Command {
 }
 
 // run consumes until the context ends, which is not an error. It retries after every transient failure.
-func (f *consumeFlags) run(ctx context.Context, cl *client.Client, r *remote, topic string) error {
+func (f *consumeFlags) run(ctx context.Context, cl *client.Client, r *app, topic string) error {
 	c := f.consumer(cl, r, topic)
 	retry := retrier{notes: r.err, what: fmt.Sprintf("consume %q", topic)}
 	for ctx.Err() == nil {
@@ -88,7 +89,7 @@ func (f *consumeFlags) run(ctx context.Context, cl *client.Client, r *remote, to
 			note(r.err, "%v", errorText(err))
 		}
 		switch err := c.deliver(ctx, ds); {
-		case errors.Is(err, errNotAcked) && (ctx.Err() != nil || mayPass(err) || errors.Is(err, client.ErrLeaseLost) || topicMissing(err)):
+		case errors.Is(err, errNotAcked) && (ctx.Err() != nil || transient(err) || errors.Is(err, client.ErrLeaseLost) || topicMissing(err)):
 			note(r.err, "%v", errorText(err))
 		case err != nil && !errors.Is(err, context.Canceled):
 			return err
@@ -108,7 +109,7 @@ type consumer struct {
 	printed int
 }
 
-func (f *consumeFlags) consumer(cl *client.Client, r *remote, topic string) *consumer {
+func (f *consumeFlags) consumer(cl *client.Client, r *app, topic string) *consumer {
 	format := r.messageFormat(f.raw)
 	format.handles = !f.ack
 	return &consumer{client: cl, topic: topic, ack: f.ack, out: r.out, format: format}
@@ -120,38 +121,40 @@ var errNotAcked = errors.New("printed, but not acked, so it may be delivered aga
 // first failure it nacks the messages that it has not printed: their leases are as old as the one that may
 // just have expired.
 func (c *consumer) deliver(running context.Context, ds []client.Delivery) error {
-	ctx, cancel := outlast(running, stopGrace)
+	ctx, cancel := withGrace(running, stopGrace)
 	defer cancel()
 	for i, d := range ds {
 		if err := c.format.print(c.out, d); err != nil {
-			c.giveBack(ctx, ds[i:])
+			c.nackAll(ctx, ds[i:])
 			return err
 		}
 		c.printed++
 		if !c.ack {
 			continue
 		}
-		if err := c.ackPatiently(ctx, d.Handle); err != nil {
-			c.giveBack(ctx, ds[i+1:])
+		if err := c.ackWithRetry(ctx, d.Handle); err != nil {
+			c.nackAll(ctx, ds[i+1:])
 			return fmt.Errorf("[p%d @%d] of %q was %w: %w", d.Partition, d.Offset, c.topic, errNotAcked, err)
 		}
 	}
 	return nil
 }
 
-// ackPatiently retries an ack for up to ackRetryMax while the cluster is unavailable or throttling.
-func (c *consumer) ackPatiently(ctx context.Context, handle string) error {
+// ackWithRetry retries an ack for up to ackRetryMax while the cluster is unavailable or throttling.
+func (c *consumer) ackWithRetry(ctx context.Context, handle string) error {
 	until := time.Now().Add(ackRetryMax)
-	for delay := retryDelayFirst; ; delay = min(2*delay, retryDelayMax) {
+	var backoff clock.Backoff
+	for {
 		err := c.client.Ack(ctx, c.topic, handle)
+		delay := backoff.Next(retryDelayFirst, retryDelayMax)
 		if !client.Retryable(err) || time.Until(until) < delay || !pause(ctx, delay) {
 			return err
 		}
 	}
 }
 
-// giveBack nacks messages. If that fails, they are redelivered when their leases expire.
-func (c *consumer) giveBack(ctx context.Context, ds []client.Delivery) {
+// nackAll nacks messages. If that fails, they are redelivered when their leases expire.
+func (c *consumer) nackAll(ctx context.Context, ds []client.Delivery) {
 	var handles []string
 	for _, d := range ds {
 		handles = append(handles, d.Handle)

@@ -102,7 +102,7 @@ func (c *contexts) save() error {
 	return disk.WriteFileAtomic(disk.OS{}, filepath.ToSlash(name), append(b, '\n'))
 }
 
-func contextCommand(r *remote) *cobra.Command {
+func contextCommand(r *app) *cobra.Command {
 	c := group("ctx", "Manage contexts: saved server addresses and credentials", contextAdd(r), contextSelect(r), contextList(r), contextRemove(r))
 	c.Long = "A context saves server addresses and credentials under a name. Commands use the selected context for\n" +
 		"any setting that no flag or environment variable gives.\n\n" +
@@ -113,7 +113,7 @@ func contextCommand(r *remote) *cobra.Command {
 
 var contextName = regexp.MustCompile(`^[A-Za-z0-9._-]{1,64}$`)
 
-func contextAdd(r *remote) *cobra.Command {
+func contextAdd(r *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "add <name> --server <url>", Short: "Add or replace a context", Args: cobra.ExactArgs(1),
 		Long: "Save --server, --ca-file, --user and --password (or --password-stdin) as a context. An existing\n" +
@@ -121,10 +121,10 @@ func contextAdd(r *remote) *cobra.Command {
 		Example: "  narad ctx add prod --server https://narad.example.com --user orders --password-stdin < password.txt",
 		RunE: func(_ *cobra.Command, args []string) error {
 			if !contextName.MatchString(args[0]) {
-				return usageError{fmt.Errorf("context name %q: want 1 to 64 of A-Z a-z 0-9 . _ -", args[0])}
+				return usagef("context name %q: want 1 to 64 of A-Z a-z 0-9 . _ -", args[0])
 			}
 			if !r.given("server") {
-				return usageError{errors.New("--server is required")}
+				return usagef("--server is required")
 			}
 			l := login{Server: r.server, User: r.user}
 			if err := r.readPassword(&l); err != nil {
@@ -151,7 +151,7 @@ func contextAdd(r *remote) *cobra.Command {
 	}
 }
 
-func contextSelect(r *remote) *cobra.Command {
+func contextSelect(r *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "select <name>", Short: "Select the context that commands use by default", Args: cobra.ExactArgs(1),
 		Example: "  narad ctx select prod",
@@ -169,7 +169,7 @@ func contextSelect(r *remote) *cobra.Command {
 	}
 }
 
-func contextList(r *remote) *cobra.Command {
+func contextList(r *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "ls", Aliases: []string{"list"}, Short: "List the contexts; * marks the selected one", Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error {
@@ -208,7 +208,7 @@ func warnReadable(io stdio) {
 	}
 }
 
-func contextRemove(r *remote) *cobra.Command {
+func contextRemove(r *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "rm <name>", Aliases: []string{"delete"}, Short: "Remove a context", Args: cobra.ExactArgs(1),
 		Example: "  narad ctx rm old",

@@ -65,12 +65,12 @@ func TestContexts(t *testing.T) {
 func TestWhereACommandGoes(t *testing.T) {
 	noLogin(t)
 	resolve := func(args ...string) (login, error) {
-		var r *remote
+		var r *app
 		root := newRoot(stdio{in: strings.NewReader("typed\n")})
 		if err := root.ParseFlags(args); err != nil {
 			t.Fatal(err)
 		}
-		r = &remote{stdio: stdio{in: strings.NewReader("typed\n")}, root: root}
+		r = &app{stdio: stdio{in: strings.NewReader("typed\n")}, root: root}
 		f := root.PersistentFlags()
 		r.server, _ = f.GetString("server")
 		r.user, _ = f.GetString("user")
@@ -113,7 +113,7 @@ func TestCredentialsOverPlainHTTPAreWarnedAbout(t *testing.T) {
 		"https://narad.example.com": false, "http://127.0.0.1:7942": false, "http://localhost": false, "http://[::1]:1": false,
 	} {
 		var e strings.Builder
-		r := &remote{stdio: stdio{err: &e}}
+		r := &app{stdio: stdio{err: &e}}
 		if _, err := r.connect(login{Server: server, User: "ann", Password: "s3cret"}); err != nil {
 			t.Fatal(err)
 		}

@@ -43,6 +43,8 @@ type usageError struct{ error }
 
 func (u usageError) Unwrap() error { return u.error }
 
+func usagef(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
+
 // run executes one command line and returns its exit code; errors go to standard
 // error as "narad: <message>".
 func run(ctx context.Context, args []string, io stdio) int {
@@ -50,11 +52,10 @@ func run(ctx context.Context, args []string, io stdio) int {
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)
 	io.err = stoppable(ctx, io.err)
-	var usage usageError
 	switch {
 	case err == nil:
 		return exitOK
-	case errors.As(err, &usage):
+	case errors.As(err, &usageError{}):
 		fmt.Fprintf(io.err, "narad: %v\nRun '%s --help' for usage.\n", errorText(err), cmd.CommandPath())
 		return exitUsage
 	case errors.Is(err, context.Canceled) && ctx.Err() != nil:
@@ -85,18 +86,18 @@ func newRoot(io stdio) *cobra.Command {
 	root.SetOut(io.out)
 	root.SetErr(io.err)
 	root.SetFlagErrorFunc(flagError)
-	rem := newRemote(io, root)
-	addVersionFlag(root, rem)
+	r := newApp(io, root)
+	addVersionFlag(root, r)
 	// Only client commands use these writers: a node keeps logging for as long as it takes to stop.
 	root.PersistentPreRun = func(cmd *cobra.Command, _ []string) {
-		rem.out, rem.err = stoppable(cmd.Context(), io.out), stoppable(cmd.Context(), io.err)
+		r.out, r.err = stoppable(cmd.Context(), io.out), stoppable(cmd.Context(), io.err)
 	}
 	root.AddCommand(
-		serveCommand(io), serverCommand(rem), versionCommand(rem), contextCommand(rem),
-		topicCommand(rem), produceCommand(rem), consumeCommand(rem), subscribeCommand(rem), replayCommand(rem),
-		ackCommand(rem), nackCommand(rem), extendCommand(rem),
-		userCommand(rem), remoteCommand(rem), clusterCommand(rem), benchCommand(rem),
-		backupCommand(rem), restoreCommand(rem), migrateCommand(rem),
+		serveCommand(io), serverCommand(r), versionCommand(r), contextCommand(r),
+		topicCommand(r), produceCommand(r), consumeCommand(r), subscribeCommand(r), replayCommand(r),
+		ackCommand(r), nackCommand(r), extendCommand(r),
+		userCommand(r), remoteCommand(r), clusterCommand(r), benchCommand(r),
+		backupCommand(r), restoreCommand(r), migrateCommand(r),
 	)
 	strict(root)
 	decimalFlags(root)
@@ -126,7 +127,7 @@ func strict(cmd *cobra.Command) {
 	if check := cmd.Args; check != nil {
 		cmd.Args = func(c *cobra.Command, args []string) error {
 			if err := check(c, args); err != nil {
-				return usageError{fmt.Errorf("%w%s", err, didYouMean(c, args))}
+				return usagef("%w%s", err, didYouMean(c, args))
 			}
 			return nil
 		}

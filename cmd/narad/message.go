@@ -22,7 +22,7 @@ type messageFormat struct {
 	handles   bool // a line ends with the receipt handle
 }
 
-func (r *remote) messageFormat(raw bool) messageFormat {
+func (r *app) messageFormat(raw bool) messageFormat {
 	return messageFormat{json: r.json, raw: raw, terminal: interactive(r.out)}
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/narad-mq/narad/internal/node/migrate"
 )
 
-func migrateCommand(r *remote) *cobra.Command {
+func migrateCommand(r *app) *cobra.Command {
 	var o migrate.Options
 	var to string
 	c := &cobra.Command{
@@ -28,16 +28,10 @@ func migrateCommand(r *remote) *cobra.Command {
 			}
 			o.Dirs, o.Now, o.Progress = dirs, time.Now(), migrateProgress(r.err)
 			var report migrate.Report
-			write := func(w io.Writer) (err error) {
+			err = writeArchive(r, to, func(w io.Writer) (err error) {
 				report, err = migrate.Run(cmd.Context(), w, o)
 				return err
-			}
-			if to == "-" {
-				err = write(r.out)
-				r.out = r.err // for the report
-			} else {
-				err = createWhole(to, write)
-			}
+			})
 			if err != nil {
 				return fmt.Errorf("migrate to %s: %w", to, err)
 			}
@@ -52,7 +46,7 @@ func migrateCommand(r *remote) *cobra.Command {
 	return c
 }
 
-func checkMigrateTarget(r *remote, to string, dirs []string) error {
+func checkMigrateTarget(r *app, to string, dirs []string) error {
 	switch {
 	case r.given("server") || r.given("ctx"):
 		return errors.New("a migration reads directories on this machine: leave out --server and --ctx")

@@ -13,7 +13,7 @@ import (
 
 // show prints a result (CLI-6): the value with --json, and otherwise the output of text, in which tabs
 // separate columns. Control characters other than tabs and newlines are escaped.
-func (r *remote) show(value any, text func(io.Writer)) error {
+func (r *app) show(value any, text func(io.Writer)) error {
 	if r.json {
 		return printJSON(r.out, value)
 	}
@@ -28,13 +28,13 @@ func (r *remote) show(value any, text func(io.Writer)) error {
 }
 
 // say is show for a result that is one sentence.
-func (r *remote) say(value any, format string, args ...any) error {
+func (r *app) say(value any, format string, args ...any) error {
 	return r.show(value, func(w io.Writer) { fmt.Fprintf(w, format+"\n", args...) })
 }
 
 // print shows a result of the client. A document, such as a schema, is printed as JSON even without --json.
-func (r *remote) print(answer any) error {
-	switch a := answer.(type) {
+func (r *app) print(result any) error {
+	switch a := result.(type) {
 	case client.Topic:
 		return showAs(r, a, printTopic)
 	case []client.Topic:
@@ -56,10 +56,10 @@ func (r *remote) print(answer any) error {
 	case []client.Placement:
 		return showAs(r, a, printPlacements)
 	}
-	return printJSON(r.out, answer)
+	return printJSON(r.out, result)
 }
 
-func showAs[T any](r *remote, value T, text func(io.Writer, T)) error {
+func showAs[T any](r *app, value T, text func(io.Writer, T)) error {
 	return r.show(value, func(w io.Writer) { text(w, value) })
 }
 

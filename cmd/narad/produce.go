@@ -28,7 +28,7 @@ type produceFlags struct {
 	idempotencyKey string
 }
 
-func produceCommand(r *remote) *cobra.Command {
+func produceCommand(r *app) *cobra.Command {
 	var f produceFlags
 	c := &cobra.Command{
 		Use: "produce <topic> [message]", Aliases: []string{"pub"}, Short: "Send messages to a topic",
@@ -43,13 +43,13 @@ func produceCommand(r *remote) *cobra.Command {
 		Args: cobra.RangeArgs(1, 2),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 2 && (f.file != "" || f.lines) {
-				return usageError{errors.New("give the message as an argument, or --file or --lines, not both")}
+				return usagef("give the message as an argument, or --file or --lines, not both")
 			}
 			if f.count < 1 || f.rate < 0 || f.lines && f.count > 1 {
-				return usageError{errors.New("--count must be at least 1, --rate at least 0, and neither can be used with --lines")}
+				return usagef("--count must be at least 1, --rate at least 0, and neither can be used with --lines")
 			}
 			if f.idempotencyKey != "" && (f.lines || f.count > 1) {
-				return usageError{errors.New("--idempotency-key identifies one message: it cannot be used with --lines or --count")}
+				return usagef("--idempotency-key identifies one message: it cannot be used with --lines or --count")
 			}
 			cl, err := r.open()
 			if err != nil {
@@ -60,7 +60,7 @@ func produceCommand(r *remote) *cobra.Command {
 			p.progress = produceProgress{w: r.err, terminal: interactive(r.err), start: now, shown: now}
 			defer p.progress.clear()
 			if f.lines || f.count > 1 {
-				p.patience = busyWaitMax
+				p.retryFor = busyWaitMax
 			}
 			if len(args) == 2 {
 				return p.repeat(cmd.Context(), []byte(args[1]))

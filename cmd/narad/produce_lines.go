@@ -161,12 +161,12 @@ func (l *lineProducer) stopped(cause error) error {
 // batchError describes a failed batch by its line numbers, counted from 1.
 func batchError(err error, lines []int, name string) error {
 	outcome := "failed"
-	refused, _ := errors.AsType[*client.Error](err)
+	apiErr, _ := errors.AsType[*client.Error](err)
 	if i, own := client.RefusedMessage(err, len(lines)); own != nil {
 		outcome, err = fmt.Sprintf("was rejected because of line %d", lines[i]), own
 	} else if client.Uncertain(err) {
 		outcome = "may have been stored"
-	} else if tooLarge(err) && cmp.Or(refused, &client.Error{}).Code == "" { // the body is a proxy's HTML page
+	} else if tooLarge(err) && cmp.Or(apiErr, &client.Error{}).Code == "" { // the body is a proxy's HTML page
 		err = errors.New("413: the line is larger than a proxy in front of the node accepts; raise its limit (client_max_body_size in nginx)")
 	}
 	return fmt.Errorf("the batch of lines %d to %d of %s %s: %w", lines[0], lines[len(lines)-1], name, outcome, err)

@@ -171,7 +171,7 @@ func TestINP5TheWaitForABusyNodeIsBounded(t *testing.T) {
 		{client.Error{Status: 400, RetryAfter: time.Second}, 1},
 	} {
 		synctest.Test(t, func(t *testing.T) {
-			p, calls := &producer{r: &remote{stdio: stdio{err: io.Discard}}, patience: busyWaitMax}, 0
+			p, calls := &producer{r: &app{stdio: stdio{err: io.Discard}}, retryFor: busyWaitMax}, 0
 			err := p.request(t.Context(), 1, func(context.Context) ([]client.Place, error) { calls++; return nil, &tc.err })
 			if err == nil || calls != tc.calls {
 				t.Errorf("%+v: %v after %d calls, want %d", tc.err, err, calls, tc.calls)

@@ -27,10 +27,10 @@ var errInterrupted = errors.New("interrupted")
 // producer sends the messages of one narad produce, and counts those that are accepted.
 type producer struct {
 	*produceFlags
-	r        *remote
+	r        *app
 	client   *client.Client
 	topic    string
-	patience time.Duration // see request
+	retryFor time.Duration // see request
 	sent     int
 	progress produceProgress
 }
@@ -56,14 +56,13 @@ func (p *producer) sendBatch(ctx context.Context, ms []client.Message) error {
 	})
 }
 
-// request makes a call that produces n messages. It retries for up to p.patience while nodes store nothing and
+// request makes a call that produces n messages. It retries for up to p.retryFor while nodes store nothing and
 // ask for a retry. When ctx ends, a call in flight gets interruptGrace to finish, so that the count of
 // accepted messages is exact.
 func (p *producer) request(ctx context.Context, n int, call func(context.Context) ([]client.Place, error)) error {
-	graceful, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	graceful, cancel := withGrace(ctx, interruptGrace)
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(interruptGrace, cancel) })()
-	for giveUp := time.Now().Add(p.patience); ctx.Err() == nil; {
+	for giveUp := time.Now().Add(p.retryFor); ctx.Err() == nil; {
 		places, err := call(graceful)
 		if err == nil {
 			p.sent += n
@@ -103,7 +102,7 @@ func retryLater(err error) (time.Duration, bool) {
 	return max(e.RetryAfter, time.Second), e.Status == http.StatusTooManyRequests || e.Status == http.StatusServiceUnavailable && e.RetryAfter > 0
 }
 
-func printPlaces(r *remote, places []client.Place) error {
+func printPlaces(r *app, places []client.Place) error {
 	if len(places) == 0 {
 		return nil
 	}

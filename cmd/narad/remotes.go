@@ -15,7 +15,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/userfile"
 )
 
-func remoteCommand(r *remote) *cobra.Command {
+func remoteCommand(r *app) *cobra.Command {
 	return group("remote", "Manage remotes: other clusters that topics are replicated to (admin only)",
 		remoteAdd(r), remoteSet(r), remoteList(r), remoteDescribe(r), remoteTest(r), remoteRemove(r), remoteReencrypt(r))
 }
@@ -42,10 +42,10 @@ func (f *remoteFlags) register(c *cobra.Command) {
 }
 
 // read completes the settings from files and standard input.
-func (f *remoteFlags) read(r *remote, servers []string) (err error) {
+func (f *remoteFlags) read(r *app, servers []string) (err error) {
 	switch {
 	case f.noCA && f.caFile != "":
-		return usageError{errors.New("--remote-ca-file and --no-remote-ca exclude each other")}
+		return usagef("--remote-ca-file and --no-remote-ca exclude each other")
 	case f.noCA:
 		f.CAPEM = new("")
 	case f.caFile != "":
@@ -57,29 +57,29 @@ func (f *remoteFlags) read(r *remote, servers []string) (err error) {
 	}
 	switch {
 	case !f.passwordStdin && (f.URL != "" || f.Username != "" || f.CAPEM != nil):
-		return usageError{errors.New("--remote-password-stdin is required to set the URL, the user or the CA")}
+		return usagef("--remote-password-stdin is required to set the URL, the user or the CA")
 	case !f.passwordStdin:
 		return nil
 	case r.passwordStdin:
-		return usageError{errors.New("--remote-password-stdin and --password-stdin exclude each other: there is one standard input")}
+		return usagef("--remote-password-stdin and --password-stdin exclude each other: there is one standard input")
 	}
 	for _, server := range servers {
-		if inTheClear(server) != "" {
-			return usageError{fmt.Errorf("a remote's password is not sent over plain http to %s; use an https:// server URL", server)}
+		if plaintextHost(server) != "" {
+			return usagef("a remote's password is not sent over plain http to %s; use an https:// server URL", server)
 		}
 	}
 	f.Password, err = r.askSecret("password at the remote")
 	return err
 }
 
-func remoteAdd(r *remote) *cobra.Command {
+func remoteAdd(r *app) *cobra.Command {
 	var f remoteFlags
 	c := &cobra.Command{
 		Use: "add <name>", Short: "Add a remote", Args: cobra.ExactArgs(1),
 		Example: "  narad remote add west --url https://narad.west.example.com --username from-east --remote-password-stdin < password.txt",
 		RunE: r.ask("add remote", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			if f.URL == "" || f.Username == "" {
-				return nil, usageError{errors.New("--url and --username are required")}
+				return nil, usagef("--url and --username are required")
 			}
 			if err := f.read(r, cl.Nodes()); err != nil {
 				return nil, err
@@ -91,7 +91,7 @@ func remoteAdd(r *remote) *cobra.Command {
 	return c
 }
 
-func remoteSet(r *remote) *cobra.Command {
+func remoteSet(r *app) *cobra.Command {
 	var f remoteFlags
 	c := &cobra.Command{
 		Use: "set <name>", Aliases: []string{"rotate"}, Short: "Change a remote, or rotate its password", Args: cobra.ExactArgs(1),
@@ -112,7 +112,7 @@ func remoteSet(r *remote) *cobra.Command {
 	return c
 }
 
-func remoteList(r *remote) *cobra.Command {
+func remoteList(r *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "ls", Aliases: []string{"list"}, Short: "List the remotes, and whether the nodes can use them", Args: cobra.NoArgs,
 		RunE: r.ask("list remotes", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
@@ -144,7 +144,7 @@ func printRemotes(w io.Writer, list client.RemoteList) {
 	}
 }
 
-func remoteDescribe(r *remote) *cobra.Command {
+func remoteDescribe(r *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "describe <name>", Short: "Show a remote's limits, remote children and status on each node", Args: cobra.ExactArgs(1),
 		Example: "  narad remote describe west",
@@ -166,14 +166,14 @@ func printRemote(w io.Writer, m client.Remote) {
 	}
 }
 
-func remoteTest(r *remote) *cobra.Command {
+func remoteTest(r *app) *cobra.Command {
 	var topic, source string
 	c := &cobra.Command{
 		Use: "test <name> --topic <topic>", Short: "Check that a topic on a remote can accept messages, without sending any", Args: cobra.ExactArgs(1),
 		Example: "  narad remote test west --topic orders --source orders",
 		RunE: r.ask("test remote", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			if topic == "" {
-				return nil, usageError{errors.New("--topic is required")}
+				return nil, usagef("--topic is required")
 			}
 			v, err := cl.TestRemote(ctx, args[0], topic, source)
 			if err == nil {
@@ -200,7 +200,7 @@ func printVerdict(w io.Writer, v client.RemoteVerdict) {
 	}
 }
 
-func remoteRemove(r *remote) *cobra.Command {
+func remoteRemove(r *app) *cobra.Command {
 	var force bool
 	c := &cobra.Command{
 		Use: "rm <name>", Aliases: []string{"delete"}, Short: "Remove a remote", Args: cobra.ExactArgs(1),
@@ -213,7 +213,7 @@ func remoteRemove(r *remote) *cobra.Command {
 	return c
 }
 
-func remoteReencrypt(r *remote) *cobra.Command {
+func remoteReencrypt(r *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "reencrypt", Short: "Re-encrypt the remotes' passwords after changing the cluster secret", Args: cobra.NoArgs,
 		RunE: r.ask("re-encrypt remotes", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {

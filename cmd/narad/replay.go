@@ -12,7 +12,7 @@ import (
 	"github.com/narad-mq/narad/client"
 )
 
-func replayCommand(r *remote) *cobra.Command {
+func replayCommand(r *app) *cobra.Command {
 	var partition int
 	var since string
 	var o client.ReplayOptions
@@ -29,9 +29,9 @@ func replayCommand(r *remote) *cobra.Command {
 			given := cmd.Flags().Changed
 			switch {
 			case partition < 0 && (given("from") || given("to")):
-				return usageError{errors.New("--from and --to are offsets within one partition: choose it with --partition")}
+				return usagef("--from and --to are offsets within one partition: choose it with --partition")
 			case o.From < 0 || given("to") && o.To <= o.From:
-				return usageError{fmt.Errorf("--from %d --to %d: want 0 <= from < to", o.From, o.To)}
+				return usagef("--from %d --to %d: want 0 <= from < to", o.From, o.To)
 			case since != "":
 				if o.Since, err = parseSince("since", since, time.Now()); err != nil {
 					return err
@@ -49,7 +49,7 @@ func replayCommand(r *remote) *cobra.Command {
 	return c
 }
 
-func replay(ctx context.Context, r *remote, topic string, o client.ReplayOptions, raw bool) error {
+func replay(ctx context.Context, r *app, topic string, o client.ReplayOptions, raw bool) error {
 	out := newReplayOutput(r.stdio)
 	cl, err := r.open(client.WithLogger(warnings(out.notes())))
 	if err != nil {

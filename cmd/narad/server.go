@@ -1,7 +1,6 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -62,7 +61,7 @@ func nodeFlags(c *cobra.Command) func() (config.Config, error) {
 	}
 	return func() (config.Config, error) {
 		if fl.Changed("addr") && fl.Changed("port") {
-			return config.Config{}, usageError{errors.New("--addr and --port exclude each other")}
+			return config.Config{}, usagef("--addr and --port exclude each other")
 		}
 		cfg, err := settings(c, file)
 		if fl.Changed("port") {
@@ -96,7 +95,7 @@ func settings(cmd *cobra.Command, file string) (config.Config, error) {
 	return cfg, nil
 }
 
-func serverCommand(r *remote) *cobra.Command {
+func serverCommand(r *app) *cobra.Command {
 	io := r.stdio
 	var dev bool
 	var port int

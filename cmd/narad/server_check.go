@@ -11,7 +11,7 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-func serverCheck(r *remote) *cobra.Command {
+func serverCheck(r *app) *cobra.Command {
 	c := &cobra.Command{
 		Use: "check", Short: "Check whether a node can start on this machine", Args: cobra.NoArgs,
 		Long: "Check the settings, ports, data directory, data format, limits, certificates, peers and clock,\n" +

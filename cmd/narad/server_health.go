@@ -26,7 +26,7 @@ const (
 	healthBytesMax = 4096
 )
 
-func serverHealth(r *remote) *cobra.Command {
+func serverHealth(r *app) *cobra.Command {
 	var file string
 	var ready bool
 	var wait time.Duration
@@ -49,9 +49,9 @@ func serverHealth(r *remote) *cobra.Command {
 				fmt.Fprintf(r.err, "warning: NARAD_ADDR is not used: this checks the node on this machine, at %s; use 'narad cluster wait' for other nodes\n", url)
 			}
 			for end := time.Now().Add(wait); ; {
-				answer, err := askHealth(cmd.Context(), url)
+				response, err := probeHealth(cmd.Context(), url)
 				if err == nil {
-					return r.say(json.RawMessage(answer), "%s returned 200 OK.", url)
+					return r.say(json.RawMessage(response), "%s returned 200 OK.", url)
 				}
 				if !time.Now().Before(end) || !pause(cmd.Context(), healthEvery) {
 					return err
@@ -68,10 +68,10 @@ func serverHealth(r *remote) *cobra.Command {
 
 // localOnly rejects --server and --ctx, so that a result for this machine is not mistaken for one about that
 // server.
-func (r *remote) localOnly(cmd *cobra.Command, _ []string) error {
+func (r *app) localOnly(cmd *cobra.Command, _ []string) error {
 	if r.given("server") || r.given("ctx") {
-		return usageError{fmt.Errorf("'%s' checks the node on this machine: want its settings, without --server or --ctx; "+
-			"use 'narad cluster wait' for other nodes", cmd.CommandPath())}
+		return usagef("'%s' checks the node on this machine: want its settings, without --server or --ctx; "+
+			"use 'narad cluster wait' for other nodes", cmd.CommandPath())
 	}
 	return nil
 }
@@ -94,7 +94,7 @@ func healthURL(h *config.HTTP, ready bool) string {
 	return scheme + "://" + addr + path
 }
 
-func askHealth(ctx context.Context, url string) (answer string, err error) {
+func probeHealth(ctx context.Context, url string) (response string, err error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return "", err
@@ -110,9 +110,9 @@ func askHealth(ctx context.Context, url string) (answer string, err error) {
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(resp.Body, healthBytesMax))
-	answer = strings.TrimSpace(string(body))
+	response = strings.TrimSpace(string(body))
 	if resp.StatusCode != http.StatusOK {
-		return "", fmt.Errorf("%s returned %s: %s", url, resp.Status, answer)
+		return "", fmt.Errorf("%s returned %s: %s", url, resp.Status, response)
 	}
-	return answer, err
+	return response, err
 }

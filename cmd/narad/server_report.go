@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,11 +12,11 @@ import (
 	"github.com/narad-mq/narad/client"
 )
 
-func serverReport(r *remote) *cobra.Command {
+func serverReport(r *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "report", Short: "Show each topic's stored messages, size and partition leaders", Args: cobra.NoArgs,
 		RunE: r.ask("report", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
-			sums := []topicSum{}
+			sums := []topicSummary{}
 			for t, err := range cl.Topics(ctx) {
 				if err != nil {
 					return nil, err
@@ -24,15 +25,15 @@ func serverReport(r *remote) *cobra.Command {
 				if err != nil {
 					return nil, fmt.Errorf("topic %q: %w", t.Name, err)
 				}
-				sums = append(sums, sumUp(d))
+				sums = append(sums, summarize(d))
 			}
 			return nil, showAs(r, sums, printReport)
 		}),
 	}
 }
 
-// topicSum is a row of the report. Partitions that did not respond count only in Missing.
-type topicSum struct {
+// topicSummary is a row of the report. Partitions that did not respond count only in Missing.
+type topicSummary struct {
 	Topic      string   `json:"topic"`
 	Role       string   `json:"role,omitempty"`
 	Partitions int      `json:"partitions"`
@@ -42,9 +43,9 @@ type topicSum struct {
 	Owners     []string `json:"owners,omitempty"` // in order of first appearance
 }
 
-func printReport(w io.Writer, sums []topicSum) {
+func printReport(w io.Writer, sums []topicSummary) {
 	fmt.Fprintln(w, "TOPIC\tPARTS\tSTORED\tSIZE\tOWNERS\tROLE")
-	var total topicSum
+	var total topicSummary
 	partial := 0
 	for _, s := range sums {
 		fmt.Fprintf(w, "%s\t%d\t%d\t%s\t%s\t%s%s\n", s.Topic, s.Partitions, s.Messages, sizeText(s.Bytes),
@@ -62,9 +63,8 @@ func printReport(w io.Writer, sums []topicSum) {
 	}
 }
 
-func sumUp(d client.TopicDetails) topicSum {
-	s := topicSum{Topic: d.Name, Role: d.Role, Partitions: d.Partitions}
-	seen := map[string]bool{}
+func summarize(d client.TopicDetails) topicSummary {
+	s := topicSummary{Topic: d.Name, Role: d.Role, Partitions: d.Partitions}
 	for _, p := range d.PartitionStats {
 		if !p.Answered() {
 			s.Missing++
@@ -72,15 +72,14 @@ func sumUp(d client.TopicDetails) topicSum {
 		}
 		s.Messages += p.HighWatermark - p.OldestOffset
 		s.Bytes += p.SizeBytes
-		if !seen[p.OwnerNode] {
-			seen[p.OwnerNode] = true
+		if !slices.Contains(s.Owners, p.OwnerNode) {
 			s.Owners = append(s.Owners, p.OwnerNode)
 		}
 	}
 	return s
 }
 
-func (s topicSum) missingText() string {
+func (s topicSummary) missingText() string {
 	if s.Missing == 0 {
 		return ""
 	}

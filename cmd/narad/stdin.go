@@ -69,20 +69,16 @@ func (s stdio) prompt(text string) {
 // secretBytesMax bounds a password read from standard input.
 const secretBytesMax = 4096
 
-// readSecret reads the first line and not a byte more: what follows may be a message.
-func readSecret(in io.Reader) (string, error) {
-	return userfile.FirstLine(in, userfile.Stdin, secretBytesMax)
-}
-
-// askSecret reads a password from standard input, without echo on a terminal.
+// askSecret reads a password from the first line of standard input, without echo on a terminal. It reads no
+// further, because a message may follow.
 func (s stdio) askSecret(what string) (string, error) {
 	restore, err := hideTyping(fileOf(s.in))
 	if err != nil {
 		s.prompt(what + " (will be visible as you type): ")
-		return readSecret(s.in)
+		return userfile.FirstLine(s.in, userfile.Stdin, secretBytesMax)
 	}
 	s.prompt(what + ": ")
-	secret, err := readSecret(s.in)
+	secret, err := userfile.FirstLine(s.in, userfile.Stdin, secretBytesMax)
 	s.prompt("\n")
 	return secret, errors.Join(err, restore())
 }

@@ -1,8 +1,6 @@
 package main
 
 import (
-	"errors"
-
 	"github.com/spf13/cobra"
 )
 
@@ -15,7 +13,7 @@ type subscribeFlags struct {
 	from      int64
 }
 
-func subscribeCommand(r *remote) *cobra.Command {
+func subscribeCommand(r *app) *cobra.Command {
 	var f subscribeFlags
 	c := &cobra.Command{
 		Use: "sub <topic>", Short: "Subscribe to a topic: print and ack messages until interrupted",
@@ -26,10 +24,10 @@ func subscribeCommand(r *remote) *cobra.Command {
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if cmd.Flags().Changed("from") && !(f.peek && f.partition >= 0) {
-				return usageError{errors.New("--from needs --peek and --partition")}
+				return usagef("--from needs --peek and --partition")
 			}
 			if f.from < 0 {
-				return usageError{errors.New("--from: want an offset of 0 or more")}
+				return usagef("--from: want an offset of 0 or more")
 			}
 			cl, err := r.open()
 			if err != nil {

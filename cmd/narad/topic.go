@@ -16,7 +16,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/userfile"
 )
 
-func topicCommand(r *remote) *cobra.Command {
+func topicCommand(r *app) *cobra.Command {
 	c := group("topic", "Manage topics, their messages and their children (fan-out copies of a topic)",
 		topicCreate(r), topicList(r), topicDescribe(r), topicAlter(r), topicSchema(r), topicDelete(r),
 		topicAttach(r), topicDetach(r), topicChildren(r), topicWait(r), topicPause(r), topicResume(r), topicSkip(r),
@@ -38,15 +38,15 @@ func parseRetention(s string) (time.Duration, error) {
 	}
 	d, err := parseDuration(s)
 	if err != nil {
-		return 0, usageError{fmt.Errorf("--retention %q: want a duration such as 48h or 7d, or %s", s, foreverWord)}
+		return 0, usagef("--retention %q: want a duration such as 48h or 7d, or %s", s, foreverWord)
 	}
 	if d == 0 {
-		return 0, usageError{fmt.Errorf("--retention 0 is ambiguous: say %s to keep messages forever", foreverWord)}
+		return 0, usagef("--retention 0 is ambiguous: say %s to keep messages forever", foreverWord)
 	}
 	return d, nil
 }
 
-func topicCreate(r *remote) *cobra.Command {
+func topicCreate(r *app) *cobra.Command {
 	var in client.CreateTopic
 	var retention, schema string
 	c := &cobra.Command{
@@ -74,7 +74,7 @@ func topicCreate(r *remote) *cobra.Command {
 	return c
 }
 
-func topicList(r *remote) *cobra.Command {
+func topicList(r *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "list", Aliases: []string{"ls"}, Short: "List the topics with their ready and leased message counts", Args: cobra.NoArgs,
 		RunE: r.ask("list topics", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
@@ -90,7 +90,7 @@ func topicList(r *remote) *cobra.Command {
 	}
 }
 
-func topicDescribe(r *remote) *cobra.Command {
+func topicDescribe(r *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "describe <name>", Aliases: []string{"info"}, Short: "Show a topic and its partitions", Args: cobra.ExactArgs(1),
 		RunE: r.ask("describe topic", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
@@ -99,7 +99,7 @@ func topicDescribe(r *remote) *cobra.Command {
 	}
 }
 
-func topicAlter(r *remote) *cobra.Command {
+func topicAlter(r *app) *cobra.Command {
 	var in client.AlterTopic
 	var base int
 	var retention, schema string
@@ -120,11 +120,11 @@ func topicAlter(r *remote) *cobra.Command {
 			baseGiven := cmd.Flags().Changed("schema-base-version")
 			switch {
 			case cmd.Flags().Changed("visibility") && in.VisibilityTimeout == 0:
-				return usageError{errors.New("--visibility 0: want a duration above zero, such as 30s")}
+				return usagef("--visibility 0: want a duration above zero, such as 30s")
 			case in == (client.AlterTopic{}) && document == nil:
-				return usageError{errors.New("nothing to change: give at least one flag")}
+				return usagef("nothing to change: give at least one flag")
 			case baseGiven && document == nil:
-				return usageError{errors.New("--schema-base-version needs --schema")}
+				return usagef("--schema-base-version needs --schema")
 			}
 			cl, err := r.open()
 			if err != nil {
@@ -157,7 +157,7 @@ func topicAlter(r *remote) *cobra.Command {
 
 // printAltered prints a changed topic. It fetches the version of a new schema, which the response to
 // an alter lacks, and omits it if that fails.
-func printAltered(ctx context.Context, r *remote, cl *client.Client, t client.Topic, newSchema bool) error {
+func printAltered(ctx context.Context, r *app, cl *client.Client, t client.Topic, newSchema bool) error {
 	return r.show(t, func(w io.Writer) {
 		printTopic(w, t)
 		if !newSchema {
@@ -188,7 +188,7 @@ func schemaText(v string, in io.Reader) (json.RawMessage, error) {
 		name = v[1:]
 		b, err = userfile.ReadText(name, schemaBytesMax)
 	case !json.Valid([]byte(v)) && !strings.ContainsAny(v, `{["`):
-		return nil, usageError{fmt.Errorf("--schema: %q is not JSON; for a file say @%s", v, v)}
+		return nil, usagef("--schema: %q is not JSON; for a file say @%s", v, v)
 	default:
 		b, err = userfile.Text(strings.NewReader(v), name, schemaBytesMax)
 	}
@@ -196,12 +196,12 @@ func schemaText(v string, in io.Reader) (json.RawMessage, error) {
 		return nil, fmt.Errorf("--schema: %w", err)
 	}
 	if err := userfile.CheckJSON(name, b); err != nil {
-		return nil, usageError{fmt.Errorf("--schema: %w", err)}
+		return nil, usagef("--schema: %w", err)
 	}
 	return b, nil
 }
 
-func topicSchema(r *remote) *cobra.Command {
+func topicSchema(r *app) *cobra.Command {
 	var current bool
 	c := &cobra.Command{
 		Use: "schema <name>", Short: "Show a topic's schema versions", Args: cobra.ExactArgs(1),
@@ -221,7 +221,7 @@ func topicSchema(r *remote) *cobra.Command {
 	return c
 }
 
-func topicDelete(r *remote) *cobra.Command {
+func topicDelete(r *app) *cobra.Command {
 	var force bool
 	c := &cobra.Command{
 		Use: "delete <name>", Aliases: []string{"rm"}, Short: "Delete a topic and all its data", Args: cobra.ExactArgs(1),
@@ -254,5 +254,5 @@ func confirm(io stdio, question string) error {
 	case "y", "yes":
 		return nil
 	}
-	return errors.New("not confirmed; nothing was changed")
+	return errNotConfirmed
 }

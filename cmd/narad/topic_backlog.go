@@ -18,7 +18,7 @@ import (
 
 const partitionUsage = "this partition only (-1 = all)"
 
-func topicPeek(r *remote) *cobra.Command {
+func topicPeek(r *app) *cobra.Command {
 	var o client.PeekOptions
 	var partition, limit int
 	c := &cobra.Command{
@@ -90,7 +90,7 @@ func scopeText(topic string, partition int) string {
 // long before it rejects a purge.
 const purgeTimeout = 35 * time.Second
 
-func topicPurge(r *remote) *cobra.Command {
+func topicPurge(r *app) *cobra.Command {
 	var o client.PurgeOptions
 	var partition int
 	var force bool
@@ -131,7 +131,7 @@ func topicPurge(r *remote) *cobra.Command {
 	return c
 }
 
-func topicSeek(r *remote) *cobra.Command {
+func topicSeek(r *app) *cobra.Command {
 	var to client.Moment
 	var partition int
 	var force bool

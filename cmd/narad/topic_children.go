@@ -13,7 +13,7 @@ import (
 	"github.com/narad-mq/narad/client"
 )
 
-func topicAttach(r *remote) *cobra.Command {
+func topicAttach(r *app) *cobra.Command {
 	var to client.AttachRemote
 	c := &cobra.Command{
 		Use: "attach <parent> <child>", Short: "Make a topic a child of another, so that it gets a copy of every new message", Args: cobra.ExactArgs(2),
@@ -24,7 +24,7 @@ func topicAttach(r *remote) *cobra.Command {
 			case to.Remote != "":
 				return nil, attachRemote(ctx, r, cl, args[0], args[1], to)
 			case to != client.AttachRemote{Delay: to.Delay}:
-				return nil, usageError{errors.New("--remote-topic, --from, --lanes and --dry-run need --remote")}
+				return nil, usagef("--remote-topic, --from, --lanes and --dry-run need --remote")
 			}
 			return cl.Attach(ctx, args[0], args[1], to.Delay)
 		}),
@@ -39,7 +39,7 @@ func topicAttach(r *remote) *cobra.Command {
 	return c
 }
 
-func topicDetach(r *remote) *cobra.Command {
+func topicDetach(r *app) *cobra.Command {
 	var force bool
 	c := &cobra.Command{
 		Use: "detach <parent> <child>", Short: "Stop copying messages to a child; the child keeps its messages", Args: cobra.ExactArgs(2),
@@ -54,7 +54,7 @@ func topicDetach(r *remote) *cobra.Command {
 	return c
 }
 
-func topicChildren(r *remote) *cobra.Command {
+func topicChildren(r *app) *cobra.Command {
 	var partitions bool
 	c := &cobra.Command{
 		Use: "children <parent>", Short: "List a topic's children and their lag", Args: cobra.ExactArgs(1),
@@ -103,7 +103,7 @@ type waitFlags struct {
 	stable, timeout, interval time.Duration
 }
 
-func topicWait(r *remote) *cobra.Command {
+func topicWait(r *app) *cobra.Command {
 	var w waitFlags
 	c := &cobra.Command{
 		Use: "wait <parent> <child>", Short: "Wait until a child has caught up with its parent", Args: cobra.ExactArgs(2),
@@ -114,10 +114,10 @@ func topicWait(r *remote) *cobra.Command {
 		Example: "  narad topic wait orders orders-audit --lag-zero --stable 10s",
 		RunE: r.ask("wait for", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			if w.lagZero == w.drained {
-				return nil, usageError{errors.New("choose one condition to wait for: --lag-zero or --source-drained")}
+				return nil, usagef("choose one condition to wait for: --lag-zero or --source-drained")
 			}
 			if w.interval <= 0 || w.timeout <= 0 || w.stable < 0 {
-				return nil, usageError{errors.New("--interval and --timeout must be positive, --stable not negative")}
+				return nil, usagef("--interval and --timeout must be positive, --stable not negative")
 			}
 			return nil, w.wait(ctx, cl, args[0], args[1])
 		}),
@@ -165,10 +165,8 @@ func (w waitFlags) wait(ctx context.Context, cl lister, parent, child string) er
 			}
 			return errors.Join(fmt.Errorf("%s within %s: see 'narad topic children %s'", what, w.timeout, parent), last)
 		}
-		select {
-		case <-ctx.Done():
+		if !pause(ctx, min(w.interval, left)) {
 			return ctx.Err()
-		case <-time.After(min(w.interval, left)):
 		}
 	}
 }

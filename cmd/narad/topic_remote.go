@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -14,7 +13,7 @@ import (
 	"github.com/narad-mq/narad/client"
 )
 
-func attachRemote(ctx context.Context, r *remote, cl *client.Client, parent, child string, to client.AttachRemote) error {
+func attachRemote(ctx context.Context, r *app, cl *client.Client, parent, child string, to client.AttachRemote) error {
 	got, err := cl.AttachRemote(ctx, parent, child, to)
 	if err != nil {
 		return err
@@ -29,7 +28,7 @@ func attachRemote(ctx context.Context, r *remote, cl *client.Client, parent, chi
 	return r.say(got, "%s %s %s to remote %s, starting at offsets %v", child, verb, parent, to.Remote, got.Offsets)
 }
 
-func topicPause(r *remote) *cobra.Command {
+func topicPause(r *app) *cobra.Command {
 	var reason string
 	c := &cobra.Command{
 		Use: "pause <parent> <child>", Short: "Pause a remote child; the parent's retention still applies", Args: cobra.ExactArgs(2),
@@ -41,7 +40,7 @@ func topicPause(r *remote) *cobra.Command {
 	return c
 }
 
-func topicResume(r *remote) *cobra.Command {
+func topicResume(r *app) *cobra.Command {
 	var accept bool
 	c := &cobra.Command{
 		Use: "resume <parent> <child>", Short: "Check a remote child's target and resume it immediately", Args: cobra.ExactArgs(2),
@@ -53,7 +52,7 @@ func topicResume(r *remote) *cobra.Command {
 	return c
 }
 
-func topicSkip(r *remote) *cobra.Command {
+func topicSkip(r *app) *cobra.Command {
 	var at client.Place
 	c := &cobra.Command{
 		Use: "skip <parent> <child>", Short: "Skip the message that blocks a remote child", Args: cobra.ExactArgs(2),
@@ -61,7 +60,7 @@ func topicSkip(r *remote) *cobra.Command {
 	}
 	c.RunE = r.ask("skip in", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 		if !c.Flags().Changed("partition") || !c.Flags().Changed("offset") {
-			return nil, usageError{errors.New("name the message by --partition and --offset, as 'narad topic children' shows it")}
+			return nil, usagef("name the message by --partition and --offset, as 'narad topic children' shows it")
 		}
 		return cl.SkipRecord(ctx, args[0], args[1], at)
 	})

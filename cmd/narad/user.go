@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -13,7 +12,7 @@ import (
 	"github.com/narad-mq/narad/client"
 )
 
-func userCommand(r *remote) *cobra.Command {
+func userCommand(r *app) *cobra.Command {
 	return group("user", "Manage users and their grants (admin only)",
 		userAdd(r), userGrant(r), userPassword(r), userList(r), userRemove(r))
 }
@@ -27,15 +26,15 @@ func parseGrants(texts []string) ([]client.Grant, error) {
 		switch g.Action {
 		case client.ActionProduce, client.ActionConsume, client.ActionRead, client.ActionCreate:
 			if patterns == "" {
-				return nil, usageError{fmt.Errorf("--grant %q: want %s:<pattern>[,<pattern>]", text, action)}
+				return nil, usagef("--grant %q: want %s:<pattern>[,<pattern>]", text, action)
 			}
 			g.Patterns = strings.Split(patterns, ",")
 		case client.ActionAdmin:
 			if patterns != "" {
-				return nil, usageError{fmt.Errorf("--grant %q: admin takes no patterns", text)}
+				return nil, usagef("--grant %q: admin takes no patterns", text)
 			}
 		default:
-			return nil, usageError{fmt.Errorf("--grant %q: want produce, consume, read, create or admin", text)}
+			return nil, usagef("--grant %q: want produce, consume, read, create or admin", text)
 		}
 		grants = append(grants, g)
 	}
@@ -49,7 +48,7 @@ type newPassword struct {
 }
 
 // register adds the flags to c, and makes c read the password into p.text before it runs.
-func (p *newPassword) register(c *cobra.Command, r *remote) {
+func (p *newPassword) register(c *cobra.Command, r *app) {
 	c.PreRunE = func(*cobra.Command, []string) (err error) {
 		p.text, err = p.read(r)
 		return err
@@ -58,21 +57,21 @@ func (p *newPassword) register(c *cobra.Command, r *remote) {
 	c.Flags().BoolVar(&p.stdin, "user-password-stdin", false, "read the account's password from the first line of standard input")
 }
 
-func (p *newPassword) read(r *remote) (string, error) {
+func (p *newPassword) read(r *app) (string, error) {
 	switch {
 	case p.stdin && r.passwordStdin:
-		return "", usageError{errors.New("--user-password-stdin and --password-stdin exclude each other: there is one standard input")}
+		return "", usagef("--user-password-stdin and --password-stdin exclude each other: there is one standard input")
 	case p.stdin && p.text != "":
-		return "", usageError{errors.New("--user-password and --user-password-stdin exclude each other")}
+		return "", usagef("--user-password and --user-password-stdin exclude each other")
 	case p.stdin:
 		return r.askSecret("new password")
 	case p.text == "":
-		return "", usageError{errors.New("--user-password-stdin or --user-password is required")}
+		return "", usagef("--user-password-stdin or --user-password is required")
 	}
 	return p.text, nil
 }
 
-func userAdd(r *remote) *cobra.Command {
+func userAdd(r *app) *cobra.Command {
 	var grants []string
 	var password newPassword
 	c := &cobra.Command{
@@ -91,14 +90,14 @@ func userAdd(r *remote) *cobra.Command {
 	return c
 }
 
-func userGrant(r *remote) *cobra.Command {
+func userGrant(r *app) *cobra.Command {
 	var grants []string
 	c := &cobra.Command{
 		Use: "grant <name> --grant ...", Short: "Replace all grants of a user", Args: cobra.ExactArgs(1),
 		Example: "  narad user grant billing --grant consume:orders --grant produce:invoices",
 		RunE: r.ask("grant to user", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			if len(grants) == 0 {
-				return nil, usageError{errors.New("--grant is required; --grant '' removes all grants")}
+				return nil, usagef("--grant is required; --grant '' removes all grants")
 			}
 			if len(grants) == 1 && grants[0] == "" {
 				grants = nil
@@ -114,7 +113,7 @@ func userGrant(r *remote) *cobra.Command {
 	return c
 }
 
-func userPassword(r *remote) *cobra.Command {
+func userPassword(r *app) *cobra.Command {
 	var password newPassword
 	c := &cobra.Command{
 		Use: "password <name>", Short: "Change a user's password, or your own", Args: cobra.ExactArgs(1),
@@ -142,7 +141,7 @@ func userPassword(r *remote) *cobra.Command {
 	return c
 }
 
-func userList(r *remote) *cobra.Command {
+func userList(r *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "ls", Aliases: []string{"list"}, Short: "List the users and their grants", Args: cobra.NoArgs,
 		RunE: r.ask("list users", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
@@ -168,7 +167,7 @@ func printUsers(w io.Writer, users []client.User) {
 	}
 }
 
-func userRemove(r *remote) *cobra.Command {
+func userRemove(r *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "rm <name>", Aliases: []string{"delete"}, Short: "Remove a user", Args: cobra.ExactArgs(1),
 		Example: "  narad user rm billing",

@@ -76,7 +76,7 @@ func (b buildID) line(overridden bool) string {
 	return fmt.Sprintf("narad %s (%s)", b.Version, b.Commit)
 }
 
-func printVersion(r *remote) error {
+func printVersion(r *app) error {
 	b := thisBuild()
 	if err := r.say(b, "%s", b.line(release != "")); err != nil {
 		return err
@@ -87,7 +87,7 @@ func printVersion(r *remote) error {
 	return nil
 }
 
-func versionCommand(r *remote) *cobra.Command {
+func versionCommand(r *app) *cobra.Command {
 	return &cobra.Command{
 		Use: "version", Short: "Print the version and the commit", Args: cobra.NoArgs,
 		RunE: func(*cobra.Command, []string) error { return printVersion(r) },
@@ -95,7 +95,7 @@ func versionCommand(r *remote) *cobra.Command {
 }
 
 // addVersionFlag makes `narad --version` the same as `narad version`.
-func addVersionFlag(root *cobra.Command, r *remote) {
+func addVersionFlag(root *cobra.Command, r *app) {
 	wanted := root.Flags().Bool("version", false, "print the version and the commit")
 	root.RunE = func(cmd *cobra.Command, _ []string) error {
 		if *wanted {

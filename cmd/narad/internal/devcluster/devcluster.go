@@ -5,12 +5,12 @@ package devcluster
 import (
 	"context"
 	"crypto/rand"
-	"encoding/base64"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/narad-mq/narad/internal/base/config"
@@ -71,10 +71,7 @@ func Run(ctx context.Context, o Options, ready func(dir string, nodes []Running)
 	if err != nil {
 		return fmt.Errorf("find this program: %w", err)
 	}
-	secret, err := newSecret()
-	if err != nil {
-		return err
-	}
+	secret := rand.Text() + rand.Text() // not stored, because this process starts all nodes
 	s := newSupervisor(o.Logs, o.LogLevel == "warn" || o.LogLevel == "error")
 	defer s.stop(o.Events)
 	for _, n := range l.Nodes {
@@ -95,23 +92,9 @@ func Run(ctx context.Context, o Options, ready func(dir string, nodes []Running)
 	return s.watch(ctx, o)
 }
 
-// newSecret generates the cluster secret for one run. It is not stored, because one process starts all nodes.
-func newSecret() (string, error) {
-	var b [32]byte
-	if _, err := rand.Read(b[:]); err != nil {
-		return "", fmt.Errorf("cluster secret: %w", err)
-	}
-	return base64.StdEncoding.EncodeToString(b[:]), nil
-}
-
 // environment returns a node's environment: that of this process, with all NARAD_* variables replaced.
 func (l *layout) environment(n node, o Options, secret string) []string {
-	var env []string
-	for _, v := range os.Environ() {
-		if !strings.HasPrefix(v, "NARAD_") {
-			env = append(env, v)
-		}
-	}
+	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "NARAD_") })
 	var peers, initial []string
 	for _, p := range l.Nodes[:l.Initial] {
 		peers = append(peers, config.Peer{ID: p.ID, RaftAddr: p.raft(), APIAddr: p.api()}.String())

@@ -1,6 +1,7 @@
 package devcluster
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+
+	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
 // node is one node of a development cluster. The cluster's metadata records its addresses, so they never
@@ -82,11 +85,7 @@ func (l *layout) write(dir string) error {
 	if err != nil {
 		return err
 	}
-	name := filepath.Join(dir, layoutFile)
-	if err := os.WriteFile(name+".tmp", append(b, '\n'), 0o600); err != nil {
-		return err
-	}
-	return os.Rename(name+".tmp", name)
+	return disk.WriteFileAtomic(disk.OS{}, filepath.ToSlash(filepath.Join(dir, layoutFile)), append(b, '\n'))
 }
 
 // ports returns the nodes' ports, each API port followed by its Raft port.
@@ -109,12 +108,8 @@ func choosePorts(held []int, more, base int) (chosen []int, err error) {
 			return nil, fmt.Errorf("port %d, which a node of this cluster uses: %w", p, err)
 		}
 	}
-	from := base
-	if from == 0 {
-		from = defaultAPIPort
-	}
 	if len(held) == 0 {
-		if chosen, err = bound.takeFrom(from, more); err == nil || base != 0 {
+		if chosen, err = bound.takeFrom(cmp.Or(base, defaultAPIPort), more); err == nil || base != 0 {
 			return chosen, err
 		}
 	}

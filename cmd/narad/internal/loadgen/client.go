@@ -3,7 +3,6 @@ package loadgen
 import (
 	"context"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -57,12 +56,11 @@ func (b *run) consumeHandlers(ctx context.Context) error {
 	ctx, stop := context.WithTimeout(ctx, b.Duration)
 	defer stop()
 	var last atomic.Int64 // arrival of the last message, in nanoseconds since the start
-	var once sync.Once
 	b.start = time.Now()
 	handler := func(context.Context, client.Delivery) error {
 		last.Store(int64(time.Since(b.start)))
 		if b.messages.Add(1) >= int64(b.Fill) {
-			once.Do(stop)
+			stop()
 		}
 		return nil
 	}

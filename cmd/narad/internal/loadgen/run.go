@@ -200,11 +200,7 @@ func (b *run) fill(ctx context.Context, n int) error {
 			m := client.Message{Payload: slices.Clone(b.Message)}
 			size := max(1, min(100, (4<<20)/len(b.Message)))
 			for failed.Load() == nil && left.Add(int64(-size)) > int64(-size) {
-				ms := make([]client.Message, size)
-				for i := range ms {
-					ms[i] = m
-				}
-				if err := b.producer.ProduceBatch(ctx, b.Topic, ms); err != nil {
+				if err := b.producer.ProduceBatch(ctx, b.Topic, slices.Repeat([]client.Message{m}, size)); err != nil {
 					failed.Store(&err)
 				}
 			}

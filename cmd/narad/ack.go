@@ -13,14 +13,14 @@ import (
 // settlement is Ack, Nack or Extend of the client.
 type settlement func(cl *client.Client, ctx context.Context, topic, handle string) error
 
-func ackCommand(r *remote) *cobra.Command {
+func ackCommand(r *app) *cobra.Command {
 	var extend, nack bool
 	c := settleCommand(r, "ack", "Acknowledge messages, so that they are not delivered again", (*client.Client).Ack)
 	ack := c.RunE
 	c.RunE = func(cmd *cobra.Command, args []string) error {
 		switch {
 		case extend && nack:
-			return usageError{errors.New("--extend and --nack exclude each other")}
+			return usagef("--extend and --nack exclude each other")
 		case extend:
 			return extendCommand(r).RunE(cmd, args)
 		case nack:
@@ -33,16 +33,16 @@ func ackCommand(r *remote) *cobra.Command {
 	return c
 }
 
-func nackCommand(r *remote) *cobra.Command {
+func nackCommand(r *app) *cobra.Command {
 	return settleCommand(r, "nack", "Release leased messages for immediate redelivery", (*client.Client).Nack)
 }
 
-func extendCommand(r *remote) *cobra.Command {
+func extendCommand(r *app) *cobra.Command {
 	return settleCommand(r, "extend", "Reset the leases of messages to the topic's full visibility timeout", (*client.Client).Extend)
 }
 
 // settleCommand returns a command that calls settle for each receipt handle and reports those that failed.
-func settleCommand(r *remote, verb, short string, settle settlement) *cobra.Command {
+func settleCommand(r *app, verb, short string, settle settlement) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " <topic> <handle>...", Short: short,
 		Example: fmt.Sprintf("  narad %s orders 2:1187:5530917400218863\n  narad %[1]s orders \"$first\" \"$second\"", verb),

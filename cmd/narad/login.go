@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -9,8 +10,10 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"net/http"
 	"net/url"
 	"os"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -20,8 +23,8 @@ import (
 
 const defaultServer = "127.0.0.1:7942"
 
-// remote holds what the client commands share: the server, the credentials and the output format.
-type remote struct {
+// app holds what the client commands share: the server, the credentials and the output format.
+type app struct {
 	stdio
 	root *cobra.Command // its persistent flags are the ones below
 
@@ -29,8 +32,8 @@ type remote struct {
 	passwordStdin, json                 bool
 }
 
-func newRemote(io stdio, root *cobra.Command) *remote {
-	r := &remote{stdio: io, root: root}
+func newApp(io stdio, root *cobra.Command) *app {
+	r := &app{stdio: io, root: root}
 	flags := root.PersistentFlags()
 	flags.StringVarP(&r.server, "server", "s", "", "node URL, or several separated by commas (environment: NARAD_ADDR; default "+defaultServer+")")
 	flags.StringVarP(&r.user, "user", "u", "", "user name (environment: NARAD_USER)")
@@ -43,7 +46,7 @@ func newRemote(io stdio, root *cobra.Command) *remote {
 }
 
 // given reports whether a persistent flag was set on the command line.
-func (r *remote) given(flag string) bool { return r.root.PersistentFlags().Changed(flag) }
+func (r *app) given(flag string) bool { return r.root.PersistentFlags().Changed(flag) }
 
 // login is a server and the credentials for it; an empty field is not set.
 type login struct {
@@ -59,7 +62,7 @@ var environment = [...]string{"NARAD_ADDR", "NARAD_USER", "NARAD_PASS", "NARAD_C
 // login resolves each connection setting from the flag, the environment, the selected context or the default,
 // in that order. With --ctx the variables must be unset, so that a leftover variable cannot redirect a
 // command.
-func (r *remote) login() (login, error) {
+func (r *app) login() (login, error) {
 	saved, err := loadContexts()
 	if err != nil {
 		return login{}, err
@@ -68,11 +71,11 @@ func (r *remote) login() (login, error) {
 	if r.given("ctx") {
 		for _, name := range environment {
 			if getenv(name) != "" {
-				return l, usageError{fmt.Errorf("--ctx %s: %s is set as well; unset it", r.ctx, name)}
+				return l, usagef("--ctx %s: %s is set as well; unset it", r.ctx, name)
 			}
 		}
 		if l, err = saved.find(r.ctx); err != nil {
-			return l, usageError{fmt.Errorf("--ctx: %w", err)}
+			return l, usagef("--ctx: %w", err)
 		}
 	} else {
 		l = saved.Contexts[saved.Current]
@@ -88,7 +91,7 @@ func (r *remote) login() (login, error) {
 	}
 	if r.given("server") {
 		if r.server == "" { // probably an unset shell variable; the default may be another cluster
-			return l, usageError{errors.New("--server is empty: want the base URL of a node")}
+			return l, usagef("--server is empty: want the base URL of a node")
 		}
 		l.Server = r.server
 	}
@@ -98,9 +101,7 @@ func (r *remote) login() (login, error) {
 	if r.given("ca-file") {
 		l.CAFile = r.caFile
 	}
-	if l.Server == "" {
-		l.Server = defaultServer
-	}
+	l.Server = cmp.Or(l.Server, defaultServer)
 	if err := r.readPassword(&l); err != nil {
 		return l, err
 	}
@@ -109,10 +110,10 @@ func (r *remote) login() (login, error) {
 }
 
 // readPassword sets the login's password from --password or --password-stdin, if either was given.
-func (r *remote) readPassword(l *login) (err error) {
+func (r *app) readPassword(l *login) (err error) {
 	switch {
 	case r.given("password") && r.passwordStdin:
-		return usageError{errors.New("--password and --password-stdin exclude each other")}
+		return usagef("--password and --password-stdin exclude each other")
 	case r.given("password"):
 		l.Password = r.password
 	case r.passwordStdin:
@@ -124,7 +125,7 @@ func (r *remote) readPassword(l *login) (err error) {
 }
 
 // open returns a client for the chosen server.
-func (r *remote) open(opts ...client.Option) (*client.Client, error) {
+func (r *app) open(opts ...client.Option) (*client.Client, error) {
 	l, err := r.login()
 	if err != nil {
 		return nil, err
@@ -133,7 +134,7 @@ func (r *remote) open(opts ...client.Option) (*client.Client, error) {
 }
 
 // openAt makes a client for another server of the same cluster, with the same login.
-func (r *remote) openAt(server string, opts ...client.Option) (*client.Client, error) {
+func (r *app) openAt(server string, opts ...client.Option) (*client.Client, error) {
 	l, err := r.login()
 	if err != nil {
 		return nil, err
@@ -143,7 +144,7 @@ func (r *remote) openAt(server string, opts ...client.Option) (*client.Client, e
 }
 
 // connect returns a client for a login.
-func (r *remote) connect(l login, opts ...client.Option) (*client.Client, error) {
+func (r *app) connect(l login, opts ...client.Option) (*client.Client, error) {
 	c, err := l.client(append([]client.Option{client.WithLogger(warnings(r.err))}, opts...)...)
 	if err != nil {
 		return nil, usageError{err}
@@ -188,16 +189,15 @@ func warnings(w io.Writer) *slog.Logger {
 
 // ask returns the RunE of a command that calls a node. It prints the result of f unless that is nil, and
 // prefixes an error with the action and the arguments.
-func (r *remote) ask(doing string, f func(ctx context.Context, cl *client.Client, args []string) (any, error), opts ...client.Option) func(*cobra.Command, []string) error {
+func (r *app) ask(doing string, f func(ctx context.Context, cl *client.Client, args []string) (any, error), opts ...client.Option) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		cl, err := r.open(opts...)
 		if err != nil {
 			return err
 		}
-		answer, err := f(cmd.Context(), cl, args)
-		var usage usageError
+		result, err := f(cmd.Context(), cl, args)
 		switch {
-		case errors.As(err, &usage):
+		case errors.As(err, &usageError{}):
 			return err
 		case err != nil:
 			what := doing
@@ -205,24 +205,24 @@ func (r *remote) ask(doing string, f func(ctx context.Context, cl *client.Client
 				what += fmt.Sprintf(" %q", arg)
 			}
 			return fmt.Errorf("%s: %w", what, err)
-		case answer == nil:
+		case result == nil:
 			return nil
 		}
-		return r.print(answer)
+		return r.print(result)
 	}
 }
 
 // warnPlain warns when credentials are about to cross a network unencrypted.
-func (r *remote) warnPlain(user string, servers []string) {
+func (r *app) warnPlain(user string, servers []string) {
 	for _, server := range servers {
-		if host := inTheClear(server); host != "" {
+		if host := plaintextHost(server); host != "" {
 			fmt.Fprintf(r.err, "warning: sending credentials for %q over plain http to %s; use an https:// server URL\n", user, host)
 		}
 	}
 }
 
-// inTheClear returns the host of a server that is reached over a network without TLS, and otherwise "".
-func inTheClear(server string) string {
+// plaintextHost returns the host of a server that is reached over a network without TLS, and otherwise "".
+func plaintextHost(server string) string {
 	u, err := url.Parse(server)
 	if err != nil || u.Scheme != "http" || loopback(u.Hostname()) {
 		return ""
@@ -233,4 +233,37 @@ func inTheClear(server string) string {
 func loopback(host string) bool {
 	ip := net.ParseIP(host)
 	return host == "localhost" || ip != nil && ip.IsLoopback()
+}
+
+// passwordProbeTimeout bounds the requests that find out which form of a password is right.
+const passwordProbeTimeout = 10 * time.Second
+
+// acceptedPassword returns the password of a login, without its line ending or byte order mark if the server
+// accepts only that form (INP-3). Either form can be right: the same Kubernetes Secret provides
+// NARAD_ADMIN_PASSWORD and NARAD_PASS, and a root user created by an earlier release has the line ending in
+// its password. A password that needs no trimming costs no request.
+func (r *app) acceptedPassword(l login) string {
+	trimmed := l
+	if trimmed.Password = userfile.TrimValue(l.Password); trimmed == l || l.User == "" {
+		return l.Password
+	}
+	ctx, cancel := context.WithTimeout(r.root.Context(), passwordProbeTimeout)
+	defer cancel()
+	if !rejects(ctx, l) || rejects(ctx, trimmed) {
+		return l.Password
+	}
+	fmt.Fprintln(r.err, "warning: the password was accepted only without its line ending or byte order mark; remove that to avoid a failed login with each command")
+	return trimmed.Password
+}
+
+// rejects reports whether a node rejects the credentials. Any request would do.
+func rejects(ctx context.Context, l login) bool {
+	cl, err := l.client(client.WithBackoff(time.Millisecond, time.Millisecond))
+	if err != nil {
+		return false // the command reports it
+	}
+	defer cl.Close()
+	_, err = cl.Schemas(ctx, "password-check")
+	apiErr, ok := errors.AsType[*client.Error](err)
+	return ok && (apiErr.Status == http.StatusUnauthorized || apiErr.Status == http.StatusTooManyRequests)
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/client"
+	"github.com/narad-mq/narad/internal/base/clock"
 )
 
 // Retry timing of the commands that run until they are interrupted.
@@ -24,9 +25,9 @@ type retrier struct {
 	notes io.Writer
 	what  string // the command's action, which starts each note
 
-	worked       bool          // some request has succeeded, so the address and the topic are right
-	delay        time.Duration // of the last pause; 0 = the last request succeeded
-	missingSince time.Time     // zero = the topic is not known to be missing
+	worked       bool // some request has succeeded, so the address and the topic are right
+	backoff      clock.Backoff
+	missingSince time.Time // zero = the topic is not known to be missing
 }
 
 // failed waits before the next attempt. It returns an error if err is not worth retrying, and nil if ctx
@@ -43,25 +44,25 @@ func (r *retrier) failed(ctx context.Context, err error) error {
 		if time.Since(r.missingSince) >= recreateWait {
 			return fmt.Errorf("%s: %w", r.what, err)
 		}
-	case !mayPass(err), !r.worked && misconfigured(err):
+	case !transient(err), !r.worked && misconfigured(err):
 		return fmt.Errorf("%s: %w", r.what, err)
 	default:
 		note(r.notes, "%s: %v; retrying", r.what, errorText(err))
 	}
-	r.delay = min(max(2*r.delay, retryDelayFirst), retryDelayMax)
-	pause(ctx, r.delay)
+	pause(ctx, r.backoff.Next(retryDelayFirst, retryDelayMax))
 	return nil
 }
 
 func (r *retrier) succeeded() {
-	if r.delay > 0 {
+	if r.backoff.Delay > 0 {
 		note(r.notes, "%s: working again", r.what)
 	}
-	r.worked, r.delay, r.missingSince = true, 0, time.Time{}
+	r.backoff.Reset()
+	r.worked, r.missingSince = true, time.Time{}
 }
 
-// mayPass reports whether err is transient, so that the same request may succeed later.
-func mayPass(err error) bool {
+// transient reports whether the same request may succeed later.
+func transient(err error) bool {
 	return client.Retryable(err) || errors.Is(err, client.ErrTopicChanged)
 }
 
@@ -82,13 +83,4 @@ func note(w io.Writer, format string, args ...any) {
 }
 
 // pause sleeps for d. It returns false if the context ended first.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
+func pause(ctx context.Context, d time.Duration) bool { return clock.Sleep(ctx, clock.Real(), d) }

@@ -42,7 +42,7 @@ type tailCursor struct {
 // atEnd stands for the end of a partition until that offset is known.
 const atEnd = -1
 
-func newTail(cl *client.Client, r *remote, topic string, partition int, raw bool) *tail {
+func newTail(cl *client.Client, r *app, topic string, partition int, raw bool) *tail {
 	return &tail{stdio: r.stdio, client: cl, topic: topic, partition: partition, format: r.messageFormat(raw)}
 }
 
@@ -76,7 +76,7 @@ func (t *tail) round(ctx context.Context, topic *client.TopicDetails) error {
 	if t.partition >= topic.Partitions || topic.Partitions == 0 {
 		return fmt.Errorf("no partition %d: the topic has %d", max(t.partition, 0), topic.Partitions)
 	}
-	t.placeCursors(topic)
+	t.initCursors(topic)
 	for _, p := range topic.PartitionStats {
 		c := t.cursors[p.Index]
 		if c == nil {
@@ -89,7 +89,7 @@ func (t *tail) round(ctx context.Context, topic *client.TopicDetails) error {
 			err = fmt.Errorf("its leader %s is %s", p.OwnerNode, p.OwnerLiveness)
 		}
 		switch {
-		case ctx.Err() != nil, err != nil && p.Answered() && !mayPass(err):
+		case ctx.Err() != nil, err != nil && p.Answered() && !transient(err):
 			return err
 		case err != nil && !c.failing:
 			t.note("partition %d cannot be read: %v; retrying", p.Index, errorText(err))
@@ -101,9 +101,9 @@ func (t *tail) round(ctx context.Context, topic *client.TopicDetails) error {
 	return nil
 }
 
-// placeCursors gives each partition a cursor: at its end, or at its start if the partition was created after
+// initCursors gives each partition a cursor: at its end, or at its start if the partition was created after
 // the command began.
-func (t *tail) placeCursors(topic *client.TopicDetails) {
+func (t *tail) initCursors(topic *client.TopicDetails) {
 	var start int64
 	switch {
 	case t.cursors == nil:

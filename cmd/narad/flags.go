@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"regexp"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/narad-mq/narad/client"
 	"github.com/narad-mq/narad/internal/base/model"
@@ -83,5 +85,59 @@ func parseSince(flag, s string, now time.Time) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, usageError{fmt.Errorf("--%s %q: want how long ago, such as 24h or 7d, or a time such as 2026-01-31, 2026-01-31T23:59:59Z or a message's timestamp", flag, s)}
+	return time.Time{}, usagef("--%s %q: want how long ago, such as 24h or 7d, or a time such as 2026-01-31, 2026-01-31T23:59:59Z or a message's timestamp", flag, s)
+}
+
+// partitionFlag is --partition: a partition number, or client.AnyPartition.
+type partitionFlag struct {
+	to    *int
+	given bool
+}
+
+func partitionVar(c *cobra.Command, to *int, usage string) {
+	*to = client.AnyPartition
+	c.Flags().Var(&partitionFlag{to: to}, "partition", usage)
+}
+
+func (p *partitionFlag) String() string { return strconv.Itoa(*p.to) }
+
+// Type implements pflag.Value.
+func (*partitionFlag) Type() string { return "int" }
+
+// Set implements pflag.Value.
+func (p *partitionFlag) Set(s string) (err error) {
+	if p.given {
+		return errors.New("want it only once: run the command for each partition")
+	}
+	p.given = true
+	if *p.to, err = strconv.Atoi(s); err != nil || *p.to < client.AnyPartition {
+		return errors.New("want a partition number, 0 or more")
+	}
+	return nil
+}
+
+// leadingZeros matches a decimal number that pflag would read as octal.
+var leadingZeros = regexp.MustCompile(`^([-+]?)0+([0-9]+)$`)
+
+// decimalValue is an integer flag for which 010 is ten.
+type decimalValue struct{ pflag.Value }
+
+// Set implements pflag.Value.
+func (d decimalValue) Set(s string) error {
+	return d.Value.Set(leadingZeros.ReplaceAllString(s, "$1$2"))
+}
+
+// decimalFlags makes leading zeros harmless in every integer flag of cmd and the commands below it.
+func decimalFlags(cmd *cobra.Command) {
+	wrap := func(f *pflag.Flag) {
+		switch f.Value.Type() {
+		case "int", "int32", "int64", "uint", "uint32", "uint64":
+			f.Value = decimalValue{f.Value}
+		}
+	}
+	cmd.Flags().VisitAll(wrap)
+	cmd.PersistentFlags().VisitAll(wrap)
+	for _, sub := range cmd.Commands() {
+		decimalFlags(sub)
+	}
 }

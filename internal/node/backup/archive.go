@@ -25,7 +25,7 @@ const (
 	bufferBytes   = 64 << 10
 
 	entryBytesMax    = 32 << 20  // of one body
-	metadataBytesMax = 512 << 20 // of all that are JSON, which a reader keeps
+	metadataBytesMax = 512 << 20 // of all JSON entries, which a reader keeps in memory
 )
 
 // The kinds of entries; see the package comment.
@@ -42,7 +42,7 @@ const (
 	kindFailed    = 'X'
 )
 
-// Head is what is known of a backup when it begins.
+// Head is the first entry of an archive.
 type Head struct {
 	Cluster    model.ID          `json:"cluster"`
 	Began      time.Time         `json:"began"`
@@ -50,16 +50,16 @@ type Head struct {
 	Without    []string          `json:"without,omitempty"` // members whose WAL is left out
 }
 
-// manifest is what is known before the logs are read.
+// manifest is the entry that precedes the topics.
 type manifest struct {
 	Offsets        int64    `json:"offsets"` // of all partitions
 	RemoteChildren []string `json:"remote_children,omitempty"`
-	Deleted        []string `json:"deleted,omitempty"` // topics that went since the backup began
+	Deleted        []string `json:"deleted,omitempty"` // topics deleted since the backup began
 }
 
 // writer writes entries.
 type writer struct {
-	to  *bufio.Writer // its first error stays
+	to  *bufio.Writer // keeps returning its first error
 	sum hash.Hash
 }
 
@@ -97,10 +97,10 @@ type scanner struct {
 	from     *bufio.Reader
 	sum      hash.Hash
 	at       int64 // bytes read
-	metadata int   // bytes kept
+	metadata int   // bytes kept in memory
 
 	kind byte
-	body []byte // good until the next entry
+	body []byte // valid until the next entry
 }
 
 func newScanner(from io.Reader) (*scanner, error) {
@@ -115,13 +115,13 @@ func newScanner(from io.Reader) (*scanner, error) {
 		return nil, &model.FormatError{Kind: "backup version", Found: found, Reads: int(magic[len(magic)-1] - '0')}
 	}
 	if string(b[:]) != magic {
-		return nil, s.refuse(fmt.Errorf("it begins with %q, and a backup that this release reads with %q", b, magic))
+		return nil, s.corrupt(fmt.Errorf("it begins with %q, want %q", b, magic))
 	}
 	return s, nil
 }
 
-// refuse is the error for an archive that has a problem; nil if that is.
-func (s *scanner) refuse(problem error) error {
+// corrupt reports a problem as ErrCorrupt with its position. It returns nil and format errors unchanged.
+func (s *scanner) corrupt(problem error) error {
 	if problem == nil {
 		return nil
 	}
@@ -135,12 +135,12 @@ func (s *scanner) fill(b []byte) error {
 	n, err := io.ReadFull(s.from, b)
 	s.at += int64(n)
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		return s.refuse(errors.New("it is cut short"))
+		return s.corrupt(errors.New("the archive is cut short"))
 	}
 	return err
 }
 
-// next reads an entry, which has to be of one of the kinds.
+// next reads an entry, which must be of one of the given kinds.
 func (s *scanner) next(kinds ...byte) error {
 	var head [entryHeadSize]byte
 	if err := s.fill(head[:]); err != nil {
@@ -148,7 +148,7 @@ func (s *scanner) next(kinds ...byte) error {
 	}
 	n := binary.BigEndian.Uint32(head[1:])
 	if n > entryBytesMax {
-		return s.refuse(fmt.Errorf("entry of %d bytes, at most %d", n, entryBytesMax))
+		return s.corrupt(fmt.Errorf("entry of %d bytes, at most %d", n, entryBytesMax))
 	}
 	b := slices.Grow(s.body[:0], int(n)+sha256.Size)[:n+sha256.Size]
 	if err := s.fill(b); err != nil {
@@ -159,11 +159,11 @@ func (s *scanner) next(kinds ...byte) error {
 	s.sum.Write(s.body)
 	switch {
 	case !bytes.Equal(s.sum.Sum(nil), b[n:]):
-		return s.refuse(errors.New("its checksum does not hold"))
+		return s.corrupt(errors.New("checksum mismatch"))
 	case s.kind == kindFailed:
 		return fmt.Errorf("the backup failed: %.1000q", s.body)
 	case !slices.Contains(kinds, s.kind):
-		return s.refuse(fmt.Errorf("entry of kind %q, want one of %q", s.kind, kinds))
+		return s.corrupt(fmt.Errorf("entry of kind %q, want one of %q", s.kind, kinds))
 	}
 	return nil
 }
@@ -171,12 +171,12 @@ func (s *scanner) next(kinds ...byte) error {
 // keep counts bytes of metadata that stay in memory.
 func (s *scanner) keep(n int) error {
 	if s.metadata += n; s.metadata > metadataBytesMax {
-		return s.refuse(fmt.Errorf("more than %d bytes of metadata", metadataBytesMax))
+		return s.corrupt(fmt.Errorf("more than %d bytes of metadata", metadataBytesMax))
 	}
 	return nil
 }
 
-// decode reads the entry as JSON. What this release does not know is refused, for it would be lost.
+// decode reads the entry as JSON. An unknown field is an error, because a restore would lose it.
 func (s *scanner) decode(v any) error {
 	if err := s.keep(len(s.body)); err != nil {
 		return err
@@ -187,15 +187,15 @@ func (s *scanner) decode(v any) error {
 	if err != nil && strings.HasPrefix(err.Error(), "json: unknown field") { // encoding/json has no error type for it
 		return fmt.Errorf("%w: a newer release wrote the archive (%w): use that release or a later one", model.ErrFormatVersion, err)
 	}
-	return s.refuse(err)
+	return s.corrupt(err)
 }
 
-// end is nil if nothing follows.
+// end returns an error if any data follows.
 func (s *scanner) end() error {
 	_, err := s.from.ReadByte()
 	switch {
 	case err == nil:
-		return s.refuse(errors.New("there is more behind its end"))
+		return s.corrupt(errors.New("data follows the end of the archive"))
 	case errors.Is(err, io.EOF):
 		return nil
 	}

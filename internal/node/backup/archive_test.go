@@ -138,8 +138,8 @@ func TestBAK5HostileArchivesAreRefused(t *testing.T) {
 		{4, "ccdd", "ccde", "incarnation"},
 		{5, "", extent(-1, 0), "offsets"},
 		{7, "", extent(2, 6), "want some of"},
-		{9, "", extent(0, 3, peer.CopyFile{Name: "../../../../x.offset"}), "does not belong"},
-		{9, "", extent(0, 3, peer.CopyFile{Name: "hwm"}), "does not belong"},
+		{9, "", extent(0, 3, peer.CopyFile{Name: "../../../../x.offset"}), "not a sidecar file"},
+		{9, "", extent(0, 3, peer.CopyFile{Name: "hwm"}), "not a sidecar file"},
 		{10, `{"n":1}`, `{"n":2}`, "damaged"},
 		{11, "", golden()[10], "behind offset"},
 		{14, "", "Xno\x1b[2J", `failed: "no\x1b[2J"`},
@@ -247,10 +247,10 @@ func TestBAK6OnlyNodesThatWereGivenTheSameAreOneCluster(t *testing.T) {
 }
 
 func TestBAK4PartitionsAreSpreadAndChildrenKeptApart(t *testing.T) {
-	s := newShare(&Target{Peers: []config.Peer{{ID: "a"}, {ID: "b"}, {ID: "c"}}})
+	s := newRestorer(&Target{Peers: []config.Peer{{ID: "a"}, {ID: "b"}, {ID: "c"}}})
 	for _, topic := range []model.Topic{{Name: "child", Parent: "parent"}, {Name: "other", Replicas: 2}, {Name: "parent"}} {
 		for p := range 4 {
-			s.deal(&topic, p)
+			s.assign(&topic, p)
 		}
 	}
 	const want = "map[child:[[b] [c] [a] [b]] other:[[b c] [c a] [a b] [b c]] parent:[[a] [b] [c] [a]]]"

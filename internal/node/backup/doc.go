@@ -1,64 +1,66 @@
-// Package backup writes all that a running cluster holds into one archive, and makes the data
-// directories of a new cluster of it.
+// Package backup writes everything that a running cluster holds into one archive, and creates the data
+// directories of a new cluster from it.
 //
-// # Taking one
+// # Taking a backup
 //
-// Nothing is stopped or locked. Instead, everything is read before the place that it moves to:
+// Nothing is stopped or locked. Instead, each store is read before the store that its messages move to:
 //
-//  1. Consumer positions and cursors. What was copied to a child, or produced by a consumer before
-//     its ack, is then found by a later step. They come from leaders that are sure to lead, by metadata
-//     that is as far as any member's: an earlier leader has the positions from before a seek.
-//  2. The WAL of each member; first of those that leave, for they hand records to the others.
-//     What is in no WAL by then is in a partition.
-//  3. The metadata, once it is as far as any member's: it has every partition that 1 and 2 speak of.
-//  4. The ends of the children's logs, then of all others. A child knows its copies by the offsets of
-//     its parent, so it must have none that the restored parent gives out again.
-//  5. The logs up to those ends, frame by frame, from whoever leads them at that moment. Parents come
-//     first: what a child still needs of them must not expire while other logs are read. Where
-//     it does all the same, or is purged, the backup fails. Whatever else a log has lost since
-//     step 1 stands in the archive as expired, and its reader counts what was not acked of that.
+//  1. Consumer positions and fan-out cursors. A message that was copied to a child, or that a consumer
+//     produced before its ack, is then found by a later step. They are read from leaders that have
+//     confirmed their leadership, chosen by metadata that is as new as every member's, because a former
+//     leader may have the positions from before a seek.
+//  2. The WAL of each member. Draining members come first, because they forward records to the others.
+//     A record that is in no WAL by then is in a partition.
+//  3. The metadata, once it is as new as every member's. It then has every partition of steps 1 and 2.
+//  4. The log ends, first of the children and then of all other topics. A child recognizes duplicates
+//     by the parent's offsets, so it must hold no offset that the restored parent will assign again.
+//  5. The logs up to those ends, frame by frame, from their current leaders. Parents come first, so that
+//     what a child still needs does not expire while other logs are read. If it expires or is purged
+//     anyway, the backup fails. Any other record that a log has lost since step 1 is marked as expired
+//     in the archive, and the reader counts those that were not acked.
 //
-// Offsets and seqs are given out again by a log or WAL that takes the place of a lost one. So each
-// answer says whose they are (peer.History, the volume of a WAL), and the backup fails if that changes.
+// A log or WAL that replaces a lost one reuses offsets and seqs. So each response identifies its log
+// (peer.History) or its WAL (the data directory's id), and the backup fails if that identity changes.
 //
-// A record may be met twice on its way. The dispatcher and the cursors of the restored cluster ask
-// for it before they store it, as after any crash.
+// A record may be read twice, for example in a WAL and in its partition. The dispatcher and the cursors
+// of the restored cluster check for duplicates, as they do after a crash.
 //
-// # Restoring one
+// # Restoring a backup
 //
-// Each initial member of the new cluster reads the same archive before its first start, keeps the
-// partitions that fall to it, and writes the same metadata. The id of the cluster is a digest of
-// the archive, the members and a token: nodes that were given anything different refuse each other,
-// as they refuse the original. The archive has no address in it, of a node or a remote.
+// Before its first start, each initial member of the new cluster reads the same archive, stores the
+// partitions that are assigned to it, and writes the same metadata. The cluster id is a digest of the
+// archive, the members and a token. Nodes that were given different input therefore reject each other,
+// and they reject the original cluster. The archive holds no address of a node or a remote.
 //
 // # The archive
 //
-// The 8 bytes "NARADBK1", the last of them the version, then entries:
+// An archive is the 8 bytes "NARADBK1", of which the last is the version, followed by entries:
 //
 //	+------+--------+------+-------------------------------------+
 //	| kind | length | body | SHA-256 of the magic and all kinds, |
 //	| u8   | u32 BE |      | lengths and bodies up to here       |
 //	+------+--------+------+-------------------------------------+
 //
-// So no body is used before its checksum held, and none can be left out or moved. In this order:
+// A body is used only after its checksum is verified, and a missing or moved entry is detected. The
+// entries come in this order:
 //
 //	H  JSON of Head
-//	A  a record of a WAL, as package ingress has it; any number
+//	A  a WAL record, as package ingress encodes it; any number
 //	U  JSON of model.Account; any number
 //	M  JSON of manifest
-//	T  JSON of catalog.TopicContents; any number, each once, and behind it for each partition:
-//	   P  a peer.Extent, and until its end
-//	   F  a peer.Frames
-//	E  nothing: the end
+//	T  JSON of catalog.TopicContents; once per topic, followed for each partition by:
+//	   P  a peer.Extent
+//	   F  a peer.Frames; repeated up to the end of the extent
+//	E  empty: the end
 //
-// D, empty, in the place of a P or an F ends a topic that was deleted meanwhile. X, in any place,
-// is the text of why the backup failed.
+// An empty D in place of a P or an F ends a topic that was deleted during the backup. An X, in any
+// position, holds the error with which the backup failed.
 //
 // # Not detected
 //
-// An archive that somebody has made anew, checksums included, with other messages or users: it is
-// not signed. Such a one still names no file outside the data directory, and passes no bound.
+// The archive is not signed, so someone can rewrite it with other messages or users and new checksums.
+// Such an archive still cannot name a file outside the data directory, or exceed a bound.
 //
-// A partition without copies whose directory is removed from a volume that stays, and which grows
-// to its old length again before it is read.
+// A backup misses the loss of an unreplicated partition if only that partition's directory is removed,
+// and the log grows to its old length again before it is read.
 package backup

@@ -24,34 +24,34 @@ import (
 // Summary is what an archive holds.
 type Summary struct {
 	Head
-	Digest         string   `json:"digest"` // its last checksum, which stands for all of it
+	Digest         string   `json:"digest"` // the last checksum, which covers the whole archive
 	Bytes          int64    `json:"bytes"`
 	Topics         int      `json:"topics"`
 	Users          int      `json:"users"`
 	Messages       int64    `json:"messages"`                  // in partitions, acked or not
-	Accepted       int64    `json:"accepted"`                  // on their way there; some are among Messages too
-	Unreadable     int64    `json:"unreadable"`                // that the original could not read from its disks
-	Replicas       int      `json:"replicas"`                  // of the topic that has most
+	Accepted       int64    `json:"accepted"`                  // in a WAL; some are counted in Messages too
+	Unreadable     int64    `json:"unreadable"`                // that the original cluster could not read from its disks
+	Replicas       int      `json:"replicas"`                  // the most that any topic has
 	RemoteChildren []string `json:"remote_children,omitempty"` // left out
-	Deleted        []string `json:"deleted,omitempty"`         // topics that went while the backup ran: left out
+	Deleted        []string `json:"deleted,omitempty"`         // topics deleted during the backup; left out
 
-	// Uncopied is how many messages a child may lack, at most: its parent had lost them before the
-	// backup began, and the child's cursor was not past them. The original cannot read them either.
+	// Uncopied is the most messages that each child may lack. Its parent had lost them before the backup
+	// began, and the child's cursor had not passed them. The original cluster cannot read them either.
 	Uncopied map[string]int64 `json:"uncopied,omitempty"`
 
-	// Removed is how many messages of a topic a purge or retention took while the backup ran, of
-	// which the archive has no ack. What a consumer made of them may have come too late for it.
+	// Removed is how many messages of each topic a purge or retention removed during the backup, and
+	// that the archive has no ack for. The archive may also lack what their consumers produced.
 	Removed map[string]int64 `json:"removed,omitempty"`
 }
 
-// Progress is told how many of an archive's messages were read, and in how many bytes.
+// Progress is called with the messages read so far, their total, and the bytes read.
 type Progress func(done, of, bytes int64)
 
-// sink gets the messages of an archive, each part once it was checked.
+// sink receives the messages of an archive. Each part is checked first.
 type sink interface {
 	accepted(ctx context.Context, record wal.Entry) error
 	partition(t *model.Topic, p int, x peer.Extent) error
-	frames(f peer.Frames) error // of the last partition
+	frames(f peer.Frames) error // of the current partition
 }
 
 type discard struct{}
@@ -67,7 +67,7 @@ func Verify(ctx context.Context, archive io.Reader, progress Progress) (Summary,
 	return r.summary, err
 }
 
-// reader goes through an archive, and trusts nothing in it.
+// reader reads an archive and validates everything in it.
 type reader struct {
 	*scanner
 	to       sink
@@ -75,24 +75,24 @@ type reader struct {
 	codec    commitlog.Codec
 
 	manifest manifest
-	done     int64 // of its offsets
+	done     int64 // of the manifest's offsets
 	contents catalog.Contents
 	deleted  []string
 	starts   map[string][]logStart // of each topic so far; empty for one without children
 	summary  Summary
 }
 
-// logStart is where a partition of a parent begins once it is restored, and where its cursors do.
+// logStart holds the first offset and the cursors of a parent's restored partition.
 type logStart struct {
 	partition int
 	oldest    int64
 	cursors   fanout.Positions
 }
 
-// logStartBytes is what one costs in memory without its cursors.
+// logStartBytes is the memory that a logStart uses without its cursors.
 const logStartBytes = 128
 
-// errDeleted: the topic was deleted while the backup was taken.
+// errDeleted ends the reading of a topic.
 var errDeleted = errors.New("topic was deleted during the backup")
 
 func (r *reader) read(ctx context.Context, archive io.Reader) (err error) {
@@ -130,7 +130,7 @@ func (r *reader) read(ctx context.Context, archive io.Reader) (err error) {
 	s.Digest, s.Bytes, s.RemoteChildren = hex.EncodeToString(r.sum.Sum(nil)), r.at, r.manifest.RemoteChildren
 	s.Deleted = slices.Concat(r.manifest.Deleted, r.deleted)
 	s.Topics, s.Users, s.Uncopied = len(r.contents.Topics), len(r.contents.Users), r.uncopied()
-	return cmp.Or(r.refuse(r.contents.Check()), r.end())
+	return cmp.Or(r.corrupt(r.contents.Check()), r.end())
 }
 
 func (r *reader) uncopied() map[string]int64 {
@@ -148,7 +148,7 @@ func (r *reader) uncopied() map[string]int64 {
 func (r *reader) head() error {
 	err := r.decode(&r.summary.Head)
 	if has := r.summary.EntryTypes; has > catalog.NewestType {
-		return fmt.Errorf("%w: the archive is of a newer release, with %d types of metadata where this one has %d: use that release or a later one",
+		return fmt.Errorf("%w: the archive was written by a newer release (metadata entry type %d; this release reads %d): use that release or a later one",
 			model.ErrFormatVersion, has, catalog.NewestType)
 	}
 	return err
@@ -157,7 +157,7 @@ func (r *reader) head() error {
 func (r *reader) accepted(ctx context.Context) error {
 	record, err := ingress.ParseRecord(r.body)
 	if err != nil {
-		return r.refuse(err)
+		return r.corrupt(err)
 	}
 	r.summary.Accepted++
 	return r.to.accepted(ctx, record)
@@ -165,11 +165,11 @@ func (r *reader) accepted(ctx context.Context) error {
 
 func (r *reader) topic(ctx context.Context) error {
 	var t catalog.TopicContents
-	if err := cmp.Or(r.decode(&t), r.refuse(t.Check())); err != nil {
+	if err := cmp.Or(r.decode(&t), r.corrupt(t.Check())); err != nil {
 		return err
 	}
 	if _, again := r.starts[t.Name]; again {
-		return r.refuse(fmt.Errorf("topic %q comes twice", t.Name))
+		return r.corrupt(fmt.Errorf("topic %q comes twice", t.Name))
 	}
 	r.starts[t.Name] = nil
 	r.contents.Topics = append(r.contents.Topics, t)
@@ -197,12 +197,12 @@ func part[T any](ctx context.Context, r *reader, kind byte, decode func(*noderpc
 		return v, errDeleted
 	}
 	v, err = decode(noderpc.NewDecoder(r.body))
-	return v, r.refuse(err)
+	return v, r.corrupt(err)
 }
 
 func (r *reader) partition(ctx context.Context, t *model.Topic, p int) error {
 	x, err := part(ctx, r, kindPartition, peer.DecodeExtent)
-	if err := cmp.Or(err, r.refuse(checkExtent(x))); err != nil {
+	if err := cmp.Or(err, r.corrupt(checkExtent(x))); err != nil {
 		return err
 	}
 	if err := r.to.partition(t, p, x); err != nil {
@@ -229,12 +229,12 @@ func (r *reader) partition(ctx context.Context, t *model.Topic, p int) error {
 			err = fmt.Errorf("%d records up to offset %d, want some of %d to %d", records, next, at, x.End)
 		}
 		if err != nil {
-			return r.refuse(fmt.Errorf("partition %d of %q: %w", p, t.Name, err))
+			return r.corrupt(fmt.Errorf("partition %d of %q: %w", p, t.Name, err))
 		}
 		if err := r.to.frames(f); err != nil {
 			return err
 		}
-		if r.summary.Messages += records; f.Expired { // a log has no gaps: what came before is not restored either
+		if r.summary.Messages += records; f.Expired { // a log has no gaps: the earlier records are not restored either
 			start.oldest, r.summary.Messages, r.summary.Unreadable = next, messages, unreadable
 		} else {
 			r.summary.Unreadable += next - at - records
@@ -273,7 +273,7 @@ func checkExtent(x peer.Extent) error {
 	}
 	for _, f := range x.Files {
 		if !replica.IsBeside(f.Name) {
-			return fmt.Errorf("file %.300q does not belong beside a log", f.Name)
+			return fmt.Errorf("file %.300q is not a sidecar file of a log", f.Name)
 		}
 		if err := cmp.Or(position.CheckFile(f.Name, f.Data), fanout.CheckFile(f.Name, f.Data)); err != nil {
 			return err

@@ -29,14 +29,14 @@ const receiptBytesMax = 1 << 20
 // Target is the node that an archive is restored for.
 type Target struct {
 	FS    disk.FS
-	Dir   string        // its data directory, locked by the caller
+	Dir   string        // its data directory, which is locked by the caller
 	Node  string        // its id
-	Peers []config.Peer // the initial members, it among them; none = it is alone
+	Peers []config.Peer // the initial members, including this node; none = a single node
 	Seed  func(*catalog.Seed) error
 
-	Token         string // the same for all Peers, and for no other restore
+	Token         string // the same on all Peers, and unique to this restore
 	By            string // the operator
-	FewerReplicas bool   // topics may have as many copies as there are nodes, where they had more
+	FewerReplicas bool   // lower a topic's replicas to the number of nodes if it had more
 
 	Clock    clock.Clock
 	Logger   *slog.Logger
@@ -52,8 +52,8 @@ type Receipt struct {
 	At       time.Time `json:"at"`
 }
 
-// ReadReceipt is nil for a data directory that was not restored, and an error for one whose
-// restore did not come to its end.
+// ReadReceipt returns nil for a data directory that was not restored, and an error if its restore did
+// not finish.
 func ReadReceipt(fsys disk.FS, dir string) (*Receipt, error) {
 	name := path.Join(dir, datadir.Restored)
 	b, err := disk.ReadFile(fsys, name, receiptBytesMax)
@@ -67,12 +67,12 @@ func ReadReceipt(fsys disk.FS, dir string) (*Receipt, error) {
 	}
 	var r Receipt
 	if err := json.Unmarshal(b, &r); err != nil {
-		return nil, fmt.Errorf("%s is %w (%w); it is only a record: remove it", name, model.ErrCorrupt, err)
+		return nil, fmt.Errorf("%s is %w (%w); it is only informational, so you can remove it", name, model.ErrCorrupt, err)
 	}
 	return &r, nil
 }
 
-// CheckEmpty refuses a directory that holds anything.
+// CheckEmpty returns an error if the directory holds any data.
 func CheckEmpty(fsys disk.FS, dir string) error {
 	entries, err := fsys.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -86,7 +86,7 @@ func CheckEmpty(fsys disk.FS, dir string) error {
 	return err
 }
 
-// CheckReplicas refuses a topic with more copies than the target can have.
+// CheckReplicas returns an error if a topic has more replicas than the target cluster can hold.
 func (t *Target) CheckReplicas(replicas int) error {
 	if nodes := max(len(t.Peers), 1); replicas > nodes && !t.FewerReplicas {
 		return fmt.Errorf("the archive has a topic with %d replicas, and this cluster can hold %d: give it more initial members, or accept that with --fewer-replicas", replicas, nodes)
@@ -94,7 +94,7 @@ func (t *Target) CheckReplicas(replicas int) error {
 	return nil
 }
 
-// Restore fills an empty data directory. After a failure or a crash no node starts on what it left.
+// Restore fills an empty data directory. After a failure or a crash, a node does not start on the directory.
 func Restore(ctx context.Context, archive io.Reader, t Target) (Summary, Receipt, error) {
 	if err := CheckEmpty(t.FS, t.Dir); err != nil {
 		return Summary{}, Receipt{}, err
@@ -103,15 +103,15 @@ func Restore(ctx context.Context, archive io.Reader, t Target) (Summary, Receipt
 		return Summary{}, Receipt{}, err
 	}
 	t.Peers = slices.SortedFunc(slices.Values(t.Peers), func(a, b config.Peer) int { return strings.Compare(a.ID, b.ID) })
-	share := newShare(&t)
-	r := reader{to: share, progress: t.Progress}
+	restorer := newRestorer(&t)
+	r := reader{to: restorer, progress: t.Progress}
 	var receipt Receipt
-	err := errors.Join(r.read(ctx, archive), share.close(ctx))
+	err := errors.Join(r.read(ctx, archive), restorer.close(ctx))
 	if err == nil {
-		receipt, err = t.finish(r.summary, &catalog.Seed{Contents: r.contents, Copies: share.copies})
+		receipt, err = t.finish(r.summary, &catalog.Seed{Contents: r.contents, Copies: restorer.copies})
 	}
 	if err != nil {
-		err = fmt.Errorf("%w; empty %s before another try", err, t.Dir)
+		err = fmt.Errorf("%w; empty %s before you retry", err, t.Dir)
 	}
 	return r.summary, receipt, err
 }
@@ -142,7 +142,7 @@ func (t *Target) finish(s Summary, seed *catalog.Seed) (Receipt, error) {
 	return r, disk.WriteFileAtomic(t.FS, path.Join(t.Dir, datadir.Restored), b)
 }
 
-// deriveID is an id that nodes agree on without a word, if they were given the same.
+// deriveID returns an id that is the same on all nodes that were given the same input.
 func deriveID(from ...any) model.ID {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q", from))
 	return model.ID(sum[:])

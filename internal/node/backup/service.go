@@ -20,10 +20,10 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
 
-// answerMax is how long a member that is to be left out has to show that it runs.
-const answerMax = time.Second
+// probeTimeout is how long a member that is to be left out gets to show that it is running.
+const probeTimeout = time.Second
 
-// Metadata is this node's replica.
+// Metadata is this node's replica of the metadata.
 type Metadata interface {
 	Topic(name string) (*model.TopicView, bool)
 	Members() []model.Member
@@ -31,7 +31,7 @@ type Metadata interface {
 	Reach(ctx context.Context, index uint64) bool
 }
 
-// Options is what a Service is made of.
+// Options configures a Service.
 type Options struct {
 	Metadata Metadata
 	Cluster  func() (model.ID, error) // fails while this node follows no leader
@@ -50,7 +50,7 @@ type Service struct {
 	failures  prometheus.Counter
 }
 
-// New makes a Service. It does nothing until it is asked.
+// New returns a Service. It does no work in the background.
 func New(o Options) *Service {
 	source, calls := o.Source, make(chan struct{}, callsMax)
 	o.Source = func(m model.Member) peer.BackupSource { return limited{source(m), calls} }
@@ -58,29 +58,29 @@ func New(o Options) *Service {
 	return &Service{
 		opts: o,
 		succeeded: f.NewGauge(prometheus.GaugeOpts{
-			Name: "narad_backup_last_success_timestamp_seconds", Help: "When the last backup began that this process sent whole; 0 = none.",
+			Name: "narad_backup_last_success_timestamp_seconds", Help: "Start time of the last backup that this process sent completely; 0 = none.",
 		}),
-		failures: f.NewCounter(prometheus.CounterOpts{Name: "narad_backup_failures_total", Help: "Backups that began and were not sent whole."}),
+		failures: f.NewCounter(prometheus.CounterOpts{Name: "narad_backup_failures_total", Help: "Backups that were started and not sent completely."}),
 	}
 }
 
 // Take writes an archive and returns its digest. It does not read the WALs of the members in
-// without. A refusal (model.ErrInvalid, ErrConflict, ErrUnavailable) comes before the first byte; a
-// later failure is also the archive's last entry.
+// without. A rejection (model.ErrInvalid, ErrConflict, ErrUnavailable) is returned before the first byte
+// is written. A later error is also written as the archive's last entry.
 func (s *Service) Take(ctx context.Context, to io.Writer, without []string) (digest string, err error) {
 	cluster, err := s.opts.Cluster()
 	if err := cmp.Or(err, s.checkMembers(ctx, without)); err != nil {
 		return "", err
 	}
 	if !s.busy.TryLock() {
-		return "", fmt.Errorf("%w: this node is sending another backup: wait for its end", model.ErrConflict)
+		return "", fmt.Errorf("%w: this node is sending another backup: wait until it has finished", model.ErrConflict)
 	}
 	defer s.busy.Unlock()
 	head := Head{Cluster: cluster, Began: s.opts.Clock.Now().UTC(), EntryTypes: catalog.NewestTypeOf(s.opts.Format()), Without: without}
 	t := taker{Options: s.opts, out: newWriter(to), extents: map[peer.LogRange]peer.Extent{}, volumes: map[string]model.ID{}}
 	if err = t.take(ctx, head); err != nil {
 		err = cmp.Or(context.Cause(ctx), err)
-		_ = t.out.put(kindFailed, []byte(err.Error())) // if anybody still listens
+		_ = t.out.put(kindFailed, []byte(err.Error())) // the receiver may be gone
 	}
 	if err := cmp.Or(err, t.out.to.Flush()); err != nil {
 		s.failures.Inc()
@@ -100,8 +100,8 @@ func (s *Service) checkMembers(ctx context.Context, without []string) error {
 	}
 	for _, m := range members {
 		switch dead, named := m.Status == model.MemberDead, slices.Contains(without, m.ID); {
-		case named && !dead && s.answers(ctx, m):
-			return fmt.Errorf("%w: member %s answers, so what it has accepted can be read: drop --without %[2]s", model.ErrConflict, m.ID)
+		case named && !dead && s.responds(ctx, m):
+			return fmt.Errorf("%w: member %s is responding, so its accepted messages can be read: drop --without %[2]s", model.ErrConflict, m.ID)
 		case dead && !named:
 			return fmt.Errorf("%w: %s", model.ErrConflict, missing(m.ID))
 		}
@@ -109,14 +109,14 @@ func (s *Service) checkMembers(ctx context.Context, without []string) error {
 	return nil
 }
 
-// answers reports whether the WAL of a member can be read: one that has just died still counts as alive.
-func (s *Service) answers(ctx context.Context, m model.Member) bool {
-	ctx, cancel := context.WithTimeout(ctx, answerMax)
+// responds reports whether a member's WAL can be read. A member that has just died still counts as alive.
+func (s *Service) responds(ctx context.Context, m model.Member) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	_, err := s.opts.Source(m).Backlog(ctx, 0)
 	return err == nil
 }
 
 func missing(member string) string {
-	return fmt.Sprintf("cannot read what member %s has accepted and not handed on: bring it back, or leave that out (--without %[1]s)", member)
+	return fmt.Sprintf("cannot read what member %s has accepted and not yet committed: bring it back, or leave those messages out (--without %[1]s)", member)
 }

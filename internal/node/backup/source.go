@@ -7,14 +7,14 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
 
-// callsMax bounds the calls of sources that have not returned, those that were given up included.
+// callsMax bounds the calls to sources that have not returned, including those that timed out.
 const callsMax = 64
 
-// limited is a source whose calls end with their context, and after peer.BackupCallMax: this
-// node's own reads a disk that heeds neither.
+// limited is a source whose calls return when their context ends, or after peer.BackupCallMax. The
+// local source needs that, because a disk read cannot be cancelled.
 type limited struct {
 	source peer.BackupSource
-	calls  chan struct{} // one element for each that has not returned
+	calls  chan struct{} // one element for each call that has not returned
 }
 
 func (l limited) Backlog(ctx context.Context, from uint64) (peer.Backlog, error) {
@@ -33,22 +33,22 @@ func call[Q, A any](ctx context.Context, calls chan struct{}, ask func(context.C
 	select {
 	case calls <- struct{}{}:
 	default:
-		return none, fmt.Errorf("%d earlier reads of the sending node still hang", callsMax)
+		return none, fmt.Errorf("%d earlier reads of the sending node are still hanging", callsMax)
 	}
 	ctx, cancel := context.WithTimeout(ctx, peer.BackupCallMax)
 	defer cancel()
-	var answer A
+	var result A
 	done := make(chan error, 1)
 	go func() {
 		var err error
-		answer, err = ask(ctx, q)
+		result, err = ask(ctx, q)
 		<-calls
 		done <- err
 	}()
 	select {
 	case err := <-done:
-		return answer, err
+		return result, err
 	case <-ctx.Done():
-		return none, fmt.Errorf("no answer: %w", ctx.Err())
+		return none, fmt.Errorf("no response: %w", ctx.Err())
 	}
 }

@@ -16,26 +16,26 @@ import (
 )
 
 const (
-	retryFor    = 30 * time.Second // one read: a takeover or a restart is over by then
+	retryFor    = 30 * time.Second // for one read; long enough for a failover or a restart
 	retryPause  = 200 * time.Millisecond
-	restartsMax = 16 // times that the compaction of a WAL may overtake its reader
+	restartsMax = 16 // how often a WAL's compaction may overtake the reader
 
 	pastAnyWAL = math.MaxUint64 // a page from there has no records
 )
 
-// taker is one backup under way. The package comment says why its steps have this order.
+// taker is one backup in progress. The package comment says why its steps have this order.
 type taker struct {
 	Options
 	out     *writer
 	extents map[peer.LogRange]peer.Extent // as at step 1, with the end of step 4
-	volumes map[string]model.ID           // of the members, as first seen
+	volumes map[string]model.ID           // the ids of the members' data directories, as first seen
 }
 
 func (t *taker) take(ctx context.Context, head Head) error {
 	if err := cmp.Or(t.out.putJSON(kindHead, head), t.out.to.Flush()); err != nil {
 		return err
 	}
-	members := t.Metadata.Members() // before any wait: a volume may be lost in that
+	members := t.Metadata.Members() // before any wait, during which a data directory could be replaced
 	for _, m := range members {
 		t.volumes[m.ID] = m.Instance
 	}
@@ -66,7 +66,7 @@ func (t *taker) take(ctx context.Context, head Head) error {
 			return err
 		}
 	}
-	if err := t.out.putJSON(kindManifest, manifest{Offsets: offsets, RemoteChildren: remote, Deleted: gone(first, all)}); err != nil {
+	if err := t.out.putJSON(kindManifest, manifest{Offsets: offsets, RemoteChildren: remote, Deleted: deletedBetween(first, all)}); err != nil {
 		return err
 	}
 	children := map[string][]*model.Topic{}
@@ -84,8 +84,8 @@ func (t *taker) take(ctx context.Context, head Head) error {
 	return t.out.put(kindEnd, nil)
 }
 
-// catchUp brings the metadata here as far as any member's: a node that was cut off may take
-// itself for the leader of partitions that others have led since.
+// catchUp waits until the local metadata is as new as every member's. A node that was cut off may
+// still believe that it leads partitions that have moved.
 func (t *taker) catchUp(ctx context.Context, without []string) error {
 	for _, m := range t.Metadata.Members() {
 		if slices.Contains(without, m.ID) {
@@ -98,14 +98,14 @@ func (t *taker) catchUp(ctx context.Context, without []string) error {
 	return nil
 }
 
-// gone names the topics that were deleted between two looks, made again or not.
-func gone(before, after catalog.Contents) (names []string) {
-	lives := make(map[string]model.Incarnation, len(after.Topics))
+// deletedBetween returns the topics that were deleted between two reads, including recreated ones.
+func deletedBetween(before, after catalog.Contents) (names []string) {
+	ids := make(map[string]model.Incarnation, len(after.Topics))
 	for _, topic := range after.Topics {
-		lives[topic.Name] = topic.ID
+		ids[topic.Name] = topic.ID
 	}
 	for _, topic := range before.Topics {
-		if lives[topic.Name] != topic.ID {
+		if ids[topic.Name] != topic.ID {
 			names = append(names, topic.Name)
 		}
 	}
@@ -124,17 +124,17 @@ func (t *taker) readEnds(ctx context.Context, topics []catalog.TopicContents) (o
 			lost = fmt.Errorf("%s/%d ended at offset %d when the backup began, and now at %d: it has lost messages, so keep the backup before this one",
 				r.Topic, r.Partition, end, x.End)
 		}
-		x.Files, x.Oldest = t.extents[r].Files, min(x.Oldest, t.extents[r].Oldest) // what went since then shows as expired
+		x.Files, x.Oldest = t.extents[r].Files, min(x.Oldest, t.extents[r].Oldest) // records removed since then show as expired
 		t.extents[r] = x
 		offsets += x.End - x.Oldest
 	})
 	return offsets, cmp.Or(err, lost)
 }
 
-// sameLog fails where another log has taken the place of the one that was first seen.
+// sameLog fails if the log that was first seen has been replaced.
 func (t *taker) sameLog(r peer.LogRange, first, now peer.History) error {
 	volume := now.Volume.Instance
-	if volume.IsZero() { // it has a record by now, which began on the volume that its owner had then
+	if volume.IsZero() { // it has a replica set by now, which started from its leader's data directory
 		members := t.Metadata.Members()
 		if i := slices.IndexFunc(members, func(m model.Member) bool { return m.ID == first.Volume.Node }); i >= 0 {
 			volume = members[i].Instance
@@ -146,7 +146,7 @@ func (t *taker) sameLog(r peer.LogRange, first, now peer.History) error {
 	return nil
 }
 
-// eachExtent passes over topics that are deleted by now; copyTopic finds the same.
+// eachExtent calls f for each partition. It skips deleted topics, which copyTopic detects as well.
 func (t *taker) eachExtent(ctx context.Context, topics []catalog.TopicContents, f func(peer.LogRange, peer.Extent)) error {
 	for _, topic := range topics {
 		for p := range topic.Partitions {
@@ -176,12 +176,12 @@ func (t *taker) copyBacklogs(ctx context.Context, members []model.Member, withou
 		}
 	}
 	if !rounds.HoldFor(t.Metadata.Members()) {
-		return errors.New("a member came or went before all accepted messages were read: take the backup again")
+		return errors.New("a member joined or left before all accepted messages were read: take the backup again")
 	}
 	return nil
 }
 
-// readPage reads from the WAL of a member, and waits until the metadata here is as far as that member's.
+// readPage reads from the WAL of a member, and waits until the local metadata is as new as that member's.
 func (t *taker) readPage(ctx context.Context, m model.Member, from uint64) (page peer.Backlog, err error) {
 	if err := t.retry(ctx, func() (err error) {
 		if page, err = t.Source(m).Backlog(ctx, from); err == nil && !t.Metadata.Reach(ctx, page.Index) {
@@ -259,8 +259,8 @@ func (t *taker) copyPartition(ctx context.Context, children []*model.Topic, r pe
 	return checkChildren(children, r.Partition, before, x)
 }
 
-// checkChildren fails where a parent's partition has lost records since step 1, when it began at
-// before, that a restored child would have to copy. x is what the archive has of it.
+// checkChildren fails if a parent's partition has lost records that a restored child would have to copy.
+// before is its oldest offset at step 1, and x is what the archive holds of it.
 func checkChildren(children []*model.Topic, partition int, before int64, x peer.Extent) error {
 	cursors := fanout.Positions{}
 	for _, f := range x.Files {
@@ -275,7 +275,7 @@ func checkChildren(children []*model.Topic, partition int, before int64, x peer.
 	return nil
 }
 
-// view is the topic of a range as it stands now, or errDeleted.
+// view returns the current topic of a range, or errDeleted.
 func (t *taker) view(r peer.LogRange) (*model.TopicView, error) {
 	v, ok := t.Metadata.Topic(r.Topic)
 	if !ok || v.ID != r.Incarnation {
@@ -284,7 +284,7 @@ func (t *taker) view(r peer.LogRange) (*model.TopicView, error) {
 	return v, nil
 }
 
-// askLeader asks whoever leads a partition, until one answers.
+// askLeader asks the partition's current leader, and retries until one responds.
 func askLeader[A any](ctx context.Context, t *taker, r peer.LogRange, ask func(peer.BackupSource, context.Context, peer.LogRange) (A, error)) (a A, err error) {
 	err = t.retry(ctx, func() error {
 		v, err := t.view(r)
@@ -294,7 +294,7 @@ func askLeader[A any](ctx context.Context, t *taker, r peer.LogRange, ask func(p
 		members := t.Metadata.Members()
 		i := slices.IndexFunc(members, func(m model.Member) bool { return m.ID == v.OwnerOf(r.Partition) })
 		if i < 0 {
-			return fmt.Errorf("%s/%d has no owner", r.Topic, r.Partition)
+			return fmt.Errorf("%s/%d has no leader", r.Topic, r.Partition)
 		}
 		if a, err = ask(t.Source(members[i]), ctx, r); err != nil {
 			return fmt.Errorf("cannot read %s/%d from member %s: %w", r.Topic, r.Partition, members[i].ID, err)

@@ -140,7 +140,7 @@ func TestBAK3WhatHappensDuringABackup(t *testing.T) {
 		{"frames a", purge, "its child b may lack"},
 		{"metadata", func(s *stage) error { s.cursor, s.at["frames a"] = 1, purge; return nil }, "2 topics"}, // b had it before
 		{"metadata", func(s *stage) error { s.oldest = 1; return nil }, "2 topics"},                          // the original has lost it
-		{"wal n1", func(s *stage) error { s.members[0].Draining = true; return nil }, "came or went"},
+		{"wal n1", func(s *stage) error { s.members[0].Draining = true; return nil }, "joined or left"},
 		{"metadata", func(s *stage) error { s.anew = restartsMax; return nil }, "34 accepted"},
 		{"metadata", func(s *stage) error { s.anew = restartsMax + 1; return nil }, "faster link"},
 		{"metadata", func(s *stage) error { _, err := s.Take(t.Context(), io.Discard, nil); return err }, "another backup"},

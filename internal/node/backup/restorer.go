@@ -15,28 +15,28 @@ import (
 	"github.com/narad-mq/narad/internal/storage/wal"
 )
 
-// batchBytes of accepted records share a sync.
+// batchBytes is how many bytes of accepted records are written with one sync.
 const batchBytes = 1 << 20
 
-// share is the sink that deals partitions out to the nodes in turn, and stores those of the
-// target. Accepted records go to the first node.
-type share struct {
+// restorer is the sink that assigns partitions to the nodes round robin, and stores those of the
+// target. Accepted records go to the first node's WAL.
+type restorer struct {
 	*Target
 	nodes  []string
-	turn   int                   // partitions dealt
-	first  map[string]int        // the turn at which a topic began, with its children
+	turn   int                   // partitions assigned so far
+	first  map[string]int        // by topic, the turn of its first partition; children use their parent's
 	copies map[string][][]string // see catalog.Seed
 
 	cache *commitlog.Cache
-	log   *commitlog.Log // of the last partition; nil = nothing of it is stored here
+	log   *commitlog.Log // of the current partition; nil = it is not stored on this node
 
 	wal   *wal.Log // nil until there is a record for it
 	batch []wal.Entry
 	size  int // of the batch
 }
 
-func newShare(t *Target) *share {
-	s := &share{Target: t, first: map[string]int{}, copies: map[string][][]string{}, cache: commitlog.NewCache(0, 1)}
+func newRestorer(t *Target) *restorer {
+	s := &restorer{Target: t, first: map[string]int{}, copies: map[string][][]string{}, cache: commitlog.NewCache(0, 1)}
 	for _, p := range t.Peers {
 		s.nodes = append(s.nodes, p.ID)
 	}
@@ -46,7 +46,7 @@ func newShare(t *Target) *share {
 	return s
 }
 
-func (s *share) accepted(ctx context.Context, record wal.Entry) error {
+func (s *restorer) accepted(ctx context.Context, record wal.Entry) error {
 	if s.Node != s.nodes[0] {
 		return nil
 	}
@@ -56,7 +56,7 @@ func (s *share) accepted(ctx context.Context, record wal.Entry) error {
 	return s.flush(ctx)
 }
 
-func (s *share) flush(ctx context.Context) (err error) {
+func (s *restorer) flush(ctx context.Context) (err error) {
 	batch := s.batch
 	if s.batch, s.size = nil, 0; len(batch) == 0 {
 		return nil
@@ -69,11 +69,11 @@ func (s *share) flush(ctx context.Context) (err error) {
 	return s.wal.AppendMany(ctx, batch)
 }
 
-func (s *share) partition(t *model.Topic, p int, x peer.Extent) error {
+func (s *restorer) partition(t *model.Topic, p int, x peer.Extent) error {
 	if err := errors.Join(s.closeLog(), s.CheckReplicas(t.Copies())); err != nil {
 		return err
 	}
-	holders := s.deal(t, p)
+	holders := s.assign(t, p)
 	if x.End == 0 || !slices.Contains(holders, s.Node) {
 		return nil
 	}
@@ -100,9 +100,9 @@ func (s *share) partition(t *model.Topic, p int, x peer.Extent) error {
 	return s.log.DropBefore(x.Oldest)
 }
 
-// deal chooses the nodes of the next partition. That of a child is not led where its parent's is:
-// it may be the only other copy of its messages.
-func (s *share) deal(t *model.Topic, p int) (holders []string) {
+// assign chooses the nodes of the next partition, the leader first. A child's partition gets another leader
+// than its parent's, because it may be the only other copy of those messages.
+func (s *restorer) assign(t *model.Topic, p int) (holders []string) {
 	family := cmp.Or(t.Parent, t.Name)
 	if _, ok := s.first[family]; !ok {
 		s.first[family] = s.turn
@@ -118,7 +118,7 @@ func (s *share) deal(t *model.Topic, p int) (holders []string) {
 	return holders
 }
 
-func (s *share) frames(f peer.Frames) error {
+func (s *restorer) frames(f peer.Frames) error {
 	switch {
 	case s.log == nil:
 		return nil
@@ -130,7 +130,7 @@ func (s *share) frames(f peer.Frames) error {
 	return err
 }
 
-func (s *share) closeLog() error {
+func (s *restorer) closeLog() error {
 	log := s.log
 	if s.log = nil; log == nil {
 		return nil
@@ -138,7 +138,7 @@ func (s *share) closeLog() error {
 	return log.Close()
 }
 
-func (s *share) close(ctx context.Context) error {
+func (s *restorer) close(ctx context.Context) error {
 	err := errors.Join(s.closeLog(), s.flush(ctx))
 	if s.wal != nil {
 		err = errors.Join(err, s.wal.Close())

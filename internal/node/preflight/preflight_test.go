@@ -93,7 +93,7 @@ func TestCHK2Findings(t *testing.T) {
 		{Fail, "volume", "cannot write"}:       func(c *config.Config) { file("f")(c); c.Storage.DataDir += "/f" },
 		{Fail, "volume", `of node "n2"`}:       func(c *config.Config) { ok(identity.Identity{Node: "n2"}.Save(disk.OS{}, c.Storage.DataDir)) },
 		{Fail, "volume", "did not finish"}:     file("restored"),
-		{Warn, "volume", "free space"}:          func(c *config.Config) { c.Storage.ReserveBytes = 1 << 60 },
+		{Warn, "volume", "free space"}:         func(c *config.Config) { c.Storage.ReserveBytes = 1 << 60 },
 		{Warn, "limits", ""}:                   func(c *config.Config) { c.HTTP.MaxConnections = 1<<31 - 1 },
 		{Warn, "clock", "last wrote"}:          file("metastore/fsm.db"),
 

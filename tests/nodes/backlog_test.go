@@ -21,7 +21,7 @@ func (w *world) queue() model.PartitionID {
 func (n *node) succeed() {
 	n.w.t.Helper()
 	v, _ := n.w.Topic("t")
-	set, ok := replicaset.TakeOver(*v.Sets[0], v.MinCopiesOf(v.Sets[0]), func(v model.Volume) bool { return v == n.volume() })
+	set, ok := replicaset.FailOver(*v.Sets[0], v.MinCopiesOf(v.Sets[0]), func(v model.Volume) bool { return v == n.volume() })
 	if !ok {
 		n.w.t.Fatalf("%s may not take over: %+v", n.id, set)
 	}

@@ -251,7 +251,7 @@ func TestRS9StopTriesEachSuccessor(t *testing.T) {
 		defer cancel()
 		leased, err := n0.running().Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
 		must(t, err)
-		n0.running().HandOverAll(ctx, w.Range, func(string) bool { return true })
+		n0.running().TransferAll(ctx, w.Range, func(string) bool { return true })
 		if pass(time.Second); w.leader() != w.nodes[2] {
 			t.Fatalf("%s leads", w.leader().id)
 		}

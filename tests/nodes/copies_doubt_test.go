@@ -19,7 +19,7 @@ func (n *node) checkCopies(older bool) {
 	n.older.Store(older)
 	ctx, cancel := context.WithTimeout(n.w.t.Context(), time.Minute)
 	defer cancel()
-	if err := n.running().CheckCopies(ctx, records{n}.Range); err != nil {
+	if err := n.running().VerifyReplicas(ctx, records{n}.Range); err != nil {
 		n.w.t.Errorf("%s is left with copies in doubt: %v", n.id, err)
 	}
 	n.older.Store(false)
@@ -153,7 +153,7 @@ func TestRS3cCopyInDoubtAsksALeaderThatStartsLate(t *testing.T) {
 // takeOverBy is the controller's change for a leader that is silent.
 func (w *world) takeOverBy(n *node, minInSync int) {
 	v, _ := w.Topic("t")
-	set, ok := replicaset.TakeOver(*v.Sets[0], minInSync, func(v model.Volume) bool { return v == n.volume() })
+	set, ok := replicaset.FailOver(*v.Sets[0], minInSync, func(v model.Volume) bool { return v == n.volume() })
 	if !ok {
 		w.t.Fatalf("no takeover: %+v", w.set())
 	}
@@ -174,7 +174,7 @@ func TestRS3cCopyThatWasPutBackTakesOverInDoubt(t *testing.T) {
 			pass(5 * time.Second)
 			if n1.stop(); eligible {
 				v, _ := w.Topic("t")
-				w.changeReplicas([]catalog.ReplicaChange{replica.Doubt(v, 0)}) // any news for the copy
+				w.changeReplicas([]catalog.ReplicaChange{replica.RequestRecheck(v, 0)}) // any news for the copy
 				pass(5 * time.Second)
 			}
 			w.link("n0", "n1", fault{lose: true})
@@ -250,12 +250,12 @@ func TestRS9NothingIsHandedToACopyThatLacksRecords(t *testing.T) {
 		n1.restart(n1.loseDirectory)
 		w.link("n0", metadata, fault{delay: 3 * time.Second})
 		v, _ := w.Topic("t")
-		w.changeReplicas([]catalog.ReplicaChange{replica.Doubt(v, 0)})
+		w.changeReplicas([]catalog.ReplicaChange{replica.RequestRecheck(v, 0)})
 		n0.hear()
 		pass(time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		n0.running().HandOverAll(ctx, records{n0}.Range, func(string) bool { return true })
+		n0.running().TransferAll(ctx, records{n0}.Range, func(string) bool { return true })
 		had, _, _ := commitlog.Describe(n0.fs, logDir)
 		has, _, _ := commitlog.Describe(w.leader().fs, logDir) // n1's too, if it was refilled meanwhile
 		if w.leader() == n0 || has.SizeBytes != had.SizeBytes {

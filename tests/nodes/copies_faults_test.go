@@ -95,7 +95,7 @@ func TestRS9HungPartitionHoldsUpNoStop(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		began := time.Now()
-		n0.running().HandOverAll(ctx, w.Range, func(string) bool { return true })
+		n0.running().TransferAll(ctx, w.Range, func(string) bool { return true })
 		if took := time.Since(began); took > 7*time.Second {
 			t.Errorf("it took %v", took)
 		}

@@ -108,7 +108,7 @@ func TestRS11CopyMadeAgainMeanwhileStays(t *testing.T) {
 		if v, _ = w.Topic("t"); confirmed.Names("n1") || len(v.Sets[0].InSync) != 3 {
 			t.Fatalf("%+v, then %+v", confirmed, v.Sets[0])
 		}
-		left, err := n1.running().RetireCopy("t", v.ID, 0, confirmed.Epoch)
+		left, err := n1.running().RetireReplica("t", v.ID, 0, confirmed.Epoch)
 		if err != nil || left != "" {
 			t.Errorf("a copy in sync was given up: %q, %v", left, err)
 		}
@@ -177,7 +177,7 @@ func TestRS9LeasesSurviveTwoHandOversAtOnce(t *testing.T) {
 		w.mu.Lock()
 		n1.deaf, n1.known["t"] = false, v // it knows, and has not got round to it
 		w.mu.Unlock()
-		n1.running().HandOverAll(t.Context(), w.Range, func(id string) bool { return id == "n2" })
+		n1.running().TransferAll(t.Context(), w.Range, func(id string) bool { return id == "n2" })
 		pass(time.Second)
 		if v, _ = w.Topic("t"); v.Sets[0].Leader != "n2" {
 			t.Fatalf("%+v", v.Sets[0])
@@ -197,7 +197,7 @@ func TestRS9IdlePartitionGivenToADeadNodeComesBack(t *testing.T) {
 		must(t, n0.store(10))
 		n0.restart(func() {}) // closes the partition
 		n1.stop()
-		n0.running().HandOverAll(t.Context(), w.Range, func(string) bool { return true })
+		n0.running().TransferAll(t.Context(), w.Range, func(string) bool { return true })
 		n0.restart(func() {})
 		ctx, stop := context.WithCancel(t.Context())
 		go w.watch(ctx, func(n *node) bool { return n.running() == nil })

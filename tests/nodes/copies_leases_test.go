@@ -36,7 +36,7 @@ func TestRS9ManyLeasesAreHandedOver(t *testing.T) {
 			w.copies()
 			w.alter(func(v *model.Topic) { v.MaxInFlight = count })
 			all := w.nodes[0].leased(count)
-			w.nodes[0].running().HandOverAll(t.Context(), w.Range, func(string) bool { return true })
+			w.nodes[0].running().TransferAll(t.Context(), w.Range, func(string) bool { return true })
 			pass(time.Second)
 			b := w.nodes[1].running()
 			again, _ := b.Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})

@@ -78,7 +78,7 @@ func TestRS4aLeaderThatLostRecordsGivesWay(t *testing.T) {
 		},
 		"hand-over": func(w *world, harm func(*node)) {
 			w.nodes[1].restart(func() { harm(w.nodes[1]) })
-			w.nodes[0].running().HandOverAll(w.t.Context(), w.Range, func(string) bool { return true })
+			w.nodes[0].running().TransferAll(w.t.Context(), w.Range, func(string) bool { return true })
 			w.nodes[0].stop()
 		},
 	}

@@ -64,7 +64,7 @@ func TestRS9NoAckIsTakenAfterAnUndecidedHandOver(t *testing.T) {
 		n0.setDeaf(true)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		go b.HandOverAll(ctx, w.Range, func(string) bool { return true })
+		go b.TransferAll(ctx, w.Range, func(string) bool { return true })
 		pass(time.Second / 2)
 		if err := b.Settle(t.Context(), "t", model.Settlement{Handle: ds[0].Handle, Op: model.Ack}); err == nil {
 			t.Error("the ack was taken by the node that had given its queue away")

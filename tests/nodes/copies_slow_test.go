@@ -70,7 +70,7 @@ func TestRS9StopHandsOverToASlowDisk(t *testing.T) {
 		bubble(t, 2, func(t *testing.T, w *world) {
 			led := w.ledByFirst(topics)
 			defer w.nodes[1].slowDisk(sync, false)()
-			w.nodes[0].running().HandOverAll(t.Context(), w.Range, func(string) bool { return true })
+			w.nodes[0].running().TransferAll(t.Context(), w.Range, func(string) bool { return true })
 			if n := led(); n > 0 {
 				t.Errorf("%d of %d are not handed over", n, topics)
 			}
@@ -83,7 +83,7 @@ func TestRS9StopHandsOverToASlowDisk(t *testing.T) {
 func TestRS14ManyLeadsGoBackToASlowDisk(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {
 		led, n0 := w.ledByFirst(100), w.nodes[0]
-		n0.running().HandOverAll(t.Context(), w.Range, func(string) bool { return true })
+		n0.running().TransferAll(t.Context(), w.Range, func(string) bool { return true })
 		pass(time.Second)
 		n0.stop()
 		pass(5 * time.Second)
@@ -107,7 +107,7 @@ func TestRS9CopyThatIsToLeaveIsASuccessor(t *testing.T) {
 			pass(time.Second)
 			must(t, n0.store(1))
 			if stops {
-				n0.running().HandOverAll(t.Context(), w.Range, func(string) bool { return true })
+				n0.running().TransferAll(t.Context(), w.Range, func(string) bool { return true })
 			} else {
 				n0.fs.Fail(disktest.Rule{Op: disktest.OpWrite, Err: syscall.ENOSPC})
 				defer n0.fs.ClearRules()
@@ -125,7 +125,7 @@ func (w *world) handsAllOver(led func() int) {
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), 5*time.Second)
 	defer cancel()
-	w.nodes[0].running().HandOverAll(ctx, w.Range, func(string) bool { return true })
+	w.nodes[0].running().TransferAll(ctx, w.Range, func(string) bool { return true })
 	if n := led(); n > 0 {
 		w.t.Errorf("%d are not handed over", n)
 	}

@@ -58,7 +58,7 @@ func TestRS9StopDoesNotWaitOutASuccessorThatIsAlone(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		b, r := n0.b, n0.r
-		b.HandOverAll(ctx, w.Range, func(string) bool { return true })
+		b.TransferAll(ctx, w.Range, func(string) bool { return true })
 		err := b.Close()
 		calls := n0.fs.Calls()
 		_ = r.Close()
@@ -82,7 +82,7 @@ func TestRS9AcksThatWereHandedOverSurviveAStop(t *testing.T) {
 			must(t, n0.running().Settle(t.Context(), "t", model.Settlement{Handle: d.Handle, Op: model.Ack}))
 		}
 		n1.fs.Fail(disktest.Rule{Op: disktest.OpRead, Path: "handover", Hang: hang})
-		n0.running().HandOverAll(t.Context(), w.Range, func(string) bool { return true })
+		n0.running().TransferAll(t.Context(), w.Range, func(string) bool { return true })
 		n0.stop()
 		pass(300 * time.Millisecond)
 		b := n1.running()

@@ -166,7 +166,7 @@ func (w *world) watch(ctx context.Context, silent func(*node) bool) {
 				if !gone && set.LedBy(leader.volume()) {
 					continue
 				}
-				next, ok := replicaset.TakeOver(*set, v.MinCopiesOf(set), func(vol model.Volume) bool {
+				next, ok := replicaset.FailOver(*set, v.MinCopiesOf(set), func(vol model.Volume) bool {
 					n := w.node(vol.Node)
 					return since[n].IsZero() && n.volume() == vol
 				})

@@ -134,7 +134,7 @@ func (n *node) start() {
 	b, err := broker.Open(broker.Options{
 		FS: n.fs, DataDir: dataDir, Node: n.id, Volume: n.volume().Instance, Topics: records{n}, Replicas: r, Clock: clock.Real(), Logger: w.log,
 		TakeSpace:    func(bytes int64) (func(), error) { return in.TakeSpace(bytes) },
-		IdleEviction: w.idle, ColdWalk: w.idle, Rewind: fanout.Rewind, PutBack: n.older.Load,
+		IdleEviction: w.idle, ColdWalk: w.idle, Rewind: fanout.Rewind, Restored: n.older.Load,
 	})
 	must(w.t, err)
 	must(w.t, b.Recover(w.t.Context(), func(yield func(*model.TopicView) bool) { w.Range(yield) }))

@@ -72,10 +72,10 @@ type Store interface {
 	// Applies returns nil if every member can apply the command's entry type.
 	Applies(c catalog.Command) error
 
-	// LastAnswer returns when a server last responded to a Raft heartbeat, or zero if it never has.
-	LastAnswer(id string) time.Time
-	// Stands reports whether the server said in that response that its metadata replica has long been stalled.
-	Stands(id string) bool
+	// LastResponse returns when a server last responded to a Raft heartbeat, or zero if it never has.
+	LastResponse(id string) time.Time
+	// ReportsStalled reports whether the server said in that response that its metadata replica has long been stalled.
+	ReportsStalled(id string) bool
 	// Predecessor returns the previous Raft leader, how long this node has not heard from it, and how long no node
 	// has.
 	Predecessor() (id string, unheard, unheardByAll time.Duration)

@@ -145,7 +145,7 @@ func (c *Controller) reachableMembers() reachable {
 	heard := make(map[string]lastResponse, len(members))
 	for i := range members {
 		m := &members[i]
-		at := c.store.LastAnswer(m.ID)
+		at := c.store.LastResponse(m.ID)
 		h, ok := r.failover.heard[m.ID]
 		if !ok {
 			h = lastResponse{at: at, since: r.elapsed, moved: r.elapsed}
@@ -155,7 +155,7 @@ func (c *Controller) reachableMembers() reachable {
 		if !ok && at.IsZero() {
 			h.since -= c.silentBefore(m.ID)
 		}
-		if h.stalled = c.store.Stands(m.ID); !h.stalled {
+		if h.stalled = c.store.ReportsStalled(m.ID); !h.stalled {
 			h.moved = r.elapsed
 		}
 		heard[m.ID] = h
@@ -222,7 +222,7 @@ func (c *Controller) findFailovers(mayLead func(model.Volume) bool) (found []fai
 			if !silent {
 				c.noteStalled(model.PartitionKey{Topic: v.Name, Partition: p}, lacked)
 			}
-			next, ok := replicaset.TakeOver(*s, v.MinCopiesOf(s), mayLead)
+			next, ok := replicaset.FailOver(*s, v.MinCopiesOf(s), mayLead)
 			switch key := (model.PartitionKey{Topic: v.Name, Partition: p}); {
 			case !ok && silent && w.reachable.noneLeft(s) && mayLead(model.Volume{Node: s.Leader, Instance: w.reachable[s.Leader]}):
 				change := catalog.ReplicaChange{Topic: v.Name, ID: v.ID, Partition: p, Epoch: s.Epoch, Set: w.reachable.empty(*s)}

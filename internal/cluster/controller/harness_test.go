@@ -118,8 +118,8 @@ func (s *seam) AwaitElection(ctx context.Context) bool {
 	return s.awaits && s.Store.AwaitElection(ctx)
 }
 
-// LastAnswer is by the controllers' clock: Raft's own heartbeats are on the real one.
-func (s *seam) LastAnswer(id string) time.Time {
+// LastResponse is by the controllers' clock: Raft's own heartbeats are on the real one.
+func (s *seam) LastResponse(id string) time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if at, ok := s.quiet[id]; ok {
@@ -128,7 +128,7 @@ func (s *seam) LastAnswer(id string) time.Time {
 	return s.clk.Now()
 }
 
-func (s *seam) Stands(id string) bool {
+func (s *seam) ReportsStalled(id string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Contains(s.stand, id)

@@ -47,7 +47,7 @@ func (c *Controller) Place(ctx context.Context, n, copies int, parentOwners []st
 func (c *Controller) choose(n, copies int, avoid []string) ([][]string, error) {
 	members := c.store.Members()
 	// A member whose metadata replica is stalled would not learn of its new partitions.
-	able := slices.DeleteFunc(slices.Clone(members), func(m model.Member) bool { return c.store.Stands(m.ID) })
+	able := slices.DeleteFunc(slices.Clone(members), func(m model.Member) bool { return c.store.ReportsStalled(m.ID) })
 	if ids, _ := receivers(able); len(ids) >= max(copies, 1) {
 		members = able
 	}

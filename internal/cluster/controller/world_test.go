@@ -72,7 +72,7 @@ func (w *world) step(v *model.TopicView, p int) bool {
 	s := w.set(v, p)
 	self, _ := model.VolumeOf(s.InSync, s.Leader)
 	if !w.answers(self) {
-		next, ok := replicaset.TakeOver(s, v.MinCopiesOf(&s), w.answers)
+		next, ok := replicaset.FailOver(s, v.MinCopiesOf(&s), w.answers)
 		if ok {
 			w.put(v, p, next)
 		}
@@ -85,7 +85,7 @@ func (w *world) step(v *model.TopicView, p int) bool {
 		}
 	}
 	l := replicaset.Lead{Set: &s, Self: self, MinInSync: v.MinCopiesOf(&s),
-		Confirmed: func(model.Volume) int64 { return 0 }, Silent: func(v model.Volume) bool { return !w.answers(v) }}
+		Confirmed: func(model.Volume) int64 { return 0 }, TimedOut: func(v model.Volume) bool { return !w.answers(v) }}
 	next, ok := l.Next(known)
 	if ok {
 		w.put(v, p, next)

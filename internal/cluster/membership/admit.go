@@ -45,9 +45,9 @@ func (m *Membership) Join(ctx context.Context, r peer.JoinRequest) peer.JoinAnsw
 		return peer.JoinAnswer{Status: http.StatusBadRequest, Reason: why}
 	}
 	switch same, err := m.store.SameCluster(r.Cluster); {
-	case err != nil || m.self.Topics && m.store.Unfounded():
+	case err != nil || m.self.Topics && m.store.NotBootstrapped():
 		return peer.JoinAnswer{Status: http.StatusServiceUnavailable, Reason: model.ErrUnavailable.Error()}
-	case m.store.Unfounded():
+	case m.store.NotBootstrapped():
 		return peer.JoinAnswer{Status: http.StatusPreconditionFailed, Reason: "this node has no cluster state"}
 	case !same:
 		return peer.JoinAnswer{Status: http.StatusConflict, Code: codeOtherCluster, Reason: fmt.Sprintf(
@@ -141,7 +141,7 @@ func (m *Membership) admit(ctx context.Context, r peer.JoinRequest) (peer.JoinAn
 		if s.Addr != r.RaftAddr || s.ID == r.ID {
 			continue
 		}
-		if m.inTouch(s.ID) || m.store.AnswersAt(r.ID, r.RaftAddr) != nil {
+		if m.inTouch(s.ID) || m.store.RespondsAt(r.ID, r.RaftAddr) != nil {
 			return peer.JoinAnswer{Status: http.StatusBadRequest, Reason: fmt.Sprintf(
 				"raft address %q of node %q is already used by node %q", r.RaftAddr, r.ID, s.ID)}, nil
 		}
@@ -219,7 +219,7 @@ type answeredFunc func(metastore.Server) bool
 // on a voter that has just gone leaves the cluster without a leader until that voter returns.
 func (m *Membership) awaitAnswers(ctx context.Context, enough func(answered answeredFunc) bool) (answered answeredFunc, ok bool) {
 	since := m.clock.Now()
-	answered = func(s metastore.Server) bool { return m.store.Answered(s, since) }
+	answered = func(s metastore.Server) bool { return m.store.Responded(s, since) }
 	timer := m.clock.NewTimer(answerPoll)
 	defer timer.Stop()
 	for !enough(answered) {

@@ -20,7 +20,7 @@ func (j *joining) beginCluster(ctx context.Context) {
 			missing = append(missing, p.ID)
 		}
 	}
-	caller, ago := j.m.store.Called()
+	caller, ago := j.m.store.LastCaller()
 	switch {
 	case ctx.Err() != nil:
 	case c.refusal != nil && fatal(c.refusal):

@@ -61,7 +61,7 @@ func (m *Membership) Current(ctx context.Context) error {
 func (m *Membership) catchUpAfterSilences() {
 	for {
 		select {
-		case <-m.store.Contact().Silences():
+		case <-m.store.Contact().ContactGaps():
 		case <-m.ctx.Done():
 			return
 		}
@@ -109,7 +109,7 @@ func (m *Membership) catchUp(ctx context.Context) error {
 		voters++
 		if s.ID == m.self.ID {
 			asked++
-			all.Go(func() { answers <- m.store.ReachTold(ctx) })
+			all.Go(func() { answers <- m.store.AwaitReportedCommit(ctx) })
 		} else if addr := m.apiAddr(s.ID); addr != "" && !addrs[addr] {
 			asked++
 			addrs[addr] = true

@@ -151,7 +151,7 @@ func (m *Membership) Departure(id string) (d Departure) {
 			"or accept the loss of the messages that only they had with 'narad cluster partitions recover %s %d --from NODE --accept-loss'", len(waiting), first, first.Topic, first.Partition)
 	}
 	if r := m.record(id); r != nil && r.Draining && !d.removable() && d.Blocked == nil {
-		d.checkStalledMembers(members, id, leaders, max(most, 1), m.store.Stands)
+		d.checkStalledMembers(members, id, leaders, max(most, 1), m.store.ReportsStalled)
 		if err := m.store.Applies(catalog.ChangeReplicas{}); err != nil {
 			d.block(blockedHeldBack, "no partition can move, since %v: upgrade that node, or if it never joined, 'narad cluster members forget' it", err)
 		}
@@ -265,7 +265,7 @@ func (m *Membership) checkDrained(ctx context.Context, r *model.Member) *Blocker
 	case err != nil:
 		return &Blocker{blockedStatus, fmt.Sprintf(
 			"it is unreachable and may hold messages that no other node has (%v): bring it back, or discard them with --accept-loss", err)}
-	case !s.Draining && m.store.Stands(r.ID):
+	case !s.Draining && m.store.ReportsStalled(r.ID):
 		return &Blocker{blockedStatus, "it has not learned of its decommission, because its metadata replica is stalled: check its log and its disk"}
 	case !s.Draining || s.ProduceInFlight > 0 || s.DispatchBacklog > 0:
 		return &Blocker{waitsBacklog, fmt.Sprintf("it has %d messages left to forward and %d produces in flight", s.DispatchBacklog, s.ProduceInFlight)}

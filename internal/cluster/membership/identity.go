@@ -15,7 +15,7 @@ import (
 // Peers sends requests to other nodes.
 type Peers interface {
 	Joiner
-	Introducer
+	StatusClient
 	// Register sends a heartbeat to the leader at an API address.
 	Register(ctx context.Context, addr string, r peer.MemberReport) error
 	// Change forwards a metadata change to the leader at an API address.
@@ -24,8 +24,8 @@ type Peers interface {
 	CatchUp(ctx context.Context, addr string) error
 }
 
-// Introducer asks the node at an API address for its identity.
-type Introducer interface {
+// StatusClient asks the node at an API address for its identity.
+type StatusClient interface {
 	NodeStatus(ctx context.Context, addr string) (peer.NodeStatus, error)
 }
 
@@ -34,7 +34,7 @@ type Introducer interface {
 // processes are told apart by the random id that each generates at startup. The address may be the one that the
 // calling process is configured with. No response counts as no process, because a node that has moved leaves nothing
 // at its old address.
-func CheckVacant(ctx context.Context, nodes Introducer, id, addr, own string, who peer.Identity) error {
+func CheckVacant(ctx context.Context, nodes StatusClient, id, addr, own string, who peer.Identity) error {
 	s, err := nodes.NodeStatus(ctx, addr)
 	if err != nil || s.Node != id {
 		return nil

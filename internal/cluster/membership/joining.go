@@ -88,7 +88,7 @@ func (j *joining) raftState() (s raftState, own *metastore.Server) {
 	own = find(servers, j.m.self.ID)
 	leader, _ := j.m.store.Leader()
 	switch {
-	case leader == "" && j.m.store.Unfounded() && !j.m.self.Topics && slices.Contains(j.m.founders, j.m.self.ID):
+	case leader == "" && j.m.store.NotBootstrapped() && !j.m.self.Topics && slices.Contains(j.m.founders, j.m.self.ID):
 		return unfounded, own
 	case leader == "" && len(servers) == 0:
 		return outside, nil
@@ -137,7 +137,7 @@ func (j *joining) ask(ctx context.Context, s raftState) {
 	// Once any entry has been replicated here, declaring an empty volume would be false and could lift a later
 	// tombstone. The first entry does not count: an initial member writes it itself, in this process or an earlier
 	// one, when no peer responds.
-	empty := j.m.store.Unfounded() && (j.m.self.Empty || !j.m.self.Topics)
+	empty := j.m.store.NotBootstrapped() && (j.m.self.Empty || !j.m.self.Topics)
 	req := j.m.self.request(empty, j.m.store.Report().EntryTypes)
 	var targets []string
 	if _, addr := j.m.Hint(); peer.Dialable(addr) {

@@ -35,12 +35,12 @@ type Self struct {
 type Options struct {
 	Self  Self
 	Peers []config.Peer // as configured; empty for a standalone node, which never joins
-	// Founders are the ids of the initial members, which bootstrap a cluster together once all of them have empty
+	// InitialMembers are the ids of the initial members, which bootstrap a cluster together once all of them have empty
 	// volumes. If it is empty, every peer is an initial member.
-	Founders []string
-	Store    *metastore.Store
-	Client   Peers
-	Users    access.Reader // used to check that a caller is an admin; nil if security is off
+	InitialMembers []string
+	Store          *metastore.Store
+	Client         Peers
+	Users          access.Reader // used to check that a caller is an admin; nil if security is off
 
 	FS      disk.FS       // if nil, this node's removal is not remembered across restarts
 	DataDir string        // slash-separated
@@ -100,7 +100,7 @@ func New(o Options) *Membership {
 		refused:     make(chan error, 1),
 		propagation: propagation{catchUpLock: make(chan struct{}, 1), waitLock: make(chan struct{}, 1)},
 	}
-	if m.founders = o.Founders; len(m.founders) == 0 {
+	if m.founders = o.InitialMembers; len(m.founders) == 0 {
 		for _, p := range o.Peers {
 			m.founders = append(m.founders, p.ID)
 		}

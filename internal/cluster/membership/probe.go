@@ -24,7 +24,7 @@ type ProbeOptions struct {
 
 	Client interface {
 		Joiner
-		Introducer
+		StatusClient
 	}
 	Clock  clock.Clock
 	Logger *slog.Logger

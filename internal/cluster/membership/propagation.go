@@ -71,7 +71,7 @@ func (m *Membership) askAll(ctx context.Context) {
 func (m *Membership) inTouch(id string) bool {
 	led := m.store.LedFor()
 	fresh := led > 0 && led <= answerWait && m.store.HeartbeatFailing(id) == nil
-	return fresh || m.clock.Now().Sub(m.store.LastAnswer(id)) <= answerWait
+	return fresh || m.clock.Now().Sub(m.store.LastResponse(id)) <= answerWait
 }
 
 // retryLagging asks a lagging member to catch up until it does. It stops if Raft loses contact with the member too:

@@ -109,8 +109,8 @@ func TestSpreadAsksOnWhomOnlyRaftReaches(t *testing.T) {
 		if time.Since(began) >= propagationTimeout {
 			slow++
 		}
-		last := lead.store.LastAnswer(w.nodes[(l+1)%3].id)
-		w.eventually(func() bool { return lead.store.LastAnswer(w.nodes[(l+1)%3].id).After(last) }, "another heartbeat to be answered")
+		last := lead.store.LastResponse(w.nodes[(l+1)%3].id)
+		w.eventually(func() bool { return lead.store.LastResponse(w.nodes[(l+1)%3].id).After(last) }, "another heartbeat to be answered")
 	}
 	if slow > 1 {
 		t.Errorf("%d of 5 changes waited for a member that does not answer", slow)

@@ -79,20 +79,20 @@ func (s *Store) Predecessor() (id string, unheard, unheardByAll time.Duration) {
 // succeeded or none failed in the last 12 s.
 func (s *Store) HeartbeatFailing(id string) error { return s.transport.HeartbeatFailing(id) }
 
-// Answered reports whether a server, at its address in the configuration, has responded to a heartbeat that this
+// Responded reports whether a server, at its address in the configuration, has responded to a heartbeat that this
 // leader sent after since. Heartbeats are sent every 250 ms. HeartbeatFailing can take the transport's 10 s timeout
-// to notice a server that drops packets, whereas Answered is positive proof that the server is reachable.
-func (s *Store) Answered(server Server, since time.Time) bool {
-	return s.transport.AnsweredSince(server.ID, server.Addr, since)
+// to notice a server that drops packets, whereas Responded is positive proof that the server is reachable.
+func (s *Store) Responded(server Server, since time.Time) bool {
+	return s.transport.RespondedSince(server.ID, server.Addr, since)
 }
 
-// LastAnswer returns when a server last responded to one of this node's heartbeats, regardless of when that was sent,
+// LastResponse returns when a server last responded to one of this node's heartbeats, regardless of when that was sent,
 // or zero if it has not responded in this term. A paused process responds as soon as it resumes.
-func (s *Store) LastAnswer(id string) time.Time { return s.transport.LastAnswer(id) }
+func (s *Store) LastResponse(id string) time.Time { return s.transport.LastResponse(id) }
 
-// Stands reports whether this node is the leader and a server's heartbeat responses say that its metadata replica has
+// ReportsStalled reports whether this node is the leader and a server's heartbeat responses say that its metadata replica has
 // been stalled for 10 s.
-func (s *Store) Stands(id string) bool { return s.IsLeader() && s.transport.Stands(id) }
+func (s *Store) ReportsStalled(id string) bool { return s.IsLeader() && s.transport.ReportsStalled(id) }
 
 // AddNonvoter stages a server, which then receives every entry but does not vote. A server that is already in the
 // configuration keeps its vote and gets the new address. A joiner that runs an older release than the cluster is
@@ -113,8 +113,8 @@ func (s *Store) AddVoter(ctx context.Context, id, addr string) error {
 	})
 }
 
-// AnswersAt returns nil if the server with the given id responds at a Raft address.
-func (s *Store) AnswersAt(id, addr string) error { return s.transport.Confirm(id, addr) }
+// RespondsAt returns nil if the server with the given id responds at a Raft address.
+func (s *Store) RespondsAt(id, addr string) error { return s.transport.Confirm(id, addr) }
 
 // Displace frees the address of a server that is gone, because Raft allows only one server per address. The server
 // gets a placeholder address that cannot be dialed.
@@ -231,7 +231,7 @@ func (s *Store) answering(ctx context.Context, voters []Server) []Server {
 	poll := s.clock.NewTimer(answerPoll)
 	defer poll.Stop()
 	for {
-		out := slices.DeleteFunc(slices.Clone(voters), func(v Server) bool { return !s.Answered(v, since) })
+		out := slices.DeleteFunc(slices.Clone(voters), func(v Server) bool { return !s.Responded(v, since) })
 		if len(out) > 0 {
 			return out
 		}
@@ -249,12 +249,12 @@ func (s *Store) answering(ctx context.Context, voters []Server) []Server {
 // Contact returns the state of this node's Raft contact with the other nodes.
 func (s *Store) Contact() *raftnet.Contact { return s.transport.Contact() }
 
-// StandsStill reports whether this replica is stalled: it has not applied what a leader reported as committed.
-func (s *Store) StandsStill() bool { return s.transport.Contact().StandsStill() }
+// Stalled reports whether this replica is stalled: it has not applied what a leader reported as committed.
+func (s *Store) Stalled() bool { return s.transport.Contact().Stalled() }
 
-// ReachTold returns nil once this replica has applied everything that a leader had reported as committed at the time
+// AwaitReportedCommit returns nil once this replica has applied everything that a leader had reported as committed at the time
 // of the call. It returns model.ErrBehind if the replica has been stalled for too long.
-func (s *Store) ReachTold(ctx context.Context) error {
+func (s *Store) AwaitReportedCommit(ctx context.Context) error {
 	told := s.transport.LeaderCommit()
 	timer := s.clock.NewTimer(answerPoll)
 	defer timer.Stop()

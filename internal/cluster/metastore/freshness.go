@@ -74,7 +74,7 @@ func (s *Store) becomeCurrent(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, applyWaitMax)
 	defer cancel()
-	if s.ReachTold(ctx) == nil {
+	if s.AwaitReportedCommit(ctx) == nil {
 		return nil
 	}
 	return s.checkApplied(committed)

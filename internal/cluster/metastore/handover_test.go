@@ -39,7 +39,7 @@ func TestHandOverSkipsTheDead(t *testing.T) {
 		c.kill(gone)
 		dead := Server{ID: c.nodes[gone].id, Addr: c.addr(gone), Voter: true}
 		c.eventually(func() error {
-			if s.Answered(dead, time.Now().Add(-answeredLately)) {
+			if s.Responded(dead, time.Now().Add(-answeredLately)) {
 				return errNotYet
 			}
 			return nil

@@ -43,7 +43,7 @@ func TestRestartedVoterDoesNotShortenTheSilenceOfALeader(t *testing.T) {
 	c.start(voter, asksNobody)
 	narad.Eventually(t, clusterWait, func() bool { return next.Writable() == nil }, "the next leader")
 	former, _, vouched := next.Predecessor()
-	if silent := time.Since(old.LastAnswer(c.nodes[voter].id)); former != c.nodes[a].id || vouched > silent {
+	if silent := time.Since(old.LastResponse(c.nodes[voter].id)); former != c.nodes[a].id || vouched > silent {
 		t.Errorf("the new leader takes %q for unheard by all for %v; %s was answered %v ago", former, vouched, c.nodes[a].id, silent)
 	}
 }

@@ -29,7 +29,7 @@ type Store struct {
 	self      Options
 	started   time.Time
 	gate      gate
-	putBack   atomic.Bool // see PutBack
+	putBack   atomic.Bool // see Restored
 
 	raft      *raft.Raft
 	logs      *raftboltdb.BoltStore

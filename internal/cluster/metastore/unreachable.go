@@ -17,7 +17,7 @@ func (s *Store) Unreachable() ([]string, error) {
 	var ids []string
 	for _, server := range s.Servers() {
 		unheard := ledFor
-		if at := s.LastAnswer(server.ID); !at.IsZero() {
+		if at := s.LastResponse(server.ID); !at.IsZero() {
 			unheard = s.clock.Now().Sub(at)
 		} else if server.ID == former {
 			unheard = formerUnheard

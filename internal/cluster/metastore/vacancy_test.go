@@ -82,7 +82,7 @@ func TestClusterAnswered(t *testing.T) {
 	lead, i := c.waitLeader(), c.follower()
 	s := c.nodes[lead].store
 	answered := func(since time.Time) bool {
-		return s.Answered(Server{ID: c.nodes[i].id, Addr: c.addr(i)}, since)
+		return s.Responded(Server{ID: c.nodes[i].id, Addr: c.addr(i)}, since)
 	}
 	since := s.clock.Now()
 	narad.Eventually(t, clusterWait, func() bool { return answered(since) }, "the follower to answer")

@@ -97,12 +97,12 @@ func readVote(o Options, rd raftDisk) (votes, back bool, err error) {
 // keyPutBack records that older metadata was restored. It outlasts markRestored, which the first catch-up clears.
 var keyPutBack = []byte("NaradPutBack")
 
-// PutBack reports whether older metadata was restored, at this start or an earlier one, and MessagesChecked has not
+// Restored reports whether older metadata was restored, at this start or an earlier one, and ClearRestored has not
 // been called since. The node's messages may then be just as old.
-func (s *Store) PutBack() bool { return s.putBack.Load() }
+func (s *Store) Restored() bool { return s.putBack.Load() }
 
-// MessagesChecked clears the state that PutBack reports.
-func (s *Store) MessagesChecked() error {
+// ClearRestored clears the state that Restored reports.
+func (s *Store) ClearRestored() error {
 	if !s.putBack.Swap(false) {
 		return nil
 	}
@@ -160,18 +160,18 @@ func (s *Store) allowVoteIfComplete() bool {
 	return true
 }
 
-// Unfounded reports whether, as far as this node knows, no cluster exists yet: its log holds at most the bootstrap
+// NotBootstrapped reports whether, as far as this node knows, no cluster exists yet: its log holds at most the bootstrap
 // entry that every initial member writes.
-func (s *Store) Unfounded() bool { return s.raft.LastIndex() <= 1 }
+func (s *Store) NotBootstrapped() bool { return s.raft.LastIndex() <= 1 }
 
-// Called returns the cluster member that last sent this node a Raft request while this node belonged to no cluster,
+// LastCaller returns the cluster member that last sent this node a Raft request while this node belonged to no cluster,
 // and how long there has been no such request.
-func (s *Store) Called() (by *raftnet.Caller, ago time.Duration) { return s.transport.Called() }
+func (s *Store) LastCaller() (by *raftnet.Caller, ago time.Duration) { return s.transport.LastCaller() }
 
 // Found lets this node take part in the first election of a new cluster. The caller must have confirmed with every
 // other initial member that it has no state either.
 func (s *Store) Found() error {
-	if !s.Unfounded() {
+	if !s.NotBootstrapped() {
 		return nil
 	}
 	if s.Blank() {

@@ -400,10 +400,10 @@ func TestRS3cPutBackHoldsUntilTheMessagesAreChecked(t *testing.T) {
 	must(t, s.allowVote())
 	must(t, s.Close())
 	for _, want := range []bool{true, false} {
-		if s = openStore(t, dir); s.PutBack() != want {
+		if s = openStore(t, dir); s.Restored() != want {
 			t.Errorf("put back: %t", !want)
 		}
-		must(t, s.MessagesChecked())
+		must(t, s.ClearRestored())
 		must(t, s.Close())
 	}
 }

@@ -86,7 +86,7 @@ type leader struct {
 	topics map[string]model.Topic
 }
 
-func (l *leader) StandsStill() bool { return l.stands }
+func (l *leader) Stalled() bool { return l.stands }
 
 func (l *leader) LeaderTopic(_ context.Context, name string) (model.Topic, bool, error) {
 	if !l.leads {

@@ -15,9 +15,9 @@ import (
 type Metadata interface {
 	LeaderTopic(ctx context.Context, name string) (t model.Topic, exists bool, err error)
 	LeaderAssignment(ctx context.Context, topic string, partition int) (model.Assignment, error)
-	// StandsStill reports whether this node's metadata has stalled: it lacks entries that a leader
+	// Stalled reports whether this node's metadata has stalled: it lacks entries that a leader
 	// announced as committed.
-	StandsStill() bool
+	Stalled() bool
 }
 
 // decodeTopic reads a request that holds only a topic name: ops 20 and 59.
@@ -121,7 +121,7 @@ func (s Server) ServeMetadata(m Metadata) {
 		return assignmentAnswer{a.Owner, a.Target, true, a.Set}, err
 	})
 	handle(s, noderpc.OpAppliedIndex, nil, decodeNothing, func(ctx context.Context, _ struct{}) (any, error) {
-		if noderpc.Behind(ctx) || m.StandsStill() {
+		if noderpc.Behind(ctx) || m.Stalled() {
 			return nil, model.ErrUnavailable
 		}
 		return nil, nil

@@ -8,8 +8,8 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// Heir stores records that another node accepted and cannot deliver; see ingress.Ingress.TakeOn.
-type Heir interface {
+// DrainTarget stores records that another node accepted and cannot deliver; see ingress.Ingress.TakeOn.
+type DrainTarget interface {
 	TakeOn(ctx context.Context, records [][]byte) error
 }
 
@@ -51,8 +51,8 @@ func (c *Client) TakeOn(ctx context.Context, addr string, records [][]byte) erro
 	return nil
 }
 
-// ServeHeir serves op 43.
-func (s Server) ServeHeir(h Heir) {
+// ServeDrainTarget serves op 43.
+func (s Server) ServeDrainTarget(h DrainTarget) {
 	handle(s, noderpc.OpTakeOn, always(noderpc.GateCommit), decodeRecords, func(ctx context.Context, records [][]byte) (any, error) {
 		return nil, h.TakeOn(ctx, records)
 	})

@@ -95,9 +95,9 @@ func (c *Contact) Follows(most time.Duration) bool {
 	return spoke == 0 || c.silences.Load() == c.caughtUp.Load() && c.now()-spoke < int64(most)
 }
 
-// Silences signals the end of each silence, so that the node can catch up before a request needs
+// ContactGaps signals the end of each silence, so that the node can catch up before a request needs
 // it.
-func (c *Contact) Silences() <-chan struct{} { return c.silent }
+func (c *Contact) ContactGaps() <-chan struct{} { return c.silent }
 
 // Behind returns how long this node has had announced commits that it has not applied.
 func (c *Contact) Behind() time.Duration {
@@ -107,28 +107,28 @@ func (c *Contact) Behind() time.Duration {
 	return 0
 }
 
-// StandsStill reports whether the metadata replica has stalled. The node then knows that its
+// Stalled reports whether the metadata replica has stalled. The node then knows that its
 // metadata is stale, and confirms nothing to others.
-func (c *Contact) StandsStill() bool { return c.Behind() > silenceMax }
+func (c *Contact) Stalled() bool { return c.Behind() > silenceMax }
 
-// Silence identifies a gap in contact after which this node has not caught up.
-type Silence struct{ number uint64 }
+// ContactGap identifies a gap in contact after which this node has not caught up.
+type ContactGap struct{ number uint64 }
 
 // InTouch reports whether this node has been in continuous contact since it last caught up. It is
 // false only if asking the other nodes could help. It is therefore true on a node that has never
 // had contact, and on a node that knows it is cut off, until that node learns of new commits.
-func (c *Contact) InTouch() (Silence, bool) {
+func (c *Contact) InTouch() (ContactGap, bool) {
 	last := c.last.Load()
 	number := c.silences.Load()
 	if last == 0 || last == c.cutOff.Load() && c.Behind() == 0 {
-		return Silence{}, true
+		return ContactGap{}, true
 	}
-	return Silence{number}, number == c.caughtUp.Load() && c.now()-last <= int64(silenceMax)
+	return ContactGap{number}, number == c.caughtUp.Load() && c.now()-last <= int64(silenceMax)
 }
 
 // CaughtUp records that this node asked the others at the given time and has applied everything
 // they had.
-func (c *Contact) CaughtUp(after Silence, at time.Time) {
+func (c *Contact) CaughtUp(after ContactGap, at time.Time) {
 	c.last.Store(max(c.last.Load(), int64(at.Sub(c.start)), 1))
 	c.caughtUp.Store(after.number)
 }

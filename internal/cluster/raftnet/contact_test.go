@@ -15,7 +15,7 @@ func TestOutOfTouchUntilCaughtUp(t *testing.T) {
 	clk := clock.NewFake(time.Unix(1000, 0))
 	w := newTransport(Options{Clock: clk, Shows: func(uint64) bool { return true }})
 	s := w.Contact()
-	touch := func(want bool, when string) Silence {
+	touch := func(want bool, when string) ContactGap {
 		t.Helper()
 		silence, ok := s.InTouch()
 		if ok != want {
@@ -84,7 +84,7 @@ func TestOutOfTouchWhileTheReplicaStandsStill(t *testing.T) {
 
 	stands := func(want bool, when string) {
 		t.Helper()
-		if got := w.Contact().StandsStill(); got != want {
+		if got := w.Contact().Stalled(); got != want {
 			t.Errorf("%s: the replica stands still %v", when, got)
 		}
 	}

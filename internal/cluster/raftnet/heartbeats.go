@@ -191,19 +191,19 @@ func (t *Transport) HeartbeatFailing(id string) error {
 	return nil
 }
 
-// AnsweredSince reports whether a server has responded to a heartbeat sent to addr at or after
+// RespondedSince reports whether a server has responded to a heartbeat sent to addr at or after
 // since.
-func (t *Transport) AnsweredSince(id, addr string, since time.Time) bool {
+func (t *Transport) RespondedSince(id, addr string, since time.Time) bool {
 	h := t.heartbeatsTo(id)
 	return !h.answered.IsZero() && string(h.addr) == addr && !h.sent.Before(since)
 }
 
-// LastAnswer returns when a server last responded to a heartbeat, or zero if it never has.
-func (t *Transport) LastAnswer(id string) time.Time { return t.heartbeatsTo(id).answered }
+// LastResponse returns when a server last responded to a heartbeat, or zero if it never has.
+func (t *Transport) LastResponse(id string) time.Time { return t.heartbeatsTo(id).answered }
 
-// Stands reports whether a server last reported that its metadata replica has stalled for
+// ReportsStalled reports whether a server last reported that its metadata replica has stalled for
 // hungAfter.
-func (t *Transport) Stands(id string) bool { return t.heartbeatsTo(id).stalled }
+func (t *Transport) ReportsStalled(id string) bool { return t.heartbeatsTo(id).stalled }
 
 // ForgetHeartbeats clears the heartbeat results at the start of a new term as leader.
 func (t *Transport) ForgetHeartbeats() {

@@ -44,22 +44,22 @@ func TestAnsweredSince(t *testing.T) {
 	clk := clock.NewFake(time.Unix(1_000, 0))
 	tr := newTransport(Options{Clock: clk})
 	t0 := clk.Now()
-	if tr.AnsweredSince("n", "a:1", t0) {
+	if tr.RespondedSince("n", "a:1", t0) {
 		t.Error("answered before any heartbeat")
 	}
 	tr.recordHeartbeat("n", "a:1", t0, nil)
-	if !tr.AnsweredSince("n", "a:1", t0) || tr.AnsweredSince("n", "a:1", t0.Add(1)) {
+	if !tr.RespondedSince("n", "a:1", t0) || tr.RespondedSince("n", "a:1", t0.Add(1)) {
 		t.Error("want it to count until it was sent, and not after")
 	}
-	if tr.AnsweredSince("n", "b:1", t0) || tr.AnsweredSince("m", "a:1", t0) {
+	if tr.RespondedSince("n", "b:1", t0) || tr.RespondedSince("m", "a:1", t0) {
 		t.Error("it counts for another address or server")
 	}
 	tr.recordHeartbeat("n", "a:1", t0.Add(1), errors.New("refused"))
-	if !tr.AnsweredSince("n", "a:1", t0) || tr.AnsweredSince("n", "a:1", t0.Add(1)) {
+	if !tr.RespondedSince("n", "a:1", t0) || tr.RespondedSince("n", "a:1", t0.Add(1)) {
 		t.Error("a failure counts as an answer, or undoes one")
 	}
 	tr.ForgetHeartbeats()
-	if tr.AnsweredSince("n", "a:1", t0) {
+	if tr.RespondedSince("n", "a:1", t0) {
 		t.Error("an answer of an earlier term counts")
 	}
 }
@@ -105,7 +105,7 @@ func TestRS7AnswerSaysThatTheReplicaStandsStill(t *testing.T) {
 	stands := func(want bool, when string) {
 		t.Helper()
 		must(t, leader.AppendEntries("b", follower.LocalAddr(), &raft.AppendEntriesRequest{RPCHeader: leader.header(), Term: 1}, &answer))
-		if got := leader.Stands("b"); got != want || !answer.Success {
+		if got := leader.ReportsStalled("b"); got != want || !answer.Success {
 			t.Errorf("%s: stands still %v, %+v", when, got, answer)
 		}
 	}

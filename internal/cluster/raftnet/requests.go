@@ -43,9 +43,9 @@ type Caller struct {
 	at       int64 // since contact.start
 }
 
-// Called returns the last Caller, or nil if there was none, and the time since that request or
+// LastCaller returns the last Caller, or nil if there was none, and the time since that request or
 // since the start.
-func (t *Transport) Called() (by *Caller, ago time.Duration) {
+func (t *Transport) LastCaller() (by *Caller, ago time.Duration) {
 	if by = t.called.Load(); by != nil {
 		return by, time.Duration(t.contact.now() - by.at)
 	}

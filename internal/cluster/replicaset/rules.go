@@ -33,8 +33,8 @@ type Lead struct {
 	// Confirmed returns the offset up to which a replica has confirmed syncing this log in the current leader term, or
 	// -1 if it has confirmed nothing.
 	Confirmed func(model.Volume) int64
-	// Silent reports whether a replica, in sync or not, has timed out (RS-5).
-	Silent func(model.Volume) bool
+	// TimedOut reports whether a replica, in sync or not, has timed out (RS-5).
+	TimedOut func(model.Volume) bool
 }
 
 // Commits reports whether the leader may append and commit new records. It may not while too few replicas are in sync
@@ -66,7 +66,7 @@ func (l *Lead) CommitTo() int64 {
 
 // mayJoin reports whether a replica responds and has every record that an in-sync replica must have (RS-2a).
 func (l *Lead) mayJoin(v model.Volume) bool {
-	return !l.Silent(v) && l.Confirmed(v) >= max(l.Began, l.Committed)
+	return !l.TimedOut(v) && l.Confirmed(v) >= max(l.Began, l.Committed)
 }
 
 func (l *Lead) lacks(v model.Volume) bool { return slices.Contains(l.Lacking, v) }
@@ -84,7 +84,7 @@ func (l *Lead) Next(known []model.Volume) (set model.ReplicaSet, ok bool) {
 		s.InSync, s.Eligible = slices.DeleteFunc(slices.Clone(s.InSync), l.lacks), slices.DeleteFunc(slices.Clone(s.Eligible), l.lacks)
 		return s, true
 	}
-	stay := slices.DeleteFunc(slices.Clone(s.InSync), func(v model.Volume) bool { return v != l.Self && l.Silent(v) })
+	stay := slices.DeleteFunc(slices.Clone(s.InSync), func(v model.Volume) bool { return v != l.Self && l.TimedOut(v) })
 	if len(stay) < len(s.InSync) {
 		return s.WithInSync(stay, l.MinInSync), true
 	}
@@ -117,11 +117,11 @@ func (l *Lead) Next(known []model.Volume) (set model.ReplicaSet, ok bool) {
 	return s.WithInSync(wanted, l.MinInSync), true
 }
 
-// TakeOver returns the replica set after a failover. The new leader is the first in-sync or eligible replica that
-// responds, preferring the order of Replicas (RS-7). If there is none, TakeOver returns false and the partition waits
+// FailOver returns the replica set after a failover. The new leader is the first in-sync or eligible replica that
+// responds, preferring the order of Replicas (RS-7). If there is none, FailOver returns false and the partition waits
 // for its old leader. If the new leader is the only replica left in sync, the others stay eligible until it has checked
 // its log and removes them itself (RS-4c).
-func TakeOver(s model.ReplicaSet, minInSync int, answers func(model.Volume) bool) (model.ReplicaSet, bool) {
+func FailOver(s model.ReplicaSet, minInSync int, answers func(model.Volume) bool) (model.ReplicaSet, bool) {
 	var able []model.Volume
 	for _, v := range slices.Concat(s.InSync, s.Eligible) {
 		if v.Node != s.Leader && answers(v) {

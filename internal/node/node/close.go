@@ -25,9 +25,9 @@ func (n *Node) Close() error {
 		n.awaitRejoined()
 	}
 	closePart(&c, "stop the controller", n.controller)
-	n.handOver()         // before the drain, so that the others continue without an election
-	if n.router != nil { // it has served consumers
-		n.handOverPartitions()    // replicated partitions continue elsewhere, with their leases
+	n.transferRaftLeadership() // before the drain, so that the others continue without an election
+	if n.router != nil {       // it has served consumers
+		n.transferPartitions()    // replicated partitions continue elsewhere, with their leases
 		n.awaitSettled()          // while acks still arrive, directly and through other nodes
 		n.router.ReleaseWaiters() // parked long polls end now, or the drain would wait for them
 		n.broker.ReleaseWaiters()
@@ -74,7 +74,7 @@ const (
 	rejoinMax   = 3 * time.Second // for the replicas of a just restarted member to get in sync
 	settleMax   = 3 * time.Second // for consumers to settle the messages that this node leased
 	dispatchMax = 2 * time.Second // for partition leaders to commit what this node accepted
-	handOverMax = 5 * time.Second // for the Raft leadership transfer, and again for those of partitions
+	transferMax = 5 * time.Second // for the Raft leadership transfer, and again for those of partitions
 )
 
 const rejoinPoll = 20 * time.Millisecond
@@ -112,13 +112,13 @@ func (n *Node) delayShutdown() {
 	}
 }
 
-// handOver transfers Raft leadership before the node stops, so that metadata writes resume after about 150 ms
+// transferRaftLeadership transfers Raft leadership before the node stops, so that metadata writes resume after about 150 ms
 // instead of after an election (MEM-7).
-func (n *Node) handOver() {
+func (n *Node) transferRaftLeadership() {
 	if n.store == nil || !n.store.IsLeader() || len(n.cfg.Cluster.Peers) == 0 {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), handOverMax)
+	ctx, cancel := context.WithTimeout(context.Background(), transferMax)
 	defer cancel()
 	if err := n.store.TransferLeadership(ctx); err != nil {
 		n.log.Error("leadership transfer on shutdown failed", "err", err)
@@ -127,12 +127,12 @@ func (n *Node) handOver() {
 	n.log.Info("leadership transferred before shutdown")
 }
 
-// handOverPartitions transfers the leadership of partitions to replicas on other nodes, so that clients do not
+// transferPartitions transfers the leadership of partitions to replicas on other nodes, so that clients do not
 // notice the stop (RS-9).
-func (n *Node) handOverPartitions() {
-	ctx, cancel := context.WithTimeout(context.Background(), handOverMax)
+func (n *Node) transferPartitions() {
+	ctx, cancel := context.WithTimeout(context.Background(), transferMax)
 	defer cancel()
-	n.broker.HandOverAll(ctx, n.store.Range, n.receives)
+	n.broker.TransferAll(ctx, n.store.Range, n.receives)
 }
 
 func (n *Node) receives(node string) bool {
@@ -146,7 +146,7 @@ func (n *Node) awaitRejoined() {
 	ctx, cancel := context.WithTimeout(context.Background(), rejoinMax)
 	defer cancel()
 	for v := range n.store.Range {
-		for ok := true; ok && awaitsCopy(v, n.self.ID, n.receives); v, ok = n.store.Topic(v.Name) {
+		for ok := true; ok && awaitsReplica(v, n.self.ID, n.receives); v, ok = n.store.Topic(v.Name) {
 			if !clock.Sleep(ctx, n.clk, rejoinPoll) {
 				n.log.Warn("stopping although some partitions have too few in-sync replicas without this node", "topic", v.Name, "waited", rejoinMax)
 				return
@@ -155,8 +155,8 @@ func (n *Node) awaitRejoined() {
 	}
 }
 
-// awaitsCopy reports whether a partition needs self to reach min_in_sync while a live member is still catching up.
-func awaitsCopy(v *model.TopicView, self string, lives func(node string) bool) bool {
+// awaitsReplica reports whether a partition needs self to reach min_in_sync while a live member is still catching up.
+func awaitsReplica(v *model.TopicView, self string, lives func(node string) bool) bool {
 	return v.Copies() > 1 && slices.ContainsFunc(v.Sets, func(s *model.ReplicaSet) bool {
 		inSync := func(node string) bool {
 			_, in := model.VolumeOf(s.InSync, node)

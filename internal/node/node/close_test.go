@@ -16,7 +16,7 @@ func TestRUN6AStopWaitsOnlyForCopiesThatItNeeds(t *testing.T) {
 			set.InSync = append(set.InSync, model.Volume{Node: string(id)})
 		}
 		v := &model.TopicView{Topic: model.Topic{Replicas: 3, MinInSync: 2}, Sets: []*model.ReplicaSet{nil, set}}
-		if got := awaitsCopy(v, "a", func(node string) bool { return node != c.dead }); got != c.waits {
+		if got := awaitsReplica(v, "a", func(node string) bool { return node != c.dead }); got != c.waits {
 			t.Errorf("%+v: waits %v", c, got)
 		}
 	}

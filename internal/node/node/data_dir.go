@@ -74,12 +74,12 @@ func (n *Node) introduce(ctx context.Context) error {
 	if len(cl.Peers) == 0 {
 		return nil
 	}
-	return n.checkVacant(ctx)
+	return n.checkNotRunning(ctx)
 }
 
-// checkVacant checks who responds at this node's advertised address, which should be this process, and at the
+// checkNotRunning checks who responds at this node's advertised address, which should be this process, and at the
 // address of the previous process on this data directory, which should be nobody.
-func (n *Node) checkVacant(ctx context.Context) (err error) {
+func (n *Node) checkNotRunning(ctx context.Context) (err error) {
 	rpc, peers, err := n.newClient("introduction", nil) // a separate client, so that its connection to this process is closed with it
 	if err != nil {
 		return err

@@ -32,18 +32,18 @@ var (
 // proves nothing, so the member is unconfirmed until a majority of voters report that they have security off too.
 // After that it stops asking, so that it survives the rolling restart that turns security on.
 type security struct {
-	open    atomic.Bool // confirmed: the cluster has security off
-	secured atomic.Bool // a peer reported that it has security on
-	shutOut atomic.Bool // a peer rejected this node's cluster secret
+	open           atomic.Bool // confirmed: the cluster has security off
+	secured        atomic.Bool // a peer reported that it has security on
+	secretRejected atomic.Bool // a peer rejected this node's cluster secret
 }
 
-func (n *Node) onTrial() bool {
+func (n *Node) unconfirmed() bool {
 	return !n.cfg.Security.Enabled && !n.cfg.Security.AllowDowngrade && !n.security.open.Load()
 }
 
 // checkDowngrade returns why an unconfirmed member must stop, based on its peers' responses and its metadata.
 func (n *Node) checkDowngrade() error {
-	if !n.onTrial() || len(n.cfg.Cluster.Peers) == 0 && len(n.store.Servers()) <= 1 {
+	if !n.unconfirmed() || len(n.cfg.Cluster.Peers) == 0 && len(n.store.Servers()) <= 1 {
 		return nil
 	}
 	admin, _, err := n.store.User(model.RootUsername) // only a secured node creates root, and a backup keeps it
@@ -55,12 +55,12 @@ func (n *Node) checkDowngrade() error {
 
 // askSecurity runs one round of asking the peers.
 func (n *Node) askSecurity(ctx context.Context) error {
-	if !n.onTrial() {
+	if !n.unconfirmed() {
 		return nil
 	}
 	caughtUp := n.store.CaughtUp() // read first, so that the voters are current and their responses are newer
 	answers, refused := n.askOthers(ctx)
-	if refused && !n.security.shutOut.Swap(true) {
+	if refused && !n.security.secretRejected.Swap(true) {
 		n.log.Warn("serving no requests until a majority of voters confirm that they have security off", "component", "audit", "err", errShutOut)
 	}
 	for _, s := range answers {
@@ -121,12 +121,12 @@ func (n *Node) askOthers(ctx context.Context) (answers map[string]peer.NodeStatu
 // watchSecurity repeats askSecurity until the outcome is known. On a secured node it warns about members with
 // security off.
 func (n *Node) watchSecurity(ctx context.Context) {
-	for n.onTrial() {
+	for n.unconfirmed() {
 		if err := n.askSecurity(ctx); err != nil {
 			n.fail(err)
 			return
 		}
-		if !n.onTrial() || !clock.Sleep(ctx, n.clk, askSecurityEvery) {
+		if !n.unconfirmed() || !clock.Sleep(ctx, n.clk, askSecurityEvery) {
 			return
 		}
 	}
@@ -162,7 +162,7 @@ func (g downgradeGate) Current(ctx context.Context) error {
 		return err
 	}
 	err := g.n.checkDowngrade()
-	if err == nil && g.n.onTrial() && g.n.security.shutOut.Load() {
+	if err == nil && g.n.unconfirmed() && g.n.security.secretRejected.Load() {
 		err = errShutOut
 	}
 	if err != nil {

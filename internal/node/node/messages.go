@@ -68,11 +68,11 @@ func (n *Node) stuckOf(ctx context.Context, key model.PartitionKey) []string {
 	return d.Stats[0].Stuck
 }
 
-// heldCopies gives access to this node's replicas. It implements reclaim.Copies.
-type heldCopies struct{ n *Node }
+// localReplicas gives access to this node's replicas. It implements reclaim.Copies.
+type localReplicas struct{ n *Node }
 
 // Assignment implements reclaim.Copies.
-func (h heldCopies) Assignment(ctx context.Context, topic string, p int) (model.Assignment, error) {
+func (h localReplicas) Assignment(ctx context.Context, topic string, p int) (model.Assignment, error) {
 	if h.n.store.IsLeader() {
 		return h.n.store.LeaderAssignment(ctx, topic, p)
 	}
@@ -83,9 +83,9 @@ func (h heldCopies) Assignment(ctx context.Context, topic string, p int) (model.
 	return h.n.peers.Assignment(ctx, addr, topic, p)
 }
 
-// RetireCopy implements reclaim.Copies.
-func (h heldCopies) RetireCopy(topic string, id model.Incarnation, p int, confirmed uint64) (string, error) {
-	return h.n.broker.RetireCopy(topic, id, p, confirmed)
+// RetireReplica implements reclaim.Copies.
+func (h localReplicas) RetireReplica(topic string, id model.Incarnation, p int, confirmed uint64) (string, error) {
+	return h.n.broker.RetireReplica(topic, id, p, confirmed)
 }
 
 func (n *Node) openBroker(context.Context) error {
@@ -105,7 +105,7 @@ func (n *Node) openBroker(context.Context) error {
 		IdleEviction:   time.Duration(s.IdleLogEvictionMS) * time.Millisecond,
 		ColdWalk:       time.Duration(s.ColdRetentionWalkMS) * time.Millisecond,
 		OffsetInterval: time.Duration(s.OffsetCommitIntervalMS) * time.Millisecond,
-		OpenFiles:      openFiles(), CaughtUp: n.store.CaughtUp, PutBack: n.store.PutBack, Current: n.store.AppliedCaughtUp, Notifier: n.peers,
+		OpenFiles:      openFiles(), CaughtUp: n.store.CaughtUp, Restored: n.store.Restored, Current: n.store.AppliedCaughtUp, Notifier: n.peers,
 		Cursors:      func(dir string) int64 { return fanout.Reached(disk.OS{}, dir) },
 		Needed:       fanout.Needed,
 		Rewind:       fanout.Rewind,
@@ -119,7 +119,7 @@ func (n *Node) openBroker(context.Context) error {
 	n.store.Subscribe(n.broker.TopicChanged)
 	n.reclaimer, err = reclaim.New(reclaim.Options{
 		FS: disk.OS{}, DataDir: n.dataDir(), Topics: n.store, Confirmer: n.store, Retirer: n.broker,
-		Copies: heldCopies{n}, Node: n.cfg.Cluster.NodeID,
+		Copies: localReplicas{n}, Node: n.cfg.Cluster.NodeID,
 		Clock: n.clk, Logger: n.log, Registry: n.reg,
 	})
 	if err != nil {
@@ -154,22 +154,22 @@ func (n *Node) openIngress(context.Context) (err error) {
 		FS: disk.OS{}, Dir: path.Join(n.dataDir(), datadir.WAL), Node: n.cfg.Cluster.NodeID,
 		Clock: n.clk, Logger: n.log, Registry: n.reg, Directory: n.store, Schemas: schemas,
 		Placement: n.router, Confirmer: n.store, Growing: !s.IngressWALPrealloc, ReserveBytes: reserve,
-		Draining: n.members.Draining, HandOn: n.handOn, Memory: n.memory.Dispatch,
+		Draining: n.members.Draining, HandOn: n.forwardToMember, Memory: n.memory.Dispatch,
 	})
 	return err
 }
 
-// handOn forwards records from this node's WAL to the WAL of a member that is not being decommissioned.
-func (n *Node) handOn(ctx context.Context, records [][]byte) error {
+// forwardToMember forwards records from this node's WAL to the WAL of a member that is not being decommissioned.
+func (n *Node) forwardToMember(ctx context.Context, records [][]byte) error {
 	stay := slices.DeleteFunc(slices.Clone(n.store.Members()), func(m model.Member) bool {
 		return m.ID == n.cfg.Cluster.NodeID || !m.Receives()
 	})
-	return inTurn(ctx, &n.heir, stay, func(m model.Member) error { return n.peers.TakeOn(ctx, m.Addr, records) })
+	return tryMembers(ctx, &n.nextDrainTarget, stay, func(m model.Member) error { return n.peers.TakeOn(ctx, m.Addr, records) })
 }
 
-// inTurn tries members until one succeeds. The rotation advances on each failure and persists across calls;
+// tryMembers tries members until one succeeds. The rotation advances on each failure and persists across calls;
 // otherwise a member that uses up the whole timeout would be the only one ever tried.
-func inTurn(ctx context.Context, turn *atomic.Uint64, members []model.Member, ask func(model.Member) error) error {
+func tryMembers(ctx context.Context, turn *atomic.Uint64, members []model.Member, ask func(model.Member) error) error {
 	err := fmt.Errorf("%w: no other member accepts messages", model.ErrUnavailable)
 	first := turn.Load()
 	for at := first; at < first+uint64(len(members)) && ctx.Err() == nil; at++ {

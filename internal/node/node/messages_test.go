@@ -16,7 +16,7 @@ func TestDSP10MemberThatHangsIsPassedOver(t *testing.T) {
 	)
 	for try := range 3 {
 		ctx, timeIsUp := context.WithCancel(t.Context())
-		err := inTurn(ctx, &turn, []model.Member{{ID: "hangs"}, {ID: "refuses"}, {ID: "takes"}}, func(m model.Member) error {
+		err := tryMembers(ctx, &turn, []model.Member{{ID: "hangs"}, {ID: "refuses"}, {ID: "takes"}}, func(m model.Member) error {
 			switch asked = append(asked, m.ID); m.ID {
 			case "hangs":
 				timeIsUp()

@@ -114,7 +114,7 @@ func metastoreOptions(cfg *config.Config) metastore.Options {
 func (n *Node) openMembership(context.Context) error {
 	n.owners = router.NewTable(n.cfg.Cluster.NodeID, n.store)
 	n.members = membership.New(membership.Options{
-		Self: n.self, Peers: n.cfg.Cluster.Peers, Founders: n.cfg.Cluster.InitialMembers, Store: n.store, Client: n.peers,
+		Self: n.self, Peers: n.cfg.Cluster.Peers, InitialMembers: n.cfg.Cluster.InitialMembers, Store: n.store, Client: n.peers,
 		Users: n.callers(), Clock: n.clk, Logger: keepLast(n.log, slog.LevelInfo, &n.lastLogs.membership), Registry: n.reg,
 		FS: disk.OS{}, DataDir: n.dataDir(),
 		Backlog: func() uint64 { return uint64(n.ingress.InFlight()) + n.ingress.Backlog() }, // it opens before the join

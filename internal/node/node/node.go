@@ -40,7 +40,7 @@ type Secrets struct {
 	AdminPassword string // root's initial password; "" = generate one
 
 	PreviousCluster string // the previous Cluster; only decrypts the passwords of remotes
-	madeUp          bool   // Cluster was generated for this process
+	generated       bool   // Cluster was generated for this process
 }
 
 // Build identifies the running program.
@@ -91,7 +91,7 @@ type Node struct {
 	raising       chan struct{} // held by the one request that raises the data format
 	stopFollowing func()        // ends followFormat and waits for it; nil if nothing runs
 
-	heir atomic.Uint64 // the next member to forward to; see handOn
+	nextDrainTarget atomic.Uint64 // the next member to forward to; see forwardToMember
 
 	recovered    atomic.Bool // this node serves the partitions it leads
 	stopRecovery func()      // also waits for the recovery to end

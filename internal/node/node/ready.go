@@ -98,8 +98,8 @@ func (n *Node) recoverOwned(ctx context.Context) error {
 			err = n.broker.Recover(work, n.store.Range)
 		}
 		if err == nil { // before the node is ready, because whoever waits for readiness trusts its replicas
-			checked, cancel := context.WithTimeout(work, checkCopiesMax)
-			watch.Go(func() { defer cancel(); n.checkCopies(work) })
+			checked, cancel := context.WithTimeout(work, verifyReplicasMax)
+			watch.Go(func() { defer cancel(); n.verifyReplicas(work) })
 			<-checked.Done()
 		}
 		switch err = cmp.Or(err, work.Err()); {
@@ -126,15 +126,15 @@ func (n *Node) recoverOwned(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// checkCopiesMax is how long readiness waits for checkCopies, which may wait for another node.
-const checkCopiesMax = 10 * time.Second
+// verifyReplicasMax is how long readiness waits for verifyReplicas, which may wait for another node.
+const verifyReplicasMax = 10 * time.Second
 
-// checkCopies verifies the replicas that may have lost files while this node was down (RS-3c).
-func (n *Node) checkCopies(ctx context.Context) {
-	if n.broker.CheckCopies(ctx, n.store.Range) != nil {
+// verifyReplicas verifies the replicas that may have lost files while this node was down (RS-3c).
+func (n *Node) verifyReplicas(ctx context.Context) {
+	if n.broker.VerifyReplicas(ctx, n.store.Range) != nil {
 		return
 	}
-	if err := n.store.MessagesChecked(); err != nil {
+	if err := n.store.ClearRestored(); err != nil {
 		n.log.Warn("failed to record that the local replicas are verified; they are verified again at the next start", "err", err)
 	}
 }

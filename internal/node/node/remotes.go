@@ -12,7 +12,7 @@ func (n *Node) openRemotes(context.Context) (err error) {
 		Config: n.cfg.Remotes, Security: n.cfg.Security, Previous: n.secrets.PreviousCluster, Node: n.cfg.Cluster.NodeID, Version: n.build.Version,
 		Store: n.store, Peers: n.peers, Forward: httpapi.ForwardRemoteWrite(n.members), Clock: n.clk, Logger: n.log, Registry: n.reg,
 	}
-	if !n.secrets.madeUp { // the next process could not decrypt what a generated secret encrypted
+	if !n.secrets.generated { // the next process could not decrypt what a generated secret encrypted
 		o.Secret = n.secrets.Cluster
 	}
 	n.remotes, err = remote.Open(o)

@@ -88,7 +88,7 @@ func (n *Node) setClusterSecret() error {
 	if _, err := rand.Read(s); err != nil {
 		return fmt.Errorf("cluster secret: %w", err)
 	}
-	n.secrets.Cluster, n.secrets.madeUp = string(s), true
+	n.secrets.Cluster, n.secrets.generated = string(s), true
 	n.log.Info("single node with no cluster secret: generated a per-process secret, so node RPC is closed to other processes")
 	return nil
 }
@@ -130,7 +130,7 @@ func (n *Node) servePeers() {
 	s.ServeCommitOnce(commit.Local(n.broker))
 	s.ServeCopies(n.broker)
 	s.ServeBackups(backupSource{n.broker, n})
-	s.ServeHeir(n.ingress)
+	s.ServeDrainTarget(n.ingress)
 	s.ServeReplicaChanges(n.store.Propose)
 	s.ServeFormat(n.store.Propose)
 	s.ServeQueue(queue)

@@ -43,7 +43,7 @@ func TestAUTH15ASecuredFollowerSaysThatItWaitsForASecuredLeader(t *testing.T) {
 			ready := func() bool { return !slices.ContainsFunc(ns, func(n *Node) bool { return n.Ready() != nil }) }
 			restart(false, 0, 1, 2)
 			testutil.Eventually(t, time.Minute, func() bool {
-				return ready() && !slices.ContainsFunc(ns, (*Node).onTrial)
+				return ready() && !slices.ContainsFunc(ns, (*Node).unconfirmed)
 			}, "an open cluster")
 
 			f := slices.IndexFunc(ns, func(n *Node) bool { return !n.store.IsLeader() })

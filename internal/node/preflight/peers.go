@@ -22,8 +22,8 @@ const (
 	skewWarn = time.Second // half of the clock skew that the duplicate search of a partition tolerates
 )
 
-// answer is a peer's response.
-type answer struct {
+// peerResponse is a peer's response.
+type peerResponse struct {
 	config.Peer
 	raft, rpc error
 	status    peer.NodeStatus
@@ -46,7 +46,7 @@ func (c *checker) askPeers(ctx context.Context) {
 	defer rpc.Close()
 	client := peer.NewClient(peer.Options{RPC: rpc, Self: cl.NodeID, Clock: c.Clock, Logger: quiet})
 	others := slices.DeleteFunc(slices.Clone(cl.Peers), func(p config.Peer) bool { return p.ID == cl.NodeID })
-	c.peers = make([]answer, len(others))
+	c.peers = make([]peerResponse, len(others))
 	var asking sync.WaitGroup
 	for i, p := range others {
 		asking.Go(func() { c.peers[i] = c.ask(ctx, client, p) })
@@ -55,8 +55,8 @@ func (c *checker) askPeers(ctx context.Context) {
 	c.judgePeers()
 }
 
-func (c *checker) ask(ctx context.Context, client *peer.Client, p config.Peer) answer {
-	a, asked := answer{Peer: p}, c.Clock.Now()
+func (c *checker) ask(ctx context.Context, client *peer.Client, p config.Peer) peerResponse {
+	a, asked := peerResponse{Peer: p}, c.Clock.Now()
 	a.status, a.rpc = client.NodeStatus(ctx, p.APIAddr)
 	if theirs := a.status.Time; !theirs.IsZero() {
 		a.skew = max(0, asked.Sub(theirs), theirs.Sub(c.Clock.Now()))
@@ -71,11 +71,11 @@ func (c *checker) ask(ctx context.Context, client *peer.Client, p config.Peer) a
 // rejecting peer is more likely misconfigured and must not keep this node down.
 func (c *checker) judgePeers() {
 	refused, sec := Fail, &c.Config.Security
-	if slices.ContainsFunc(c.peers, func(a answer) bool { return a.rpc == nil && a.raft == nil && c.objection(a) == "" }) {
+	if slices.ContainsFunc(c.peers, func(a peerResponse) bool { return a.rpc == nil && a.raft == nil && c.incompatibility(a) == "" }) {
 		refused = Warn
 	}
 	for _, a := range c.peers {
-		switch objection := c.objection(a); {
+		switch objection := c.incompatibility(a); {
 		case a.status.SecurityEnabled && !sec.Enabled && !sec.AllowDowngrade:
 			c.note(Fail, "%s is secured, %s", a.Peer, config.DowngradeRefusal)
 		case objection != "":
@@ -92,8 +92,8 @@ func (c *checker) judgePeers() {
 	}
 }
 
-// objection returns why a peer and this node cannot be in one cluster, or "" if no reason is known.
-func (c *checker) objection(a answer) string {
+// incompatibility returns why a peer and this node cannot be in one cluster, or "" if no reason is known.
+func (c *checker) incompatibility(a peerResponse) string {
 	switch s := a.status; {
 	case errors.Is(a.rpc, noderpc.ErrProof):
 		return "has a different NARAD_CLUSTER_SECRET: give every node the same one"

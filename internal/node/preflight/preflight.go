@@ -63,7 +63,7 @@ type checker struct {
 
 	raft    *raftnet.Probe // nil = its files cannot be used
 	cluster model.ID       // that the data directory belongs to
-	peers   []answer
+	peers   []peerResponse
 }
 
 // Check checks all areas, or only the settings if they are invalid.

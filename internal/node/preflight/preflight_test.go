@@ -117,20 +117,20 @@ func TestCHK2Findings(t *testing.T) {
 func TestCHK3OneWrongPeerKeepsNoNodeDown(t *testing.T) {
 	cluster, silent := model.NewID(), errors.New("silent")
 	for _, c := range []struct {
-		peers []answer
+		peers []peerResponse
 		want  Finding
 	}{
-		{[]answer{{rpc: silent, raft: silent}}, Finding{Warn, "", "start it"}},
-		{[]answer{{rpc: silent}}, Finding{Warn, "", "udp"}},
-		{[]answer{{raft: silent}}, Finding{Warn, "", "raft port"}},
-		{[]answer{{rpc: noderpc.ErrProof}, {rpc: silent}}, Finding{Fail, "", "SECRET"}},
-		{[]answer{{rpc: noderpc.ErrProof}, {}}, Finding{Warn, "", "SECRET"}},
-		{[]answer{{raft: raftnet.ErrHandshake}}, Finding{Fail, "", "the same CA"}},
-		{[]answer{{status: peer.NodeStatus{RaftTLS: true}}}, Finding{Fail, "", "this node has none"}},
-		{[]answer{{status: peer.NodeStatus{Node: "n9"}}}, Finding{Fail, "", "is node n9"}},
-		{[]answer{{status: peer.NodeStatus{Cluster: model.NewID()}}}, Finding{Fail, "", "belongs to cluster"}},
-		{[]answer{{status: peer.NodeStatus{Cluster: model.NewID(), FormerClusters: []model.ID{cluster}}}}, Finding{OK, "", "responds"}},
-		{[]answer{{skew: skewWarn + 1}}, Finding{Warn, "", "NTP"}},
+		{[]peerResponse{{rpc: silent, raft: silent}}, Finding{Warn, "", "start it"}},
+		{[]peerResponse{{rpc: silent}}, Finding{Warn, "", "udp"}},
+		{[]peerResponse{{raft: silent}}, Finding{Warn, "", "raft port"}},
+		{[]peerResponse{{rpc: noderpc.ErrProof}, {rpc: silent}}, Finding{Fail, "", "SECRET"}},
+		{[]peerResponse{{rpc: noderpc.ErrProof}, {}}, Finding{Warn, "", "SECRET"}},
+		{[]peerResponse{{raft: raftnet.ErrHandshake}}, Finding{Fail, "", "the same CA"}},
+		{[]peerResponse{{status: peer.NodeStatus{RaftTLS: true}}}, Finding{Fail, "", "this node has none"}},
+		{[]peerResponse{{status: peer.NodeStatus{Node: "n9"}}}, Finding{Fail, "", "is node n9"}},
+		{[]peerResponse{{status: peer.NodeStatus{Cluster: model.NewID()}}}, Finding{Fail, "", "belongs to cluster"}},
+		{[]peerResponse{{status: peer.NodeStatus{Cluster: model.NewID(), FormerClusters: []model.ID{cluster}}}}, Finding{OK, "", "responds"}},
+		{[]peerResponse{{skew: skewWarn + 1}}, Finding{Warn, "", "NTP"}},
 	} {
 		k := checker{Options: sound(t), cluster: cluster, peers: c.peers}
 		k.judgePeers()
@@ -177,7 +177,7 @@ func TestCHK2TheCertificateOfTheAPINamesTheListener(t *testing.T) {
 
 func TestCHK3SecurityOffBesideASecuredPeer(t *testing.T) {
 	for sec, fails := range map[config.Security]bool{{}: true, {Enabled: true}: false, {AllowDowngrade: true}: false} {
-		k := checker{peers: []answer{{}, {status: peer.NodeStatus{SecurityEnabled: true}}}}
+		k := checker{peers: []peerResponse{{}, {status: peer.NodeStatus{SecurityEnabled: true}}}}
 		k.Config.Security = sec
 		if k.judgePeers(); has(k.findings, Finding{Fail, "", "would serve unauthenticated clients"}) != fails {
 			t.Errorf("%+v: found %v", sec, k.findings)

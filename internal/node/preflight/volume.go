@@ -48,7 +48,7 @@ func (c *checker) volume() {
 		c.note(OK, "%d of %d MiB are free", space.Available>>20, space.Total>>20)
 	}
 	c.fileSystem(dir)
-	c.whose()
+	c.checkIdentity()
 }
 
 func (c *checker) trySync(dir string) (time.Duration, error) {
@@ -63,8 +63,8 @@ func (c *checker) trySync(dir string) (time.Duration, error) {
 	return c.Clock.Now().Sub(began).Round(time.Microsecond), cmp.Or(err, f.Close(), c.FS.Remove(name))
 }
 
-// whose checks that the data directory belongs to this node and has a format that it reads.
-func (c *checker) whose() {
+// checkIdentity checks that the data directory belongs to this node and has a format that it reads.
+func (c *checker) checkIdentity() {
 	dir, check := c.dataDir(), checkFormats
 	if _, err := c.FS.Stat(path.Join(dir, datadir.Lock)); err == nil {
 		unlock, err := disk.Lock(path.Join(dir, datadir.Lock))

@@ -32,7 +32,7 @@ func (b *Broker) Extent(ctx context.Context, r peer.LogRange) (x peer.Extent, er
 		return x, err
 	}
 	x.Oldest = pt.Log().OldestOffset() // read first: a cursor below it has lost those records here too
-	if x.Files, err = replica.ReadBeside(b.opts.FS, pt.Dir()); err != nil {
+	if x.Files, err = replica.ReadSidecars(b.opts.FS, pt.Dir()); err != nil {
 		return x, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, extentWait)
@@ -77,7 +77,7 @@ func (b *Broker) Frames(_ context.Context, r peer.LogRange) (peer.Frames, error)
 	if l := pt.Leader(); l != nil && c.Lost {
 		// Try the followers once. A backup does not wait for them; it reports what is
 		// missing.
-		if lent, _ := l.Borrow(r.From, c.First()); len(lent.Frames) > 0 && lent.First() >= r.From && lent.Next <= c.First() {
+		if lent, _ := l.ReadFromFollowers(r.From, c.First()); len(lent.Frames) > 0 && lent.First() >= r.From && lent.Next <= c.First() {
 			c = lent
 		}
 	}

@@ -51,7 +51,7 @@ type Options struct {
 	ColdWalk       time.Duration // look for expired segments of closed logs this often; 0 = never
 	OffsetInterval time.Duration // how often acks are made durable; 0 = 1 s
 	OpenFiles      int           // consumer files held open, and as many segments; 0 = position.FilesMax and commitlog.FilesMax
-	PutBack        func() bool   // true if the data directory was restored from an older snapshot and CheckCopies has not finished; nil = false
+	Restored       func() bool   // true if the data directory was restored from an older snapshot and VerifyReplicas has not finished; nil = false
 	CaughtUp       func() bool   // true once the metadata has caught up after the start; until then no partition is served; nil = true
 	Current        func() error  // returns an error unless the metadata is known to be current, which pauses retention; nil = always current
 	// Cursors returns the furthest offset that the fan-out cursors in a partition's

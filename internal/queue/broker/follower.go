@@ -47,7 +47,7 @@ func (b *Broker) Copy(_ context.Context, steps []peer.CopyStep) []peer.CopyAnswe
 		}
 	}
 	limit := copyStepMax
-	if len(steps) == 1 && replica.HandsOver(&steps[0]) {
+	if len(steps) == 1 && replica.TransfersQueue(&steps[0]) {
 		limit = transferStepMax
 	}
 	timer := b.opts.Clock.NewTimer(limit)
@@ -85,10 +85,10 @@ func (b *Broker) applyCopyStep(s *peer.CopyStep) peer.CopyAnswer {
 		}
 		defer written()
 	}
-	if replica.HandsOver(s) && !b.opts.Replicas.InTouch() {
+	if replica.TransfersQueue(s) && !b.opts.Replicas.InTouch() {
 		return peer.CopyAnswer{Status: peer.CopyAlone}
 	}
-	if replica.HandsOver(s) && b.opts.Replicas.Ails(model.PartitionKey{Topic: s.Topic, Partition: s.Partition}) {
+	if replica.TransfersQueue(s) && b.opts.Replicas.DiskFailing(model.PartitionKey{Topic: s.Topic, Partition: s.Partition}) {
 		return peer.CopyAnswer{Status: peer.CopyUnable}
 	}
 	a := c.Take(s)
@@ -231,12 +231,12 @@ func (b *Broker) logOptions(t *topic, p int, dir string) commitlog.Options {
 	}
 }
 
-// RetireCopy takes a replica out of service that this node should no longer hold.
+// RetireReplica takes a replica out of service that this node should no longer hold.
 // It closes the replica, renames its directory and returns the new path. It deletes
 // nothing. It returns "" if there is no directory or if the replica does belong
 // here: either the local metadata says so, or a leader has replicated to it with an
 // epoch newer than confirmed, the epoch at which the removal was confirmed.
-func (b *Broker) RetireCopy(name string, id model.Incarnation, p int, confirmed uint64) (left string, err error) {
+func (b *Broker) RetireReplica(name string, id model.Incarnation, p int, confirmed uint64) (left string, err error) {
 	t, _, err := b.lookupIncarnation(name, id)
 	if err != nil {
 		return "", err
@@ -262,7 +262,7 @@ func (b *Broker) RetireCopy(name string, id model.Incarnation, p int, confirmed 
 		return "", err
 	}
 	s.forget()
-	left, err = datadir.GiveUp(b.opts.FS, dir, b.opts.Clock.Now())
+	left, err = datadir.RetireReplica(b.opts.FS, dir, b.opts.Clock.Now())
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}

@@ -141,7 +141,7 @@ func (b *Broker) open(t *topic, s *slot, p int, create bool) (*partition.Partiti
 	o := b.partitionOptions(t, v, p, dir)
 	taken := func() error { return nil }
 	if set := v.SetOf(p); set != nil {
-		if o.Resume, taken, err = replica.Left(b.opts.FS, dir, set.Epoch); err != nil {
+		if o.Resume, taken, err = replica.TransferredQueue(b.opts.FS, dir, set.Epoch); err != nil {
 			return nil, err
 		}
 	}

@@ -71,7 +71,7 @@ func (r *roles) reconcile(name string) {
 			s.seen.CompareAndSwap(0, set.Epoch)
 		}
 		pt, leads := s.part.Load(), set.LedBy(r.b.self())
-		doubted := s.ledAt != 0 && s.ledAt != set.Epoch // if the partition is closed, another node changed the set; see replica.Doubt
+		recheck := s.ledAt != 0 && s.ledAt != set.Epoch // if the partition is closed, another node changed the set; see replica.RequestRecheck
 		if s.ledAt = 0; leads {
 			s.ledAt = set.Epoch
 		}
@@ -80,7 +80,7 @@ func (r *roles) reconcile(name string) {
 			leads, woken = leads && !pt.Leader().Deposed(), true
 		}
 		switch {
-		case leads && pt == nil && (t.hasTransferredQueue(p) || !set.Settled() || doubted), leads && pt != nil && pt.Leader() == nil:
+		case leads && pt == nil && (t.hasTransferredQueue(p) || !set.Settled() || recheck), leads && pt != nil && pt.Leader() == nil:
 			r.visit(t, p, func() error { return r.b.lead(t, v, s, p) })
 		case !leads && pt != nil:
 			r.visit(t, p, func() error { return r.b.stepDown(t, s, pt) })

@@ -116,7 +116,7 @@ func (t *topic) hasTransferredQueue(p int) bool {
 		return false
 	}
 	c := s.copy.Load()
-	return c != nil && c.Handed() || s.inheritsQueue.Load()
+	return c != nil && c.QueueTransferred() || s.inheritsQueue.Load()
 }
 
 func (t *topic) all() []*slot {

@@ -19,7 +19,7 @@ import (
 // partition.
 const transfersMax = 32
 
-// transferGrace is how long HandOverAll waits for cancelled transfers to end.
+// transferGrace is how long TransferAll waits for cancelled transfers to end.
 const transferGrace = time.Second
 
 // HaltWith registers halt, which is called before a leadership transfer. The resume
@@ -41,7 +41,7 @@ func (b *Broker) transferLeadership(t *topic, pt *partition.Partition, to string
 		defer (*halt)(pt.Key().Topic, pt.Key().Partition)()
 	}
 	queue, thaw := pt.Freeze()
-	moved, err = pt.Leader().HandOver(to, queue, b.draining.Load())
+	moved, err = pt.Leader().TransferLeadership(to, queue, b.draining.Load())
 	thaw(moved)
 	key := pt.Key()
 	if !moved {
@@ -63,7 +63,7 @@ func (b *Broker) transferLeadership(t *topic, pt *partition.Partition, to string
 func (b *Broker) transferToAny(ctx context.Context, t *topic, pt *partition.Partition, set *model.ReplicaSet, able func(node string) bool) {
 	defer context.AfterFunc(ctx, func() { pt.Leader().End(model.ErrShuttingDown) })()
 	for left := slices.Repeat(replica.Successors(set, 0), 2); len(left) > 0 && ctx.Err() == nil; {
-		i := max(slices.IndexFunc(left, func(id string) bool { return !b.opts.Replicas.Jammed(id) }), 0)
+		i := max(slices.IndexFunc(left, func(id string) bool { return !b.opts.Replicas.TransferTimedOut(id) }), 0)
 		if able(left[i]) && b.transferLeadership(t, pt, left[i]) {
 			return
 		}
@@ -71,12 +71,12 @@ func (b *Broker) transferToAny(ctx context.Context, t *topic, pt *partition.Part
 	}
 }
 
-// HandOverAll transfers the leadership of every partition that has an in-sync
+// TransferAll transfers the leadership of every partition that has an in-sync
 // follower. It is called before the node stops; from then on the node also rejects
 // replication requests. able reports whether a node can take over partitions.
 // Partitions that have not moved when ctx ends fail over once this node is
 // unreachable.
-func (b *Broker) HandOverAll(ctx context.Context, views iter.Seq[*model.TopicView], able func(node string) bool) {
+func (b *Broker) TransferAll(ctx context.Context, views iter.Seq[*model.TopicView], able func(node string) bool) {
 	b.draining.Store(true)
 	var (
 		open   sync.WaitGroup

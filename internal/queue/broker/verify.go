@@ -21,33 +21,33 @@ import (
 // that more attempts fall into the time for which readiness waits.
 const verifyBackoffMax = time.Minute
 
-// CheckCopies verifies this node's replicas after a start. Nothing else checks the
+// VerifyReplicas verifies this node's replicas after a start. Nothing else checks the
 // replicas of an idle partition, so a replica that lost files while its node was
 // down would count as in sync until it is needed (RS-3c). A replica is unverified
 // if it has no directory, or if the data directory was restored from an older
 // snapshot. An unverified leader is opened, which makes it query its followers. An
-// unverified follower asks its leader to probe it. CheckCopies returns when all
+// unverified follower asks its leader to probe it. VerifyReplicas returns when all
 // replicas are verified, or with the context's error.
-func (b *Broker) CheckCopies(ctx context.Context, views iter.Seq[*model.TopicView]) error {
+func (b *Broker) VerifyReplicas(ctx context.Context, views iter.Seq[*model.TopicView]) error {
 	for pause := retryAfter; ; pause = min(pause*3/2, verifyBackoffMax) {
-		doubted, changes := 0, []catalog.ReplicaChange(nil)
+		unverified, changes := 0, []catalog.ReplicaChange(nil)
 		for v := range views {
 			for p, set := range v.Sets {
 				if ctx.Err() != nil || !b.isUnverified(v, p) {
 					continue
 				}
-				doubted++
+				unverified++
 				if !set.LedBy(b.self()) {
-					changes = append(changes, replica.Doubt(v, p))
+					changes = append(changes, replica.RequestRecheck(v, p))
 				} else if t, now, err := b.lookupIncarnation(v.Name, v.ID); err == nil {
 					b.roles.visit(t, p, func() error { return b.lead(t, now, t.slot(p), p) })
 				}
 			}
 		}
-		if doubted == 0 {
+		if unverified == 0 {
 			return ctx.Err()
 		}
-		b.logger.Warn("local replicas are missing or may be stale; verifying them against the other replicas", "partitions", doubted)
+		b.logger.Warn("local replicas are missing or may be stale; verifying them against the other replicas", "partitions", unverified)
 		if b.opts.Replicas.Change(ctx, changes) != nil || !clock.Sleep(ctx, b.opts.Clock, pause) {
 			return ctx.Err()
 		}
@@ -83,7 +83,7 @@ func (b *Broker) isUnverified(v *model.TopicView, p int) bool {
 // mayBeOlder reports whether a slot's log may have been restored from an older
 // snapshot and is not verified yet.
 func (b *Broker) mayBeOlder(s *slot) bool {
-	return b.opts.PutBack != nil && b.opts.PutBack() && !s.verified.Load()
+	return b.opts.Restored != nil && b.opts.Restored() && !s.verified.Load()
 }
 
 // markVerified marks a follower as verified after a step has left it with all

@@ -50,10 +50,10 @@ type Retirer interface {
 type Copies interface {
 	// Assignment returns a partition's assignment as the Raft leader has it after a barrier.
 	Assignment(ctx context.Context, topic string, p int) (model.Assignment, error)
-	// RetireCopy closes this node's replica of a partition, renames its directory and returns the new
+	// RetireReplica closes this node's replica of a partition, renames its directory and returns the new
 	// path. It returns "" if there is no replica, or if the local metadata says that the replica belongs
 	// here.
-	RetireCopy(topic string, id model.Incarnation, p int, confirmed uint64) (left string, err error)
+	RetireReplica(topic string, id model.Incarnation, p int, confirmed uint64) (left string, err error)
 }
 
 // Directory is the local metadata. An incarnation that is still listed there is kept without asking

@@ -25,7 +25,7 @@ func (r *Reclaimer) sweepReplicas(ctx context.Context, dir string, v *model.Topi
 		switch {
 		case !e.IsDir:
 			continue
-		case datadir.IsLeft(e.Name): // confirmed when it was renamed
+		case datadir.IsRetiredReplica(e.Name): // confirmed when it was renamed
 		case !partition || v.SetOf(p) == nil || v.SetOf(p).Names(r.node):
 			continue
 		default:
@@ -56,7 +56,7 @@ func (r *Reclaimer) retireReplica(ctx context.Context, v *model.TopicView, p int
 	if len(a.Set.InSync) < v.MinCopiesOf(a.Set) {
 		return "", nil // this may still be the best remaining replica (RS-15)
 	}
-	return r.copies.RetireCopy(v.Name, v.ID, p, a.Set.Epoch)
+	return r.copies.RetireReplica(v.Name, v.ID, p, a.Set.Epoch)
 }
 
 func (r *Reclaimer) removeReplica(ctx context.Context, dir, topic string) error {

@@ -33,9 +33,9 @@ func (p *placed) Assignment(_ context.Context, topic string, i int) (model.Assig
 	return model.Assignment{Topic: topic, Partition: i, Set: p.leader[i]}, nil
 }
 
-func (p *placed) RetireCopy(topic string, _ model.Incarnation, i int, _ uint64) (string, error) {
+func (p *placed) RetireReplica(topic string, _ model.Incarnation, i int, _ uint64) (string, error) {
 	dir := path.Join(p.root, topic, []string{"p00000", "p00001"}[i])
-	return datadir.GiveUp(p.fs, dir, time.Unix(0, 7))
+	return datadir.RetireReplica(p.fs, dir, time.Unix(0, 7))
 }
 
 func setOf(epoch uint64, nodes ...string) *model.ReplicaSet {
@@ -93,7 +93,7 @@ func TestRS11LeftCopyIsRemoved(t *testing.T) {
 	g := newRig(t, sim, "data", nil, func(o *Options) { o.Topics, o.Copies, o.Node = p, p, "n1" })
 	dir := path.Join(g.root, "orders")
 	mkTopic(t, sim, dir, string(idOld))
-	left, err := datadir.GiveUp(sim, path.Join(dir, "p00001"), time.Unix(0, 7))
+	left, err := datadir.RetireReplica(sim, path.Join(dir, "p00001"), time.Unix(0, 7))
 	must(t, err)
 	if _, err := g.Sweep(t.Context()); err != nil || present(t, sim, left) || !present(t, sim, path.Join(dir, "p00000")) || p.asked > 0 {
 		t.Errorf("%v; %s is there: %v; the leader was asked %d times", err, left, present(t, sim, left), p.asked)

@@ -161,8 +161,8 @@ func (c *Copy) storeSidecar(f peer.CopyFile) error {
 	return nil
 }
 
-// Handed reports whether the leader transferred its queue state here for this node to continue from.
-func (c *Copy) Handed() bool { return c.handed.Load() }
+// QueueTransferred reports whether the leader transferred its queue state here for this node to continue from.
+func (c *Copy) QueueTransferred() bool { return c.handed.Load() }
 
 // Close closes the follower, which then no longer touches the partition's directory.
 func (c *Copy) Close() error {

@@ -80,9 +80,9 @@ func (l *Leader) offerLeadership() {
 	l.transferring = l.n.workers.Go(func() { l.handOver(l, to) })
 }
 
-// Ails reports whether the local disk recently failed to commit to a partition or to open it. The node declines
+// DiskFailing reports whether the local disk recently failed to commit to a partition or to open it. The node declines
 // leadership meanwhile. A disk may manage a transfer but no commit, and leadership would then bounce back and forth.
-func (n *Node) Ails(key model.PartitionKey) bool {
+func (n *Node) DiskFailing(key model.PartitionKey) bool {
 	n.monitor.mu.Lock()
 	defer n.monitor.mu.Unlock()
 	return n.opts.Clock.Now().Before(n.monitor.declineUntil[key])
@@ -140,7 +140,7 @@ func (l *Leader) failOverIfHung() {
 		return
 	}
 	able := func(v model.Volume) bool { return l.n.isAlive(v) && !l.lacks(v) }
-	if next, ok := replicaset.TakeOver(*l.lead.Set, l.lead.MinInSync, able); ok {
+	if next, ok := replicaset.FailOver(*l.lead.Set, l.lead.MinInSync, able); ok {
 		l.n.opts.Logger.Error("disk is unresponsive; failing the partition over to another replica", "topic", l.key.Topic, "partition", l.key.Partition, "to", next.Leader)
 		l.proposeFailover(next)
 	}
@@ -213,7 +213,7 @@ func (n *Node) failOverUnopened(ctx context.Context, key model.PartitionKey, id 
 	if set == nil || !set.LedBy(n.opts.Self) {
 		return false
 	}
-	next, ok := replicaset.TakeOver(*set, v.MinCopiesOf(set), n.isAlive)
+	next, ok := replicaset.FailOver(*set, v.MinCopiesOf(set), n.isAlive)
 	if !ok {
 		return false
 	}

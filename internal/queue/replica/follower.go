@@ -234,7 +234,7 @@ func (f *follower) noteSidecarsSent() {
 // leadership transfers must not wait for them.
 func (f *follower) files() (out []peer.CopyFile, skipped bool, err error) {
 	l := f.l
-	files, err := ReadBeside(l.n.opts.FS, l.dir)
+	files, err := ReadSidecars(l.n.opts.FS, l.dir)
 	if skipped = errors.Is(err, errSidecarUnreadable); skipped {
 		l.n.warn.Warn(l.n.opts.Logger, "beside "+l.key.String(), "leader cannot read a consumer position or fan-out cursor, so it is not replicated",
 			"topic", l.key.Topic, "partition", l.key.Partition, "err", err)
@@ -259,9 +259,9 @@ func (f *follower) changed(files []peer.CopyFile) (out []peer.CopyFile) {
 
 var errSidecarUnreadable = errors.New("a position or cursor cannot be read")
 
-// ReadBeside reads the sidecar files in a partition's directory. If a file is unreadable, it returns the other files
+// ReadSidecars reads the sidecar files in a partition's directory. If a file is unreadable, it returns the other files
 // together with the error.
-func ReadBeside(fsys disk.FS, dir string) (out []peer.CopyFile, err error) {
+func ReadSidecars(fsys disk.FS, dir string) (out []peer.CopyFile, err error) {
 	infos, err := fsys.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil // an empty log has no directory

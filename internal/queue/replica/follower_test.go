@@ -181,7 +181,7 @@ func TestRS7aCopyThatLostItsLogMayNotTakeOver(t *testing.T) {
 			b := p.join("b", disktest.NewSim(3), 0)
 			for range 3 {
 				pass(max(sidecarInterval, retryMax))
-				if _, ok := replicaset.TakeOver(p.set(), 2, func(model.Volume) bool { return true }); ok {
+				if _, ok := replicaset.FailOver(p.set(), 2, func(model.Volume) bool { return true }); ok {
 					t.Errorf("away for %v: may lead with %d of 3 committed records: %+v", away, b.log.End(), p.set())
 				}
 			}

@@ -67,10 +67,10 @@ func (n *Node) Lead(key model.PartitionKey, id model.Incarnation, since *atomic.
 ) (*Leader, error) {
 	l := &Leader{n: n, key: key, id: id, since: since, dir: dir, log: log, maybeRestored: older, handOver: handOver, locating: make(chan struct{}, 1)}
 	l.stateChanged.L = &l.mu
-	l.lead = replicaset.Lead{Self: n.opts.Self, Confirmed: l.confirmed, Silent: l.timedOut}
+	l.lead = replicaset.Lead{Self: n.opts.Self, Confirmed: l.confirmed, TimedOut: l.timedOut}
 	n.watch(l)
 	l.Update()
-	log.BorrowFrom(l.Borrow)
+	log.BorrowFrom(l.ReadFromFollowers)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l, l.ended
@@ -126,7 +126,7 @@ func (l *Leader) Update() {
 }
 
 // forgetUnverified discards confirmations that a change made by another node calls into question: those of the
-// followers that the change removes from InSync, or of all in-sync followers if the change is a no-op (see Doubt).
+// followers that the change removes from InSync, or of all in-sync followers if the change is a no-op (see RequestRecheck).
 // Caller holds mu.
 func (l *Leader) forgetUnverified(next *model.ReplicaSet) {
 	now := l.lead.Set
@@ -209,7 +209,7 @@ func (l *Leader) find(in []*follower, v model.Volume) *follower {
 	return nil
 }
 
-// confirmed implements Lead.Confirmed, and timedOut implements Lead.Silent. Caller holds mu.
+// confirmed implements Lead.Confirmed, and timedOut implements Lead.TimedOut. Caller holds mu.
 func (l *Leader) confirmed(v model.Volume) int64 {
 	f := l.follower(v)
 	if f == nil || f.sidecarVersion < 0 || f.sidecarVersion < l.flushedVersion && !f.inSync() || 0 < f.skippedUpdates && f.skippedUpdates < sidecarReadTries && !f.inSyncOrPending() {

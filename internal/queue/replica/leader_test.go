@@ -73,7 +73,7 @@ func TestRS9HandOverYieldsToANewerRecord(t *testing.T) {
 			}
 			return nil
 		}
-		if moved, err := p.leader.HandOver("b", &lease.State{}, false); moved || !errors.Is(err, model.ErrConflict) {
+		if moved, err := p.leader.TransferLeadership("b", &lease.State{}, false); moved || !errors.Is(err, model.ErrConflict) {
 			t.Errorf("moved: %v, %v", moved, err)
 		}
 		pass(5 * time.Second)
@@ -81,7 +81,7 @@ func TestRS9HandOverYieldsToANewerRecord(t *testing.T) {
 		if set.Leader != "a" || len(set.Replicas) != 2 || len(set.InSync) != 2 {
 			t.Errorf("%+v", set)
 		}
-		if queue, _, _ := Left(far, partDir, set.Epoch+1); queue != nil {
+		if queue, _, _ := TransferredQueue(far, partDir, set.Epoch+1); queue != nil {
 			t.Error("b would take up an old queue")
 		}
 	})
@@ -102,11 +102,11 @@ func TestRS9QueueOfALostHandOverIsOutdated(t *testing.T) {
 			b.Take(s)
 			return errors.New("lost")
 		}
-		if moved, err := p.leader.HandOver("b", &lease.State{}, false); moved || err == nil {
+		if moved, err := p.leader.TransferLeadership("b", &lease.State{}, false); moved || err == nil {
 			t.Errorf("moved: %v, %v", moved, err)
 		}
 		pass(time.Second)
-		if queue, _, _ := Left(far, partDir, p.set().Epoch+1); queue != nil {
+		if queue, _, _ := TransferredQueue(far, partDir, p.set().Epoch+1); queue != nil {
 			t.Error("b takes up the old queue when it takes over next")
 		}
 	})
@@ -307,7 +307,7 @@ func TestRS9HandOverWaitsForACommitAtRest(t *testing.T) {
 		go p.commit(1)
 		pass(time.Second)
 		calls := p.calls
-		if moved, err := p.leader.HandOver("b", &lease.State{}, false); !moved {
+		if moved, err := p.leader.TransferLeadership("b", &lease.State{}, false); !moved {
 			t.Error(err)
 		}
 		if n := p.calls - calls; n > 20 {

@@ -95,7 +95,7 @@ func (l *Leader) withholdsGap(f *follower, offset int64) bool {
 // stepDown proposes f as leader, because f has committed records that this log lacks. The proposal also removes this
 // replica from InSync and Eligible. Caller holds mu.
 func (l *Leader) stepDown(f *follower) {
-	next, ok := replicaset.TakeOver(*l.lead.Set, l.lead.MinInSync, func(v model.Volume) bool { return v == f.volume })
+	next, ok := replicaset.FailOver(*l.lead.Set, l.lead.MinInSync, func(v model.Volume) bool { return v == f.volume })
 	if !ok || f.removed || l.ended != nil {
 		return
 	}

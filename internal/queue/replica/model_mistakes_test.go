@@ -19,7 +19,7 @@ type decisions struct {
 }
 
 func shipped() decisions {
-	return decisions{commitTo: (*replicaset.Lead).CommitTo, next: (*replicaset.Lead).Next, takeOver: replicaset.TakeOver, ledBy: (*model.ReplicaSet).LedBy}
+	return decisions{commitTo: (*replicaset.Lead).CommitTo, next: (*replicaset.Lead).Next, takeOver: replicaset.FailOver, ledBy: (*model.ReplicaSet).LedBy}
 }
 
 // commitWith makes a leader commit by what it takes for true.
@@ -104,7 +104,7 @@ func TestRS1ToRS9AreEachNeeded(t *testing.T) {
 		{"RS4 high watermarks fit everywhere", late, func(m *machine) { m.marksAnyhow = true }},
 		{"RS4 a commit does not wait for the one before", crash, func(m *machine) { m.eager = true }},
 		{"RS5 the silent stay", three, func(m *machine) {
-			m.nextWith(func(l *replicaset.Lead) { l.Silent = func(model.Volume) bool { return false } })
+			m.nextWith(func(l *replicaset.Lead) { l.TimedOut = func(model.Volume) bool { return false } })
 		}},
 		{"RS6 too few commit", three, func(m *machine) {
 			m.commitWith(func(l *replicaset.Lead, s *model.ReplicaSet) { l.MinInSync, s.Eligible = 0, nil })
@@ -115,7 +115,7 @@ func TestRS1ToRS9AreEachNeeded(t *testing.T) {
 		{"RS7 any copy takes over", two, func(m *machine) {
 			m.takeOver = func(s model.ReplicaSet, least int, answers func(model.Volume) bool) (model.ReplicaSet, bool) {
 				s.Eligible = volumesOf(1<<nodes - 1)
-				return replicaset.TakeOver(s, least, answers)
+				return replicaset.FailOver(s, least, answers)
 			}
 		}},
 		{"RS7a a lowered minimum forgets who may lead", lowered, func(m *machine) {
@@ -123,7 +123,7 @@ func TestRS1ToRS9AreEachNeeded(t *testing.T) {
 		}},
 		{"RS7a only who is in sync takes over", three, func(m *machine) {
 			m.takeOver = func(s model.ReplicaSet, least int, answers func(model.Volume) bool) (model.ReplicaSet, bool) {
-				return replicaset.TakeOver(s, least, func(v model.Volume) bool { return answers(v) && slices.Contains(s.InSync, v) })
+				return replicaset.FailOver(s, least, func(v model.Volume) bool { return answers(v) && slices.Contains(s.InSync, v) })
 			}
 		}},
 		{"RS9 who handed over goes on by itself", three, func(m *machine) { m.resumes = true }},

@@ -80,7 +80,7 @@ type step struct {
 func newMachine(s setup) *machine {
 	m := &machine{setup: s, decisions: shipped(), numbers: map[setKey]uint16{}, sets: make([]known, 1), after: map[takeover]uint16{}}
 	m.lead.Confirmed = func(v model.Volume) int64 { return int64(m.at.stint.confirmed[numberOf(v)]) - 1 }
-	m.lead.Silent = func(v model.Volume) bool { return m.silent>>numberOf(v)&1 != 0 }
+	m.lead.TimedOut = func(v model.Volume) bool { return m.silent>>numberOf(v)&1 != 0 }
 	return m
 }
 

@@ -55,7 +55,7 @@ func discardOldHistory(fsys disk.FS, dir string, epoch uint64, now time.Time) (l
 	if _, err := fsys.Stat(recoveredMark(dir, epoch)); !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}
-	if _, err = datadir.GiveUp(fsys, dir, now); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if _, err = datadir.RetireReplica(fsys, dir, now); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return false, err
 	}
 	return err == nil, markRecovered(fsys, dir, epoch)

@@ -35,10 +35,10 @@ func (o *outage) note(began, ended time.Time) {
 	o.retry = ended.Add(replicaReadBackoffFactor * ended.Sub(began))
 }
 
-// Borrow reads from the followers the records that the local log cannot provide. It is the log's commitlog.Lender. Only
+// ReadFromFollowers reads from the followers the records that the local log cannot provide. It is the log's commitlog.Lender. Only
 // a node that is sure to be leader gives up on an unreachable follower. A node that is cut off, or is still looking for
 // the lost end of its log, keeps returning an error (RS-4a).
-func (l *Leader) Borrow(from, until int64) (best commitlog.Chunk, unheard error) {
+func (l *Leader) ReadFromFollowers(from, until int64) (best commitlog.Chunk, unheard error) {
 	l.mu.Lock()
 	copies := slices.Clone(l.followers)
 	l.mu.Unlock()
@@ -78,7 +78,7 @@ func (f *follower) fillGap(from int64, next commitlog.Chunk) (commitlog.Chunk, e
 	var unheard error
 	if until := min(next.First(), l.log.HighWatermark(), l.log.Held()); from < until {
 		var lent commitlog.Chunk
-		if lent, unheard = l.Borrow(from, until); len(lent.Frames) > 0 && (lent.First() == from || lent.First() > from && unheard == nil) {
+		if lent, unheard = l.ReadFromFollowers(from, until); len(lent.Frames) > 0 && (lent.First() == from || lent.First() > from && unheard == nil) {
 			return lent, nil
 		}
 	}

@@ -93,7 +93,7 @@ func TestRS4bNothingIsBorrowedFromAnotherHistory(t *testing.T) {
 		p.hear = func(string, *peer.CopyStep) error { return errors.New("lost") }
 		p.lead()
 		p.commit(1)
-		if c, err := p.leader.Borrow(0, 1); len(c.Frames) > 0 || !errors.Is(err, model.ErrNotEnoughReplicas) {
+		if c, err := p.leader.ReadFromFollowers(0, 1); len(c.Frames) > 0 || !errors.Is(err, model.ErrNotEnoughReplicas) {
 			p.t.Errorf("%q, %v", c.Frames, err)
 		}
 	})

@@ -33,7 +33,7 @@ func leaderA(s model.ReplicaSet, confirmed map[string]int64) *replicaset.Lead {
 			}
 			return -1
 		},
-		Silent: func(v model.Volume) bool { return v != volume(v.Node, 1) },
+		TimedOut: func(v model.Volume) bool { return v != volume(v.Node, 1) },
 	}
 }
 
@@ -79,15 +79,15 @@ func TestRS5ToRS9WhatTheLeaderWantsNext(t *testing.T) {
 		{"take in", "a b c", "a b", "", nil, all, "a: a b c /"},
 		{"take in, with what it began with and no less", "a b c", "a b", "", func(l *replicaset.Lead) { l.Began = 8 }, map[string]int64{"c": 7}, ""},
 		{"take in, with what is committed and no less", "a b c", "a b", "", nil, map[string]int64{"c": 4}, ""},
-		{"not the silent", "a b c", "a b", "", func(l *replicaset.Lead) { l.Silent = func(v model.Volume) bool { return v.Node == "c" } }, all, ""},
+		{"not the silent", "a b c", "a b", "", func(l *replicaset.Lead) { l.TimedOut = func(v model.Volume) bool { return v.Node == "c" } }, all, ""},
 		{"hand over", "b c", "a b c", "", nil, all, "b: a b c /"},
 		{"hand over once all are there", "b c", "a b", "", nil, nil, ""},
 		{"take out who is not wished", "a b", "a b c", "", nil, all, "a: a b /"},
 		{"take out the silent, first of all", "b c", "a b c", "", func(l *replicaset.Lead) {
-			l.Silent = func(v model.Volume) bool { return v.Node != "c" }
+			l.TimedOut = func(v model.Volume) bool { return v.Node != "c" }
 		}, all, "a: a c /"},
 		{"take out the silent, who may lead still", "a b", "a b", "", func(l *replicaset.Lead) {
-			l.Silent = func(model.Volume) bool { return true }
+			l.TimedOut = func(model.Volume) bool { return true }
 		}, all, "a: a / b"},
 		{"who lost records may not lead", "a b", "a b", "", func(l *replicaset.Lead) { l.Lacking = on("b") }, nil, "a: a /"},
 		{"who left and lost records may not lead", "a b c", "a", "b c", func(l *replicaset.Lead) { l.Lacking = on("b") }, nil, "a: a / c"},
@@ -136,7 +136,7 @@ func TestRS7WhoTakesOver(t *testing.T) {
 	} {
 		set := model.ReplicaSet{Leader: "a", Replicas: strings.Fields(c.replicas), InSync: c.inSync, Eligible: c.eligible}
 		before := clone(&set)
-		got, ok := replicaset.TakeOver(set, 2, func(v model.Volume) bool { return slices.Contains(c.answer, v) })
+		got, ok := replicaset.FailOver(set, 2, func(v model.Volume) bool { return slices.Contains(c.answer, v) })
 		if text := told(got); ok != (c.want != "") || ok && text != c.want {
 			t.Errorf("%s: %q, %v; want %q", c.name, text, ok, c.want)
 		}

@@ -25,8 +25,8 @@ const handOverFile = "handover"
 // handOverMax is the maximum size of that file, enough for about 100,000 leases.
 const handOverMax = peer.CopyBytesMax
 
-// HandsOver reports whether a request transfers the queue state to the follower.
-func HandsOver(s *peer.CopyStep) bool {
+// TransfersQueue reports whether a request transfers the queue state to the follower.
+func TransfersQueue(s *peer.CopyStep) bool {
 	return slices.ContainsFunc(s.Files, func(f peer.CopyFile) bool { return f.Name == handOverFile })
 }
 
@@ -45,9 +45,9 @@ func (l *transferState) at(epoch uint64) *lease.State {
 	return l.Queue
 }
 
-// Left returns the queue state that the previous leader transferred for this epoch. The state is nil if there was no
+// TransferredQueue returns the queue state that the previous leader transferred for this epoch. The state is nil if there was no
 // transfer, or the file is damaged. The caller calls done after loading the state, so that it is used only once.
-func Left(fsys disk.FS, dir string, epoch uint64) (queue *lease.State, done func() error, err error) {
+func TransferredQueue(fsys disk.FS, dir string, epoch uint64) (queue *lease.State, done func() error, err error) {
 	name := path.Join(dir, handOverFile)
 	b, err := disk.ReadFile(fsys, name, handOverMax)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -95,10 +95,10 @@ func Successors(set *model.ReplicaSet, from int) []string {
 	})
 }
 
-// HandOver transfers leadership to the in-sync follower on node to. The caller has paused the partition, and resumes it
+// TransferLeadership transfers leadership to the in-sync follower on node to. The caller has paused the partition, and resumes it
 // only if moved is false; the outcome of the proposal is known by then. leave also removes this node from InSync,
 // because it is about to stop.
-func (l *Leader) HandOver(to string, queue *lease.State, leave bool) (moved bool, err error) {
+func (l *Leader) TransferLeadership(to string, queue *lease.State, leave bool) (moved bool, err error) {
 	f, set, err := l.awaitSuccessor(to)
 	if err == nil {
 		if err = l.sendState(f, set, queue); err != nil && !errors.Is(err, errNoRaftContact) {
@@ -179,9 +179,9 @@ func Resign(v *model.TopicView, p int, to string) catalog.ReplicaChange {
 	return catalog.ReplicaChange{Topic: v.Name, ID: v.ID, Partition: p, Epoch: set.Epoch, Set: set}
 }
 
-// Doubt returns a change that only increments the epoch, which makes the leader probe every follower again. An
+// RequestRecheck returns a change that only increments the epoch, which makes the leader probe every follower again. An
 // unverified replica proposes this instead of leaving InSync, because the other replicas may have lost more.
-func Doubt(v *model.TopicView, p int) catalog.ReplicaChange {
+func RequestRecheck(v *model.TopicView, p int) catalog.ReplicaChange {
 	return Resign(v, p, v.SetOf(p).Leader)
 }
 
@@ -286,7 +286,7 @@ func (k *link) sendTransfer(s peer.CopyStep) ([]peer.CopyAnswer, error) {
 // meanwhile.
 func (l *Leader) filesInTime() []peer.CopyFile {
 	var files []peer.CopyFile
-	read := func() { files, _ = ReadBeside(l.n.opts.FS, l.dir) } // a failing disk must not prevent the transfer
+	read := func() { files, _ = ReadSidecars(l.n.opts.FS, l.dir) } // a failing disk must not prevent the transfer
 	if !clock.Within(l.n.opts.Clock, readMax, read) {
 		return nil
 	}

@@ -64,9 +64,9 @@ func (l *Leader) AwaitTurn(to string) (done func(), err error) {
 	return func() { close(ended) }, nil
 }
 
-// Jammed reports whether a leadership transfer to a node recently failed after a long wait. A caller that has a choice
+// TransferTimedOut reports whether a leadership transfer to a node recently failed after a long wait. A caller that has a choice
 // should try another node first.
-func (n *Node) Jammed(node string) bool {
+func (n *Node) TransferTimedOut(node string) bool {
 	t := &n.link(node).transfers
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -78,15 +78,15 @@ func (s Slot) Produce(ctx context.Context, topic string, body []byte, n int) err
 	if a.status == http.StatusAccepted && a.decode(&taken) && taken.Accepted == n {
 		return c.note(nil)
 	}
-	if a.unread() { // the remote may have been rolled back to an older release
-		c.doubt()
+	if a.bodyUnreadable() { // the remote may have been rolled back to an older release
+		c.expireCapabilities()
 	}
 	return c.note(c.batchFailure(ctx, topic, a, n))
 }
 
 // sendBatch compresses a body if that is configured, the remote supports it, and it saves at least a tenth.
-func (c *Client) sendBatch(ctx context.Context, topic string, body []byte) (*answer, error) {
-	send := func(wire []byte, zstd bool) (*answer, error) {
+func (c *Client) sendBatch(ctx context.Context, topic string, body []byte) (*response, error) {
+	send := func(wire []byte, zstd bool) (*response, error) {
 		c.registry.metrics.bodyBytes.WithLabelValues(c.record.Name).Add(float64(len(body)))
 		c.registry.metrics.wireBytes.WithLabelValues(c.record.Name).Add(float64(len(wire)))
 		return c.do(ctx, request{path: batchPath(topic), body: wire, zstd: zstd})
@@ -101,7 +101,7 @@ func (c *Client) sendBatch(ctx context.Context, topic string, body []byte) (*ans
 			packed = c.registry.zstd.EncodeAll(body, nil)
 		}
 		if 10*len(packed) <= 9*len(body) {
-			if a, err := send(packed, true); err != nil || !a.unread() {
+			if a, err := send(packed, true); err != nil || !a.bodyUnreadable() {
 				return a, err
 			}
 			_ = c.note(failure(Encoding))
@@ -114,7 +114,7 @@ func (c *Client) sendBatch(ctx context.Context, topic string, body []byte) (*ans
 
 // batchFailure refines answer.failure: it distinguishes a Narad without the route from another server, and a proxy
 // that rejects a batch's content from one that rejects every batch.
-func (c *Client) batchFailure(ctx context.Context, topic string, a *answer, messages int) error {
+func (c *Client) batchFailure(ctx context.Context, topic string, a *response, messages int) error {
 	f := a.failure(messages)
 	switch {
 	case a.noRoute():
@@ -135,7 +135,7 @@ func (c *Client) batchFailure(ctx context.Context, topic string, a *answer, mess
 // user may produce.
 func (c *Client) PassesEmpty(ctx context.Context, topic string) bool {
 	a, err := c.do(ctx, request{path: batchPath(topic), body: []byte(`{"messages":[{}]}`)})
-	return err == nil && a.says("message 0:")
+	return err == nil && a.rejectsWith("message 0:")
 }
 
 // note records how an operation ended, and returns err.
@@ -162,7 +162,7 @@ type request struct {
 }
 
 // do makes one request. A response is not an error, whatever its status.
-func (c *Client) do(ctx context.Context, r request) (*answer, error) {
+func (c *Client) do(ctx context.Context, r request) (*response, error) {
 	if c.life.Err() != nil {
 		return nil, failure(Unavailable)
 	}
@@ -193,7 +193,7 @@ func (c *Client) do(ctx context.Context, r request) (*answer, error) {
 	return nil, f
 }
 
-func (c *Client) roundTrip(ctx context.Context, r request) (*answer, error) {
+func (c *Client) roundTrip(ctx context.Context, r request) (*response, error) {
 	method, most := http.MethodGet, int64(readAnswerMax)
 	if r.body != nil {
 		method, most = http.MethodPost, batchAnswerMax
@@ -218,8 +218,8 @@ func (c *Client) roundTrip(ctx context.Context, r request) (*answer, error) {
 	}
 	defer resp.Body.Close()
 	if resp.StatusCode < http.StatusOK { // the body of a 101 is the connection, which ignores the context
-		return &answer{status: resp.StatusCode, header: resp.Header}, nil
+		return &response{status: resp.StatusCode, header: resp.Header}, nil
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, most))
-	return &answer{status: resp.StatusCode, header: resp.Header, body: body}, err
+	return &response{status: resp.StatusCode, header: resp.Header, body: body}, err
 }

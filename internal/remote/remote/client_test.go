@@ -164,7 +164,7 @@ func TestREM9OlderTargets(t *testing.T) {
 
 func TestREM9UnfitTargets(t *testing.T) {
 	for want, target := range map[Class]model.Topic{TargetIsSource: {ID: targetID}, TargetIsStub: {Remote: &model.RemoteChild{}}, Edge: {ID: "a page"}} {
-		if got := unfit(described{Topic: model.Topic{ID: targetID}}, described{Topic: target}); got != want {
+		if got := checkTarget(described{Topic: model.Topic{ID: targetID}}, described{Topic: target}); got != want {
 			t.Errorf("%q, want %s", got, want)
 		}
 	}

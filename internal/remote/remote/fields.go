@@ -64,9 +64,9 @@ func (f *Fields) applyTo(r *model.Remote) (location, error) {
 	return at, checkLimits(r.Limits)
 }
 
-// vouchFor rejects a password that would be sent to a destination chosen by another user (REM-14). The URL and CA
+// checkDestination rejects a password that would be sent to a destination chosen by another user (REM-14). The URL and CA
 // change only together with the password, so whoever last set the password has set them or passed this check.
-func (f *Fields) vouchFor(r *model.Remote, by string) error {
+func (f *Fields) checkDestination(r *model.Remote, by string) error {
 	if f.Password == nil || r.PasswordSetBy == by || f.URL != nil && (f.CAPEM != nil || r.CAPEM == "") {
 		return nil
 	}

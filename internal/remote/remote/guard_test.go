@@ -26,7 +26,7 @@ func newDNSServer(t *testing.T) *dnsServer {
 	must(t, err)
 	t.Cleanup(func() { conn.Close() })
 	s := &dnsServer{conn: conn}
-	s.answer(1)
+	s.response(1)
 	go func() {
 		const header, typeA = 12, 1 // RFC 1035, 4.1
 		for buf := make([]byte, 1500); ; {
@@ -48,7 +48,7 @@ func newDNSServer(t *testing.T) *dnsServer {
 	return s
 }
 
-func (s *dnsServer) answer(last ...byte) { s.last.Store(&last) }
+func (s *dnsServer) response(last ...byte) { s.last.Store(&last) }
 
 func (s *dnsServer) resolver() *net.Resolver {
 	return &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
@@ -61,12 +61,12 @@ func TestREM4DNSThatTurnsInside(t *testing.T) {
 	g := newRig(t)
 	g.restart(func(o *Options) { o.Config.AllowAddresses = []string{"127.0.0.2/32"} })
 	for _, addresses := range [][]byte{{1}, {2, 1}, {}} {
-		g.dns.answer(addresses...)
+		g.dns.response(addresses...)
 		wantErr(t, g.update(g.west), model.ErrInvalid)
 	}
-	g.dns.answer(2)
+	g.dns.response(2)
 	must(t, g.update(g.west))
-	g.dns.answer(1)
+	g.dns.response(1)
 	wantClass(t, g.produce(), DestinationRefused)
 	if v := g.check(); v.Class != DestinationRefused || g.requests.Load() != 0 || promtest.ToFloat64(g.metrics.refused.WithLabelValues("west", "address")) != 2 {
 		t.Errorf("%+v, and %d requests arrived", v, g.requests.Load())
@@ -76,10 +76,10 @@ func TestREM4DNSThatTurnsInside(t *testing.T) {
 func TestREM4ConnectionsFollowDNSAtTheirAge(t *testing.T) {
 	g := newRig(t)
 	must(t, g.produce())
-	g.dns.answer(2)
+	g.dns.response(2)
 	g.clk.Advance(millis(defaultLimits().ConnMaxAgeMS))
 	wantClass(t, g.produce(), DestinationRefused)
-	g.dns.answer(1)
+	g.dns.response(1)
 	must(t, g.produce())
 }
 

@@ -83,7 +83,7 @@ func (p *pool) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 		secure := tls.Client(conn, &tls.Config{ServerName: p.at.host, RootCAs: p.roots, MinVersion: tls.VersionTLS12})
 		if err := secure.HandshakeContext(ctx); err != nil {
 			_ = conn.Close()
-			if ctx.Err() != nil || brokeOff(err) {
+			if ctx.Err() != nil || connectionEnded(err) {
 				return nil, err
 			}
 			return nil, failure(TLSFailed)
@@ -96,8 +96,8 @@ func (p *pool) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	return conn, nil
 }
 
-// brokeOff reports whether a handshake failed because its connection ended, which is transient.
-func brokeOff(err error) bool {
+// connectionEnded reports whether a handshake failed because its connection ended, which is transient.
+func connectionEnded(err error) bool {
 	op, ok := errors.AsType[*net.OpError](err)
 	return ok && (op.Op == "read" || op.Op == "write") || errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 }

@@ -12,8 +12,8 @@ import (
 // retryAfterMax is the longest pause that a remote can ask for, in seconds.
 const retryAfterMax = 60
 
-// answer is the HTTP response from a remote's URL.
-type answer struct {
+// response is the HTTP response from a remote's URL.
+type response struct {
 	status int
 	header http.Header
 	body   []byte
@@ -21,15 +21,15 @@ type answer struct {
 }
 
 // decode reports whether the response is JSON that fits v.
-func (a *answer) decode(v any) bool {
+func (a *response) decode(v any) bool {
 	return strings.HasPrefix(a.header.Get("Content-Type"), "application/json") && json.Unmarshal(a.body, v) == nil
 }
 
 // served reports whether the response is the requested document.
-func (a *answer) served() bool { return a.status == http.StatusOK && a.decode(new(json.RawMessage)) }
+func (a *response) served() bool { return a.status == http.StatusOK && a.decode(new(json.RawMessage)) }
 
 // refusal returns the text and code of an API error. The text is empty if the response is not one.
-func (a *answer) refusal() (text, code string) {
+func (a *response) refusal() (text, code string) {
 	var r struct{ Error, Code string }
 	if !a.decode(&r) {
 		return "", ""
@@ -39,29 +39,29 @@ func (a *answer) refusal() (text, code string) {
 
 // byNarad reports whether an error response comes from Narad. Gateways have an error field too, but no code
 // (BODY-3).
-func (a *answer) byNarad() bool {
+func (a *response) byNarad() bool {
 	text, code := a.refusal()
 	return text != "" && (code != "" || a.older)
 }
 
-// says reports whether Narad rejected the request as malformed, with a text that starts with prefix.
-func (a *answer) says(prefix string) bool {
+// rejectsWith reports whether Narad rejected the request as malformed, with a text that starts with prefix.
+func (a *response) rejectsWith(prefix string) bool {
 	text, _ := a.refusal()
 	return a.status == http.StatusBadRequest && strings.HasPrefix(text, prefix)
 }
 
-// unread reports whether the remote could not read the body.
-func (a *answer) unread() bool {
-	return a.status == http.StatusUnsupportedMediaType || a.says("invalid json")
+// bodyUnreadable reports whether the remote could not read the body.
+func (a *response) bodyUnreadable() bool {
+	return a.status == http.StatusUnsupportedMediaType || a.rejectsWith("invalid json")
 }
 
 // noRoute reports whether the server has no such path.
-func (a *answer) noRoute() bool {
+func (a *response) noRoute() bool {
 	return a.status == http.StatusNotFound && strings.TrimSpace(string(a.body)) == "404 page not found"
 }
 
 // failure classifies an unexpected response. messages is how many were sent.
-func (a *answer) failure(messages int) *Failure {
+func (a *response) failure(messages int) *Failure {
 	f := failure(a.class())
 	f.Status, f.ByProxy = a.status, !a.byNarad()
 	if f.Class == RejectedRecord && messages == 0 {
@@ -78,7 +78,7 @@ func (a *answer) failure(messages int) *Failure {
 	return f
 }
 
-func (a *answer) class() Class {
+func (a *response) class() Class {
 	text, code := a.refusal()
 	switch s := a.status; {
 	case s >= 500, s == http.StatusRequestTimeout, code == "body_unreadable", code == "client_closed_request":

@@ -49,12 +49,12 @@ func (c *Client) probe(ctx context.Context, topic string, zstd bool) (can Capabi
 		if err != nil {
 			return false
 		}
-		var a *answer
+		var a *response
 		if a, err = c.do(ctx, request{path: batchPath(topic), body: emptyBatch(fields, messages)}); err != nil {
 			return false
 		}
-		understood := a.says("message 0:")
-		lacks := fields != "" && a.says("invalid json") || messages > olderBatchMax && a.says("too many messages")
+		understood := a.rejectsWith("message 0:")
+		lacks := fields != "" && a.rejectsWith("invalid json") || messages > olderBatchMax && a.rejectsWith("too many messages")
 		if !understood && !lacks {
 			err = c.batchFailure(ctx, topic, a, 0)
 		}
@@ -91,7 +91,7 @@ func (c *Client) readsZstd(ctx context.Context, topic string) (bool, error) {
 	if f := a.failure(0); !f.ByProxy && (f.Class == AuthFailed || f.Class == Throttled) {
 		return false, f
 	}
-	return a.says("message 0:"), nil
+	return a.rejectsWith("message 0:"), nil
 }
 
 func emptyBatch(fields string, messages int) []byte {
@@ -104,8 +104,8 @@ func (c *Client) remember(can Capabilities, d time.Duration) {
 	c.can, c.canUntil = can, c.registry.opts.Clock.Now().Add(d)
 }
 
-// doubt makes the next call probe the remote again. Until it responds, its release is assumed to be unchanged.
-func (c *Client) doubt() {
+// expireCapabilities makes the next call probe the remote again. Until it responds, its release is assumed to be unchanged.
+func (c *Client) expireCapabilities() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if now := c.registry.opts.Clock.Now(); now.Before(c.canUntil) {
@@ -223,7 +223,7 @@ func (c *Client) inspect(ctx context.Context, topic string, source described) (t
 	if target, err = c.describe(ctx, topic); err != nil {
 		return target, can, err
 	}
-	if class := unfit(source, target); class != "" {
+	if class := checkTarget(source, target); class != "" {
 		return target, can, failure(class)
 	}
 	if err := c.verify(ctx, topic, target.targetID()); err != nil {
@@ -250,7 +250,7 @@ func (c *Client) wantsPassword(ctx context.Context, topic string) error {
 }
 
 // doBriefly is do with a short timeout, for an optional request that a proxy may never respond to.
-func (c *Client) doBriefly(ctx context.Context, r request) (*answer, error) {
+func (c *Client) doBriefly(ctx context.Context, r request) (*response, error) {
 	brief, cancel := context.WithCancel(ctx)
 	defer cancel()
 	timer := c.registry.opts.Clock.NewTimer(briefTimeMax)
@@ -287,8 +287,8 @@ func (c *Client) noAdmin(ctx context.Context) (sure bool, err error) {
 	}
 }
 
-// unfit returns why a topic cannot accept the records of another, or "" if it can.
-func unfit(source, target described) Class {
+// checkTarget returns why a topic cannot accept the records of another, or "" if it can.
+func checkTarget(source, target described) Class {
 	_, malformed := model.ParseIncarnation(string(target.ID))
 	switch {
 	case target.ID != "" && malformed != nil: // it would be stored here

@@ -61,7 +61,7 @@ func (r *Registry) Update(ctx context.Context, by *access.Caller, name string, f
 	}
 	rec, err := r.record(name)
 	if err == nil {
-		err = f.vouchFor(&rec, by.Username())
+		err = f.checkDestination(&rec, by.Username())
 	}
 	if err == nil {
 		_, err = r.fill(ctx, &rec, f)

@@ -55,7 +55,7 @@ func (g *gate) try(ctx context.Context, asked bool, check func() error) error {
 		}
 		g.probe.Release(1) // the previous probe has opened the gate
 	}
-	return g.judge(ctx, check())
+	return g.evaluateCheck(ctx, check())
 }
 
 // reopen is try for a caller that holds the probe. It releases the probe.
@@ -75,11 +75,11 @@ func (g *gate) reopen(ctx context.Context, asked bool, check func() error) error
 	if err == nil {
 		g.openUnlessClosed(closings)
 		release()
-		return g.judge(ctx, check())
+		return g.evaluateCheck(ctx, check())
 	}
 	// A proxy may have responded or disconnected and still let topic requests through. Only the check can tell, and
 	// it may hang.
-	held := lend(g.opts.Clock, probeTurn, release)
+	held := holdAtMost(g.opts.Clock, probeTurn, release)
 	probe := err
 	switch err = check(); {
 	case failsAll(err):
@@ -87,7 +87,7 @@ func (g *gate) reopen(ctx context.Context, asked bool, check func() error) error
 	case stateOf(err) == State(remote.Unavailable), remote.ClassOf(err) == remote.AuthFailed:
 		g.closeIfDown(ctx, probe, err)
 	default:
-		if err == nil && proxys401(probe) {
+		if err == nil && isProxy401(probe) {
 			g.byPath.Store(true)
 		}
 		g.openUnlessClosed(closings)
@@ -107,9 +107,9 @@ func (g *gate) ask(ctx context.Context) error {
 	return err
 }
 
-// judge closes the gate if a check failed because of the remote, and returns the failure. After no response, or a
+// evaluateCheck closes the gate if a check failed because of the remote, and returns the failure. After no response, or a
 // proxy's 401, a probe decides whether the remote or only the topic is at fault.
-func (g *gate) judge(ctx context.Context, err error) error {
+func (g *gate) evaluateCheck(ctx context.Context, err error) error {
 	if failsAll(err) {
 		g.close(err)
 	} else if isDown(err) && g.probe.TryAcquire(1) { // otherwise another link is probing
@@ -126,7 +126,7 @@ func (g *gate) judge(ctx context.Context, err error) error {
 func (g *gate) closeIfDown(ctx context.Context, probe, check error) {
 	switch {
 	case !isDown(probe) || ctx.Err() != nil:
-	case g.byPath.Load() && proxys401(probe) && proxys401(check): // the link backs off by itself
+	case g.byPath.Load() && isProxy401(probe) && isProxy401(check): // the link backs off by itself
 	case byProxy(probe):
 		g.close(check)
 	default:
@@ -141,10 +141,10 @@ func isDown(err error) bool {
 
 // failsAll reports whether a failure for one topic applies to all topics. A proxy's 401 may apply to that path only.
 func failsAll(err error) bool {
-	return stateOf(err).ofRemote() && !proxys401(err)
+	return stateOf(err).ofRemote() && !isProxy401(err)
 }
 
-func proxys401(err error) bool { return remote.ClassOf(err) == remote.AuthFailed && byProxy(err) }
+func isProxy401(err error) bool { return remote.ClassOf(err) == remote.AuthFailed && byProxy(err) }
 
 func byProxy(err error) bool {
 	f, ok := errors.AsType[*remote.Failure](err)

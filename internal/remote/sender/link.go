@@ -21,21 +21,21 @@ type link struct {
 	streams int
 	backoff clock.Backoff // between failed checks; only the link's goroutine uses it
 
-	edited   chan struct{} // the stub changed
-	doubted  chan struct{} // a stream has withdrawn the route
-	stop     context.CancelFunc
-	watching sync.WaitGroup
+	edited    chan struct{} // the stub changed
+	withdrawn chan struct{} // a stream has withdrawn the route
+	stop      context.CancelFunc
+	watching  sync.WaitGroup
 
 	mu  sync.Mutex // guards now
-	now standing
+	now checkResult
 }
 
-// standing is the result of a link's last check.
-type standing struct {
+// checkResult is the result of a link's last check.
+type checkResult struct {
 	route    *route // nil = nothing may be sent
 	state    State
 	verified time.Time     // when a check last passed
-	mended   int           // counts the events after which a stalled stream retries at once
+	retryNow int           // counts the events after which a stalled stream retries at once
 	replaced chan struct{} // closed by the next check
 }
 
@@ -46,7 +46,7 @@ type route struct {
 	topicID string
 }
 
-func (l *link) standing() standing {
+func (l *link) checkResult() checkResult {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.now
@@ -68,10 +68,10 @@ func (l *link) usable(r *route) bool {
 		return false
 	}
 	if client, _ := l.s.opts.Remotes.Client(l.stub.Remote.Name); client != r.client || !r.isOpen() {
-		l.doubt(r)
+		l.withdrawRoute(r)
 		return false
 	}
-	return l.standing().route != nil
+	return l.checkResult().route != nil
 }
 
 // errWithdrawn means that a batch was not sent because its route is no longer usable.
@@ -95,13 +95,13 @@ func (l *link) produce(ctx context.Context, r *route, body []byte, n int) error 
 	return err
 }
 
-// doubt withdraws a route until the target has passed another check.
-func (l *link) doubt(r *route) {
+// withdrawRoute withdraws a route until the target has passed another check.
+func (l *link) withdrawRoute(r *route) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.now.route == r {
 		l.now.route = nil
-		signal(l.doubted)
+		signal(l.withdrawn)
 	}
 }
 
@@ -117,7 +117,7 @@ func (l *link) watch(ctx context.Context) {
 			if ctx.Err() != nil {
 				return
 			}
-			l.tell(l.publish(r, stateOf(err), edited || reconfigured), err)
+			l.logTransition(l.publish(r, stateOf(err), edited || reconfigured), err)
 			timer.Reset(again)
 		} else {
 			l.publish(nil, Paused, false)
@@ -130,7 +130,7 @@ func (l *link) watch(ctx context.Context) {
 			edited = true
 		case <-remotes:
 			reconfigured = true
-		case <-l.doubted:
+		case <-l.withdrawn:
 		case <-timer.C():
 		}
 	}
@@ -182,13 +182,13 @@ func (l *link) publish(r *route, state State, changed bool) (was State) {
 		l.now.verified = l.s.opts.Clock.Now()
 	}
 	if changed || was.NeedsPerson() {
-		l.now.mended++
+		l.now.retryNow++
 	}
 	return was
 }
 
-// tell logs that the link, or one of its streams, has changed from a state to that of err.
-func (l *link) tell(was State, err error, more ...any) {
+// logTransition logs that the link, or one of its streams, has changed from a state to that of err.
+func (l *link) logTransition(was State, err error, more ...any) {
 	state, log := stateOf(err), l.s.opts.Logger
 	if state == was {
 		return

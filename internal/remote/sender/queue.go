@@ -69,7 +69,7 @@ func (t *turn) read(ctx context.Context, read func()) bool {
 		t.release()
 		return false
 	}
-	held := lend(t.stream.link.s.opts.Clock, readTurn, func() { q.late.Add(1); t.release() })
+	held := holdAtMost(t.stream.link.s.opts.Clock, readTurn, func() { q.late.Add(1); t.release() })
 	t.stream.SetSourceBusy(true)
 	read()
 	t.stream.SetSourceBusy(false)
@@ -80,9 +80,9 @@ func (t *turn) read(ctx context.Context, read func()) bool {
 	return t.begin(ctx)
 }
 
-// lend bounds how long one link keeps a shared resource: after d it is released, unless held was called first. Call
+// holdAtMost bounds how long one link keeps a shared resource: after d it is released, unless held was called first. Call
 // held once; it reports whether the link still has the resource.
-func lend(clk clock.Clock, d time.Duration, takeBack func()) (held func() bool) {
+func holdAtMost(clk clock.Clock, d time.Duration, takeBack func()) (held func() bool) {
 	timer, answer := clk.NewTimer(d), make(chan bool)
 	go func() {
 		defer timer.Stop()

@@ -45,7 +45,7 @@ func TestRC25LinksTakeTurns(t *testing.T) {
 				began := time.Now()
 				turns(partitions, 1, func(st *Stream) {
 					<-time.After(time.Millisecond)
-					st.settle(r, outcome{accepted: 1})
+					st.finishTurn(r, outcome{accepted: 1})
 				}).Wait()
 				if took := time.Since(began); took > 4*slow {
 					t.Errorf("the other link was through after %v", took)

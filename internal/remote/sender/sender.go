@@ -73,8 +73,8 @@ func (s *Sender) join(stub *model.Topic) *link {
 		ctx, stop := context.WithCancel(context.Background())
 		l = &link{
 			s: s, stub: stub, counts: s.metrics.countsOf(stub), queue: newQueue(),
-			edited: make(chan struct{}, 1), doubted: make(chan struct{}, 1), stop: stop,
-			now: standing{state: Running, replaced: make(chan struct{})},
+			edited: make(chan struct{}, 1), withdrawn: make(chan struct{}, 1), stop: stop,
+			now: checkResult{state: Running, replaced: make(chan struct{})},
 		}
 		s.links[stub.AttachEpoch] = l
 		l.watching.Go(func() { l.watch(ctx) })

@@ -25,7 +25,7 @@ type Stream struct {
 	backoff    clock.Backoff // between failed turns
 	failedAt   int64         // see outcome
 	retryAt    time.Time     // no turn before this time, unless the link has recovered
-	mended     int           // the link's count at the last turn
+	retryNow   int           // the link's count at the last turn
 	recoveries int64         // the queue's count at the last failure
 
 	mu       sync.Mutex // guards the rest
@@ -56,7 +56,7 @@ func (st *Stream) Close() {
 
 // Report returns the stream's state.
 func (st *Stream) Report() model.StreamReport {
-	link := st.link.standing()
+	link := st.link.checkResult()
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	r := model.StreamReport{
@@ -147,15 +147,15 @@ func (st *Stream) Send(ctx context.Context, read func() []commitlog.Stored) (don
 
 // await waits for a turn, which the caller must release. false means that it has not come yet, or ctx ended.
 func (st *Stream) await(ctx context.Context) (turn, bool) {
-	clk, now := st.link.s.opts.Clock, st.link.standing()
+	clk, now := st.link.s.opts.Clock, st.link.checkResult()
 	wait := st.retryAt.Sub(clk.Now())
 	switch {
 	case !st.link.usable(now.route):
 		wait = awaitMax
 	case st.link.queue.late.Load() >= lateMax:
 		wait = readTurn
-	case wait <= 0 || now.mended != st.mended:
-		st.mended, st.retryAt = now.mended, time.Time{}
+	case wait <= 0 || now.retryNow != st.retryNow:
+		st.retryNow, st.retryAt = now.retryNow, time.Time{}
 		t := turn{st, now.route, st.unanswered()}
 		ok := t.begin(ctx)
 		return t, ok
@@ -181,7 +181,7 @@ func (st *Stream) Passed(next int64) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if st.state != Running && next > st.failedAt {
-		st.link.tell(st.state, nil, "partition", st.partition)
+		st.link.logTransition(st.state, nil, "partition", st.partition)
 		st.state, st.blocked, st.retryAt = Running, nil, time.Time{}
 	}
 }
@@ -227,7 +227,7 @@ func (t *turn) send(ctx context.Context, recs []commitlog.Stored) (done, accepte
 		all.add(o)
 	}
 	if ctx.Err() == nil {
-		st.settle(t.route, all)
+		st.finishTurn(t.route, all)
 	}
 	for done < len(recs) && &recs[done] != all.stoppedAt {
 		done++
@@ -246,8 +246,8 @@ func laneOf(r *commitlog.Stored, lanes int) int {
 	return int(uint64(h.Sum32()*0x9e3779b1) * uint64(lanes) >> 32)
 }
 
-// settle records the outcome of a turn and schedules the next.
-func (st *Stream) settle(r *route, o outcome) {
+// finishTurn records the outcome of a turn and schedules the next.
+func (st *Stream) finishTurn(r *route, o outcome) {
 	now, state := st.link.s.opts.Clock.Now(), stateOf(o.err)
 	delay := st.backoff.Next(backoffFirst, streamBackoffMax)
 	switch {
@@ -260,7 +260,7 @@ func (st *Stream) settle(r *route, o outcome) {
 	}
 	if o.err != nil {
 		st.failedAt, st.recoveries = o.failedAt, st.link.queue.recoveries.Load()
-		st.link.doubt(r)
+		st.link.withdrawRoute(r)
 	} else if o.stoppedAt == nil && o.accepted > 0 && st.state == State(remote.Unavailable) {
 		st.link.queue.recoveries.Add(1)
 	}
@@ -276,6 +276,6 @@ func (st *Stream) settle(r *route, o outcome) {
 	if b := o.blocked; b != nil && (st.blocked == nil || *st.blocked != *b) {
 		st.link.s.opts.Logger.Warn("remote child blocked on a record that the target rejects", st.link.attrs("partition", b.Partition, "offset", b.Offset, "state", b.State)...)
 	}
-	st.link.tell(st.state, o.err, "partition", st.partition)
+	st.link.logTransition(st.state, o.err, "partition", st.partition)
 	st.state, st.blocked = state, o.blocked
 }

@@ -70,16 +70,16 @@ func ParsePartition(name string) (p int, ok bool) {
 // of the partition.
 const leftInfix = ".left-"
 
-// IsLeft reports whether name, an entry of a topic directory, is a replica that GiveUp renamed.
-func IsLeft(name string) bool {
+// IsRetiredReplica reports whether name, an entry of a topic directory, is a replica that RetireReplica renamed.
+func IsRetiredReplica(name string) bool {
 	p, at, ok := strings.Cut(name, leftInfix)
 	_, partition := ParsePartition(p)
 	return ok && partition && at != ""
 }
 
-// GiveUp durably renames the directory of a partition that is no longer assigned to this node. It removes
+// RetireReplica durably renames the directory of a partition that is no longer assigned to this node. It removes
 // nothing. The partition's log must be closed.
-func GiveUp(fsys disk.FS, dir string, now time.Time) (newPath string, err error) {
+func RetireReplica(fsys disk.FS, dir string, now time.Time) (newPath string, err error) {
 	newPath = fmt.Sprintf("%s%s%d", dir, leftInfix, now.UnixNano())
 	if err := fsys.Rename(dir, newPath); err != nil {
 		return "", err

@@ -53,8 +53,8 @@
 // their bbolt transaction, never a clock, randomness or configuration, so every node
 // computes the same result. They check first and write afterwards. A rejection therefore
 // leaves the transaction unchanged, and is a normal result of the entry. Any other error,
-// such as a failed write or an unknown entry type, is local to this node, which stops
-// rather than skip the entry.
+// such as a failed write, an unknown entry type or an unknown topic setting, is local to
+// this node, which stops rather than skip the entry.
 //
 // # Not detected
 //

@@ -6,10 +6,10 @@ import (
 	"hash/crc32"
 )
 
-// Source names a record for good, whoever sends it on and how often: so a partition can tell
-// whether it has it. The zero value names none.
+// Source is a dedup id: it identifies a record across retries and forwarding, so that a partition can drop
+// duplicates. The zero value identifies no record.
 type Source struct {
-	Origin uint64 // random: who gave out the number, like a node since its start
+	Origin uint64 // the producer id, or a hash of an idempotency key
 	Seq    uint64
 }
 
@@ -18,11 +18,11 @@ const byKey = 1 << 63
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// KeySource is the source of a message with an idempotency key. Those of one key have the same Name;
-// they are equal if the messages are.
+// KeySource returns the dedup id of a message with an idempotency key. Ids with the same key have the same
+// Name, and are equal if their messages are.
 func KeySource(idempotencyKey string, c *Content) Source {
 	sum := sha256.Sum256([]byte(idempotencyKey))
-	length := binary.BigEndian.AppendUint32(nil, uint32(len(c.Key))) // else the end of one might be the beginning of the other
+	length := binary.BigEndian.AppendUint32(nil, uint32(len(c.Key))) // separates the key from the payload
 	message := uint32(0)
 	for at := range c.Attrs.all() {
 		if at.tag&tagUser != 0 { // the others, such as a send time, differ from retry to retry
@@ -38,27 +38,28 @@ func KeySource(idempotencyKey string, c *Content) Source {
 	}
 }
 
-// NumberSource is the source of a record that has a number from whoever is known by a random origin: a
-// node since its start, or a link for the offsets of its parent.
+// NumberSource returns the dedup id of a numbered record. The origin is the random id of the producer that
+// assigns the numbers: a node process, or a fan-out link, whose numbers are the parent's offsets.
 func NumberSource(origin, seq uint64) Source { return Source{Origin: origin &^ byKey, Seq: seq} }
 
-// The Seq of a source in a stream: a bit that no number reaches, the second in 32 bits, and the low bits
-// of the offset.
+// The Seq of a record in a stream consists of a flag bit that no sequence number reaches, 32 bits of Unix
+// seconds, and the low bits of the offset.
 const (
 	inStream         = 1 << 63
 	streamOffsetBits = 31
 )
 
-// StreamOrigin is the origin of a stream into a topic of so many partitions. With more it is another
-// stream: keys then lead to partitions that have later records of the old one, and not theirs.
+// StreamOrigin returns the origin of a stream into a topic with the given number of partitions. Adding
+// partitions starts a new stream: keys then map to partitions that have later records of the old stream but
+// lack the records of those keys.
 func StreamOrigin(name string, partitions int) uint64 {
 	sum := sha256.Sum256(append(binary.BigEndian.AppendUint32(nil, uint32(partitions)), name...))
 	return binary.BigEndian.Uint64(sum[:]) &^ byKey
 }
 
-// StreamSource is the source of a record in a stream. These come in order, so a partition tells a repeat
-// by the last one it has. The time (Unix ms) counts beside the offset, because a log that was lost
-// gives out its offsets again.
+// StreamSource returns the dedup id of a record in a stream. A stream arrives in order, so a partition detects
+// duplicates by the last record it has. The id includes the time (Unix ms), because a log that was lost reuses
+// its offsets.
 func StreamSource(origin uint64, at, offset int64) Source {
 	return Source{Origin: origin, Seq: inStream | uint64(at/1000)<<streamOffsetBits | uint64(offset)%(1<<streamOffsetBits)}
 }
@@ -66,8 +67,8 @@ func StreamSource(origin uint64, at, offset int64) Source {
 // InStream reports whether the source is a StreamSource.
 func (s Source) InStream() bool { return !s.HasKey() && s.Seq&inStream != 0 }
 
-// Follows reports whether s may be later in its stream than t: by its second, or by its offset, for a
-// clock may have been set back. Offsets are compared as serial numbers (RFC 1982).
+// Follows reports whether s may be later in its stream than t. A later time or a later offset is enough,
+// because a clock may have been set back. Offsets are compared as serial numbers (RFC 1982).
 func (s Source) Follows(t Source) bool {
 	return s.Seq>>streamOffsetBits > t.Seq>>streamOffsetBits || int64((s.Seq-t.Seq)<<(64-streamOffsetBits)) > 0
 }
@@ -78,7 +79,7 @@ func (s Source) HasKey() bool { return s.Origin&byKey != 0 }
 // Name is the part of a source that stands for the idempotency key alone.
 func (s Source) Name() Source { return Source{Origin: s.Origin, Seq: s.Seq >> 32} }
 
-// What a partition answers for a source that it is asked for, if no offset.
+// Results of a lookup by dedup id, other than an offset.
 const (
 	NotStored   = -1
 	OtherStored = -2 // idempotency key was already used for a different message

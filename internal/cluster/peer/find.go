@@ -10,7 +10,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// findRequest is op 42.
+// findRequest is op 42, which releases without op 63 send and serve before they retry a commit.
 type findRequest struct {
 	topic     string
 	partition int
@@ -99,7 +99,7 @@ func (c *Client) Find(ctx context.Context, addr, topic string, partition int, so
 	}
 	offsets, err := decodeOffsets(noderpc.NewDecoder(res.Body), len(sources))
 	if err != nil {
-		return nil, fmt.Errorf("%s at %s: answer: %w", noderpc.OpFind, addr, err)
+		return nil, fmt.Errorf("%s at %s: response: %w", noderpc.OpFind, addr, err)
 	}
 	return offsets, nil
 }

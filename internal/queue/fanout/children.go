@@ -186,7 +186,7 @@ func (e *Engine) askOwners(ctx context.Context, parent *model.TopicView) map[cur
 			defer func() { <-slots }()
 			cursors, err := e.opts.Peers.Cursors(ctx, owner, parent.Name, "")
 			if err != nil {
-				e.log.Debug("fanout: an owner did not report its cursors", "parent", parent.Name, "owner", owner, "err", err)
+				e.log.Debug("fanout: a partition leader did not report its cursors", "parent", parent.Name, "owner", owner, "err", err)
 				return
 			}
 			mu.Lock()

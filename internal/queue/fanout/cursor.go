@@ -15,10 +15,10 @@ import (
 var (
 	// errGone means that the link of this epoch, or this node's leadership, has ended. The reconciler decides what
 	// follows.
-	errGone = errors.New("fan-out link or ownership ended")
+	errGone = errors.New("fan-out link or partition leadership ended")
 	// errUnconfirmed means that the Raft leader did not confirm the epoch. Nothing was written, and the cursor
 	// restarts.
-	errUnconfirmed = errors.New("fan-out epoch is not confirmed by the leader")
+	errUnconfirmed = errors.New("fan-out epoch is not confirmed by the Raft leader")
 )
 
 // notStarted is the position of a cursor that has not yet determined where to start.
@@ -97,7 +97,7 @@ func (c *cursor) main(ctx context.Context) {
 		c.stream.Close()
 	}
 	if err != nil && !isStopError(err) && ctx.Err() == nil {
-		c.warn("fanout: cursor stopped; it starts again", err)
+		c.warn("fanout: cursor stopped; restarting it", err)
 	}
 	c.e.exited.Store(true)
 	close(c.done)
@@ -115,7 +115,7 @@ func (c *cursor) awaitRestart(ctx context.Context, err error) bool {
 	} else if c.unsaved {
 		return false // the cursor must end in order to save its partly copied batch
 	}
-	c.warn("fanout: cursor stopped; it starts again", err)
+	c.warn("fanout: cursor stopped; restarting it", err)
 	return c.wait(ctx, pauseKind{sleep: retryBackoff}, nil)
 }
 
@@ -271,7 +271,7 @@ func (c *cursor) copyBatch(ctx context.Context, next int64) (pauseKind, error) {
 // finishBatch moves the position from next past a batch that the child has, or returns what to wait for.
 func (c *cursor) finishBatch(slab commitlog.Slab, next int64) (pauseKind, error) {
 	if slab.Skipped > 0 {
-		c.dropped(slab.Skipped, "damaged records of the parent were passed over")
+		c.dropped(slab.Skipped, "skipped damaged records of the parent")
 	}
 	if slab.Next != next {
 		return c.advance(slab.Next)
@@ -299,7 +299,7 @@ func (c *cursor) readFailed(err error, next int64) (pauseKind, error) {
 		return c.advance(aged.Oldest)
 	}
 	if !isStopError(err) {
-		c.warn("fanout: read parent slab", err)
+		c.warn("fanout: failed to read the parent", err)
 	}
 	return pauseKind{}, err
 }
@@ -309,10 +309,10 @@ func (c *cursor) readFailed(err error, next int64) (pauseKind, error) {
 func (c *cursor) unreadable(err *commitlog.ReadError, next int64) (pauseKind, error) {
 	c.rereading = !c.rereading
 	if c.rereading {
-		c.warn("fanout: records of the parent cannot be read; they are tried once more", err, "from", next, "to", err.Next, "again_in", err.RetryAfter())
+		c.warn("fanout: records of the parent cannot be read; retrying once", err, "from", next, "to", err.Next, "again_in", err.RetryAfter())
 		return pauseKind{sleep: err.RetryAfter()}, nil
 	}
-	c.e.log.Error("fanout: records of the parent cannot be read; the child does not get them", c.attrs("from", next, "to", err.Next, "err", err)...)
+	c.e.log.Error("fanout: records of the parent cannot be read; the child will not get them", c.attrs("from", next, "to", err.Next, "err", err)...)
 	c.link.counts.dropped.Add(float64(err.Next - next))
 	return c.advance(err.Next)
 }

@@ -160,7 +160,7 @@ func (e *Engine) Close() error {
 		inTime := clock.Within(e.opts.Clock, stopGrace, ended)
 		e.stopHard()
 		if !inTime && !clock.Within(e.opts.Clock, stopAbandonAfter, ended) {
-			e.log.Warn("fanout: copies under way do not end; they are made again after the next start")
+			e.log.Warn("fanout: commits in flight did not finish; they will be retried after the next start")
 		}
 		e.metrics.unregister()
 	})

@@ -33,7 +33,7 @@ func childOf(name string) (child string, ok bool) {
 
 // errForeign means that the file on disk was replaced or removed while the cursor ran. Writing a new file needs the
 // Raft leader's confirmation.
-var errForeign = errors.New("cursor file is not this cursor's")
+var errForeign = errors.New("cursor file belongs to another cursor")
 
 // cursorFile is the file of one cursor, and only that cursor may call its methods. The file is open only while the
 // cursor is busy; see release.

@@ -29,7 +29,7 @@ func (e *Engine) Halt(parent string, p int) (resume func()) {
 		}
 	}
 	if len(ending) > 0 && !clock.Within(e.opts.Clock, haltMax, ended) {
-		e.log.Warn("fanout: copies of a partition that goes to another node do not end; it may make them again", "parent", parent, "partition", p)
+		e.log.Warn("fanout: commits in flight did not finish before a leadership transfer; the new leader may retry them", "parent", parent, "partition", p)
 	}
 	return func() {
 		e.set.mu.Lock()

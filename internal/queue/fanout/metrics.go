@@ -51,8 +51,8 @@ func newMetrics(reg prometheus.Registerer, e *Engine) *metrics {
 		committed: count("narad_fanout_committed_total", "Records copied to a child."),
 		dropped: count("narad_fanout_child_dropped_messages",
 			"Records a child never got: aged out of the parent first, damaged, or not readable in two tries. Data loss."),
-		batchRecords: hist("narad_fanout_batch_records", "Records per slab.", prometheus.ExponentialBuckets(1, 4, 7)),
-		batchBytes:   hist("narad_fanout_batch_bytes", "Payload bytes per slab.", prometheus.ExponentialBuckets(1<<10, 4, 7)),
+		batchRecords: hist("narad_fanout_batch_records", "Records per batch.", prometheus.ExponentialBuckets(1, 4, 7)),
+		batchBytes:   hist("narad_fanout_batch_bytes", "Payload bytes per batch.", prometheus.ExponentialBuckets(1<<10, 4, 7)),
 	}
 	if reg != nil {
 		reg.MustRegister(m)

@@ -173,7 +173,7 @@ func (c *cursor) anchor(ctx context.Context, next int64) error {
 	case err != nil:
 		return fmt.Errorf("%w: %w", errUnconfirmed, err)
 	case answer == metastore.Gone:
-		return fmt.Errorf("%w: the leader knows another epoch", errUnconfirmed)
+		return fmt.Errorf("%w: the Raft leader has a different epoch", errUnconfirmed)
 	case answer != metastore.Live:
 		return errUnconfirmed
 	}

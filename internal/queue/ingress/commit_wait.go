@@ -156,7 +156,7 @@ func (w *commitWaiters) isClosed() bool {
 
 var (
 	errStopped = fmt.Errorf("%w: this node stopped", model.ErrCommitUnknown)
-	errTooLate = fmt.Errorf("%w: nothing was heard for %v", model.ErrCommitUnknown, commitWaitMax)
+	errTooLate = fmt.Errorf("%w: no response within %v", model.ErrCommitUnknown, commitWaitMax)
 )
 
 // Commit is like Accept, but returns only when consumers can get the message, and reports its position.
@@ -203,7 +203,7 @@ func (in *Ingress) commit(ctx context.Context, view *model.TopicView, ms []Messa
 	case in.waits.isClosed():
 		return nil, model.ErrShuttingDown
 	case !takesCommits(view):
-		return nil, fmt.Errorf("%w: topic %q needs %d in sync", model.ErrNotEnoughReplicas, view.Name, view.MinCopies())
+		return nil, fmt.Errorf("%w: topic %q needs %d in-sync replicas", model.ErrNotEnoughReplicas, view.Name, view.MinCopies())
 	}
 	records, err := in.records(ctx, view, ms)
 	if err != nil {

@@ -213,7 +213,7 @@ func TestUndecodableRecordIsKept(t *testing.T) {
 		if in.Backlog() != 2 || in.disp.unread.Load() != 1 {
 			t.Fatalf("backlog %d, %v unreadable, want 2 and 1", in.Backlog(), in.disp.unread.Load())
 		}
-		if n := l.count("a record of the ingress WAL cannot be read; it is kept and tried again"); n != 3 || !strings.Contains(l.b.String(), "seq 2: ") {
+		if n := l.count("cannot read an ingress WAL record; keeping it and retrying"); n != 3 || !strings.Contains(l.b.String(), "seq 2: ") {
 			t.Fatalf("%d lines in 3 minutes, want 3:\n%s", n, l.b.String())
 		}
 	})

@@ -195,7 +195,7 @@ func TestOwnerRefusesIncarnation(t *testing.T) {
 		if refusals < 3 || refusals > 15 || len(w.all()) != 0 || in.Backlog() != 10 {
 			t.Fatalf("%d refusals, stored %v, backlog %d", refusals, w.all(), in.Backlog())
 		}
-		if l.count("owner refused produce records accepted for another topic incarnation; checking them again") != 1 {
+		if l.count("partition leader rejected produce records accepted for another topic incarnation; checking them again") != 1 {
 			t.Fatalf("log:\n%s", l.b.String())
 		}
 		n.set(func(n *node) { n.refuse = nil })
@@ -247,7 +247,7 @@ func TestRerouteLines(t *testing.T) {
 				if n := l.count("rerouting produce records for " + reason + " partition owner"); n != 2 {
 					t.Fatalf("%d lines in 80 s, want 2:\n%s", n, l.b.String())
 				}
-				if n := l.count("produce dispatcher: a commit failed; its records stay in the WAL and are tried again"); n != 2 {
+				if n := l.count("produce dispatcher: a commit failed; its records stay in the WAL and will be retried"); n != 2 {
 					t.Fatalf("%d lines about failed commits in 80 s, want 2:\n%s", n, l.b.String())
 				}
 				if in.Backlog() > 5 {

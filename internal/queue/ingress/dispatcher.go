@@ -196,7 +196,7 @@ func (d *dispatcher) answered(a answer) {
 	now := d.clock.Now()
 	d.sched.answered(a.about, a.gone, now)
 	if a.err != nil {
-		d.sched.report.warn("leader confirm: produce records of an unknown topic are kept",
+		d.sched.report.warn("the Raft leader did not confirm that an unknown topic is deleted; keeping its records",
 			a.about.topic, "topic_id", string(a.about.id), "err", a.err)
 	}
 }
@@ -205,7 +205,7 @@ func (d *dispatcher) answered(a answer) {
 func (d *dispatcher) publishProgress(now time.Time) {
 	s := d.sched
 	if err := d.log.Advance(s.track.base); err != nil {
-		s.report.warn("produce dispatcher: storing the checkpoint", "", "checkpoint", s.track.base, "err", err)
+		s.report.warn("produce dispatcher: failed to store the checkpoint", "", "checkpoint", s.track.base, "err", err)
 	}
 	s.surveyIfDue(now)
 	if s.load.throttled {

@@ -26,7 +26,7 @@ func (d *dispatcher) forwardRecords(items []item) error {
 	if err := d.forward(ctx, records); err != nil {
 		return err
 	}
-	d.logger.Info("accepted records that cannot go to their owners are with another node now", "records", len(records))
+	d.logger.Info("forwarded accepted records to another node because their partition leaders are unavailable", "records", len(records))
 	return nil
 }
 

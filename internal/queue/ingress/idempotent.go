@@ -27,7 +27,7 @@ func (in *Ingress) commitWithKeys(ctx context.Context, view *model.TopicView, re
 			continue
 		}
 		if same, ok := first[r.Source.Name()]; ok {
-			return nil, &MessageError{i, fmt.Errorf("%w: its idempotency key is that of message %d", model.ErrInvalid, same)}
+			return nil, &MessageError{i, fmt.Errorf("%w: it has the same idempotency key as message %d", model.ErrInvalid, same)}
 		}
 		first[r.Source.Name()] = i
 		if to == nil {

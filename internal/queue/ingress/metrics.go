@@ -29,19 +29,19 @@ func newMetrics() *metrics {
 	m := &metrics{
 		rejections: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "narad_produce_rejections_total",
-			Help: "Produce requests refused before storing, by topic and reason.",
+			Help: "Produce requests rejected before storing, by topic and reason.",
 		}, []string{"topic", "reason"}),
 		rerouted: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "narad_produce_rerouted_records_total",
-			Help: "Records placed at another partition because the owner of their own is unavailable.",
+			Help: "Records rerouted to another partition because their partition's leader is unavailable.",
 		}, []string{"topic"}),
 		discarded: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "narad_produce_discarded_records_total",
-			Help: "Accepted records dropped because the leader confirmed their topic gone.",
+			Help: "Accepted records dropped because the Raft leader confirmed that their topic is deleted.",
 		}, []string{"reason"}),
 		damaged: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "narad_ingress_damaged_records_total",
-			Help: "Accepted records that could not be read from the ingress WAL in two tries; what is left of them is in *.damaged files beside it.",
+			Help: "Accepted records that could not be read from the ingress WAL in two attempts; their remains are in *.damaged files in the WAL's directory.",
 		}),
 		committed: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "narad_produce_commit_wait_seconds",
@@ -65,7 +65,7 @@ func (in *Ingress) collectors() []prometheus.Collector {
 		gauge("narad_ingress_dispatch_oldest_age_seconds", "Age of the oldest accepted record that is not done, 0 when there is none.", in.oldestAge),
 		gauge("narad_ingress_throttled_produces", "Produce requests that wait because their topic's messages arrive faster than they are committed.",
 			func() float64 { return float64(in.admission.throttled()) }),
-		gauge("narad_ingress_unreadable_records", "Accepted records that cannot be read from the ingress WAL; they are kept and tried again.",
+		gauge("narad_ingress_unreadable_records", "Accepted records that cannot be read from the ingress WAL; they are kept and retried.",
 			func() float64 { return float64(in.disp.unread.Load()) }),
 	}
 }

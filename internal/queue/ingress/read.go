@@ -18,7 +18,7 @@ func (d *dispatcher) read(r *result) {
 	var failed error
 	r.got, r.rest, failed = fetch(d.log, f.items)
 	if failed != nil {
-		d.logger.Error("a record of the ingress WAL cannot be read; it is kept and tried again",
+		d.logger.Error("cannot read an ingress WAL record; keeping it and retrying",
 			"retry_after", unreadableRetry, "err", failed)
 	}
 	if f.again {
@@ -44,7 +44,7 @@ func (d *dispatcher) quarantine(got []item) (others, damaged []item) {
 				break
 			}
 			lost := item{seq: it.seq, n: min(past-it.seq, it.n)}
-			d.logger.Error("accepted records cannot be read from the ingress WAL and are not delivered; what is left of them is kept",
+			d.logger.Error("accepted records cannot be read from the ingress WAL and will not be delivered; their remains are quarantined",
 				"seq", lost.seq, "records", lost.n, "file", file)
 			damaged = append(damaged, lost)
 			it.seq, it.n = it.seq+lost.n, it.n-lost.n
@@ -144,7 +144,7 @@ func (d *dispatcher) shutDown(timer clock.Timer) {
 		case <-timer.C():
 		}
 		if cancelled {
-			d.logger.Warn("produce dispatcher: commits did not end; their records stay in the ingress WAL", "commits", len(s.load.tasks))
+			d.logger.Warn("produce dispatcher: commits did not finish; their records stay in the ingress WAL", "commits", len(s.load.tasks))
 			break
 		}
 		cancelled = true
@@ -165,7 +165,7 @@ func (d *dispatcher) shutDown(timer clock.Timer) {
 func (d *dispatcher) leaveNoGap(timer clock.Timer) error {
 	s := d.sched
 	if s.reappend.busy {
-		return errors.New("an append to the WAL does not end")
+		return errors.New("an append to the WAL hangs")
 	}
 	var turn []item
 	for left, again := s.takeUnfinished(), false; !s.track.gapless(); {
@@ -177,14 +177,14 @@ func (d *dispatcher) leaveNoGap(timer clock.Timer) error {
 			turn, left = left[:n], left[n:]
 		}
 		if len(turn) == 0 {
-			return errors.New("others before them cannot be read")
+			return errors.New("earlier records cannot be read")
 		}
 		f := &task{reappend: true, again: again, buffers: buffers{items: turn}}
 		d.start(f)
 		r, ok := d.awaitTask(f, timer)
 		switch {
 		case !ok:
-			return fmt.Errorf("%d runs of others before them are too much for %v", len(turn)+len(left), stopReappendBudget)
+			return fmt.Errorf("%d runs of earlier records cannot be re-appended within %v", len(turn)+len(left), stopReappendBudget)
 		case r.err != nil:
 			return r.err
 		}

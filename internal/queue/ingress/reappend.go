@@ -177,7 +177,7 @@ func (s *scheduler) finishWALTask(r *result, now time.Time) {
 		for _, it := range r.got {
 			s.reappend.maybeCopiedAt = max(s.reappend.maybeCopiedAt, it.at)
 		}
-		s.report.warn("produce dispatcher: records that wait could not be appended to a WAL again", "", "another_node", f.forward, "err", r.err)
+		s.report.warn("produce dispatcher: failed to re-append waiting records to a WAL", "", "another_node", f.forward, "err", r.err)
 	}
 	if f.from == nil {
 		s.finishMixedTask(r, now)

@@ -32,16 +32,16 @@ func (r *reporter) rerouting(f *task) {
 	case f.from.dead:
 		msg = "rerouting produce records for unavailable partition owner"
 	case f.from.rerouteNow:
-		msg = "rerouting produce records of a partition with too few copies in sync"
+		msg = "rerouting produce records of a partition with too few in-sync replicas"
 	}
 	r.warn(msg, f.from.topic.name, "partition", f.from.partition, "to_partition", f.at.partition, "owner", f.from.owner.node)
 }
 
 // failed logs a rejected or failed commit.
 func (r *reporter) failed(f *task, res *result) {
-	msg := "produce dispatcher: a commit failed; its records stay in the WAL and are tried again"
+	msg := "produce dispatcher: a commit failed; its records stay in the WAL and will be retried"
 	if res.outcome() == refused {
-		msg = "owner refused produce records accepted for another topic incarnation; checking them again"
+		msg = "partition leader rejected produce records accepted for another topic incarnation; checking them again"
 	}
 	r.warn(msg, f.from.topic.name, "partition", f.at.partition, "owner", f.owner.node, "records", len(f.items), "err", res.err)
 }

@@ -76,7 +76,7 @@ func (s *Stream) check(ms []Message) error {
 		var why string
 		switch {
 		case ms[i].Partition != AnyPartition || ms[i].IdempotencyKey != "":
-			why = "partition and idempotency_key do not go with an origin"
+			why = "partition and idempotency_key cannot be combined with an origin"
 		case len(ms[i].Attrs.Remote()) != len(ms[i].Attrs):
 			why = "it has an attribute that does not travel between clusters"
 		case at.Offset < 0 || at.TimeMS < 0 || at.TimeMS >= sourceTimeTo:

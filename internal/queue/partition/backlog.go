@@ -27,7 +27,7 @@ func (p *Partition) withTable(ctx context.Context, f func(*lease.Table)) error {
 	defer s.mu.Unlock()
 	switch {
 	case s.moved:
-		return fmt.Errorf("%w: %s went to another node", model.ErrNotOwner, p.key)
+		return fmt.Errorf("%w: %s moved to another node", model.ErrNotOwner, p.key)
 	case s.gone:
 		return model.ErrLogClosed
 	case s.ended:
@@ -42,7 +42,7 @@ func (p *Partition) withTable(ctx context.Context, f func(*lease.Table)) error {
 // previous leader acknowledged are not visible.
 func (p *Partition) checkEnd(hwm int64) error {
 	if l := p.leader.Load(); l != nil && hwm < l.Inherited() {
-		return fmt.Errorf("%w: the copies of %s have not confirmed offset %d", model.ErrNotEnoughReplicas, p.key, hwm)
+		return fmt.Errorf("%w: the followers of %s have not confirmed offset %d", model.ErrNotEnoughReplicas, p.key, hwm)
 	}
 	return nil
 }

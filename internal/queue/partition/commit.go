@@ -128,7 +128,7 @@ func (p *Partition) store(recs []commitlog.Record) (first int64, err error) {
 	if err = l.Confirm(first + int64(len(recs))); errors.Is(err, model.ErrLogClosed) {
 		// Callers retry ErrLogClosed automatically, but these records may be stored
 		// already.
-		err = fmt.Errorf("%w: %s was closed under a commit", model.ErrNotOwner, p.key)
+		err = fmt.Errorf("%w: %s was closed during a commit", model.ErrNotOwner, p.key)
 	}
 	return first, err
 }
@@ -191,7 +191,7 @@ func (p *Partition) checkIncarnation(recs []model.Record, live model.Incarnation
 	for i := range recs {
 		id := recs[i].Incarnation
 		if id.Differs(live) || id.Differs(p.opts.Log.Incarnation) {
-			p.logger.Info("commit produce batch refused: records accepted for another topic incarnation",
+			p.logger.Info("commit produce batch rejected: records accepted for another topic incarnation",
 				"topic", p.key.Topic, "partition", p.key.Partition, "accepted_for", id, "live", live)
 			return fmt.Errorf("%w: accepted for %s, %s is now %s", model.ErrIncarnation, id, p.key.Topic, live)
 		}

@@ -46,15 +46,15 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	}
 	return &Metrics{
 		firstDelivery: firstDelivery,
-		produced:      vec("narad_messages_produced_total", "Messages appended to a partition log, on the owner.", "topic", "partition"),
+		produced:      vec("narad_messages_produced_total", "Messages appended to a partition log, on its leader.", "topic", "partition"),
 		producedBytes: vec("narad_bytes_produced_total", "Payload bytes appended to a partition log.", "topic", "partition"),
 		consumed:      vec("narad_messages_consumed_total", "Messages handed to queue consumers; redeliveries count again, replays never.", "topic", "partition"),
 		consumedBytes: vec("narad_bytes_consumed_total", "Payload bytes handed to queue consumers.", "topic", "partition"),
 		corrupt:       vec("narad_consumer_corrupt_skipped_total", "Damaged records skipped: each is a lost message.", "topic", "partition"),
-		unread:        vec("narad_consumer_read_errors_total", "Reads that the disk refused: their messages are tried again every 30 seconds.", "topic", "partition"),
+		unread:        vec("narad_consumer_read_errors_total", "Reads that failed with an I/O error; their messages are retried every 30 seconds.", "topic", "partition"),
 		extended:      vec("narad_ack_extended_total", "Leases extended.", "topic"),
-		nacked:        vec("narad_nack_total", "Leases handed back, including records cut from a batch answer.", "topic"),
-		repeats:       vec("narad_repeats_total", "Messages that were about to be committed again and are not: their partition had them.", "topic"),
+		nacked:        vec("narad_nack_total", "Leases released, including records dropped from a batch response.", "topic"),
+		repeats:       vec("narad_repeats_total", "Duplicate messages that were not stored again because their partition already had them.", "topic"),
 		duplicates:    vec("narad_duplicates_refused_total", "Messages that were not stored again because of their idempotency key.", "topic"),
 	}
 }

@@ -84,7 +84,7 @@ func Open(o Options) (*Partition, error) {
 	pos, unread := o.Committer.Load(key, o.Log.Dir, o.Log.Incarnation)
 	if unread != nil {
 		pos = model.NoPosition()
-		o.Log.Logger.Warn("cannot read the consumer position; the partition takes commits, and consumers try again",
+		o.Log.Logger.Warn("cannot read the consumer position; commits continue, and consumers will retry",
 			"topic", key.Topic, "partition", key.Partition, "err", unread)
 	}
 	o.Log.Reached = func() int64 { return furthestReadOffset(&o, pos) }

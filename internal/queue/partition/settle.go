@@ -58,7 +58,7 @@ func (p *Partition) lockToSettle(ctx context.Context, s *queue) error {
 	case err != nil:
 		return err
 	case s.moved:
-		err = fmt.Errorf("%w: %s went to another node", model.ErrNotOwner, p.key)
+		err = fmt.Errorf("%w: %s moved to another node", model.ErrNotOwner, p.key)
 	case s.ended:
 		err = model.ErrShuttingDown
 	case waited || leaderErr != nil:
@@ -77,7 +77,7 @@ func (p *Partition) checkLeader() error {
 	case l == nil || l.Leads():
 		return nil
 	case l.Succeeded():
-		return fmt.Errorf("%w: %s went to another node", model.ErrNotOwner, p.key)
+		return fmt.Errorf("%w: %s moved to another node", model.ErrNotOwner, p.key)
 	}
 	return fmt.Errorf("%w: %s may be led by another node by now", model.ErrUnavailable, p.key)
 }

@@ -53,7 +53,7 @@ func (p *Partition) Reserve(dst []lease.Lease, limit int) ([]lease.Lease, error)
 	p.schedule(at)
 	if held {
 		p.opts.Limiter.Warn(p.logger, "held "+p.key.String(),
-			"messages wait: as many as max_acked_ahead_per_partition allows were given back or left unacked, and only those are delivered",
+			"new messages are held back: the nacked or unacked messages have reached max_acked_ahead_per_partition, and only those are delivered",
 			"topic", p.key.Topic, "partition", p.key.Partition, "gaps", gaps, "oldest_unacked", frontier)
 	}
 	return dst, nil
@@ -261,7 +261,7 @@ func (p *Partition) deferUnreadable(leases []lease.Lease, end int64, cause *comm
 	})
 	p.counters.ReadErrors.Inc()
 	if p.opts.Limiter.Allow("read " + p.key.String()) {
-		p.logger.Error("cannot read messages; the others are delivered, these are tried again", "topic", p.key.Topic,
+		p.logger.Error("cannot read messages; delivering the others and retrying these", "topic", p.key.Topic,
 			"partition", p.key.Partition, "offset", leases[0].Offset, "messages", n, "again_in", cause.RetryAfter(), "err", cause)
 	}
 }

@@ -55,7 +55,7 @@ func (p *Partition) setTransferState(f transferState) *lease.State {
 // start. It is long enough for a transfer that is rejected.
 const frozenMax = 5 * time.Second
 
-var errUndecided = fmt.Errorf("%w: a hand-over of the partition is not decided yet", model.ErrUnavailable)
+var errUndecided = fmt.Errorf("%w: a leadership transfer of the partition is not decided yet", model.ErrUnavailable)
 
 // lock takes mu once no leadership transfer is in progress, and reports whether it
 // had to wait. A transfer cannot be decided without a Raft leader, so lock gives up

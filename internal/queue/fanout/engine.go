@@ -93,8 +93,8 @@ type Engine struct {
 type runningSet struct {
 	mu        sync.RWMutex // guards the rest; the reconciler alone writes by and unstarted
 	by        map[cursorKey]*cursor
-	halted    map[partitionKey]int    // number of Halt calls not yet resumed
-	unstarted map[cursorKey]unstarted // replaced as a whole, never modified
+	halted    map[model.PartitionKey]int // number of Halt calls not yet resumed
+	unstarted map[cursorKey]unstarted    // replaced as a whole, never modified
 }
 
 func (r *runningSet) get(k cursorKey) *cursor {
@@ -137,7 +137,7 @@ func build(o Options) (*Engine, error) {
 	e := &Engine{
 		opts: o, log: o.Logger, limiter: telemetry.NewLimiter(o.Clock, warnEvery),
 		starts: make(chan struct{}, startsAtOnce),
-		set:    runningSet{by: map[cursorKey]*cursor{}, halted: map[partitionKey]int{}},
+		set:    runningSet{by: map[cursorKey]*cursor{}, halted: map[model.PartitionKey]int{}},
 	}
 	e.local, e.remote = newAdmissions(o.Memory, o.Clock)
 	e.buffers.New = func() any { return new(batchBuffer) }

@@ -1,18 +1,15 @@
 package fanout
 
-import "github.com/narad-mq/narad/internal/base/clock"
-
-// partitionKey is a parent partition.
-type partitionKey struct {
-	parent    string
-	partition int
-}
+import (
+	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/model"
+)
 
 // Halt stops the cursors of a parent partition before a leadership transfer, and waits up to haltMax for their commits
 // in flight. The cursor files then match what is in the children, so the new leader's cursors create no duplicates. No
 // cursor of the partition starts until resume is called.
 func (e *Engine) Halt(parent string, p int) (resume func()) {
-	at := partitionKey{parent, p}
+	at := model.PartitionKey{Topic: parent, Partition: p}
 	var ending []*cursor
 	e.set.mu.Lock()
 	e.set.halted[at]++

@@ -159,7 +159,7 @@ func (r *reconciler) start(k cursorKey, l *link) bool {
 	}
 	r.e.set.mu.Lock()
 	defer r.e.set.mu.Unlock()
-	if r.e.set.halted[partitionKey{k.parent, k.partition}] > 0 {
+	if r.e.set.halted[model.PartitionKey{Topic: k.parent, Partition: k.partition}] > 0 {
 		c.stop()
 		return false
 	}

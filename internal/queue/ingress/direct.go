@@ -45,16 +45,13 @@ type lane struct {
 // directBatch is one producer's records for one partition.
 type directBatch struct {
 	recs  []model.Record
+	which []int         // their indexes in the producer's batch
 	until time.Time     // when the producer falls back to the WAL; no commit of the batch may begin later
 	done  chan struct{} // closed once the fields below are set
 
 	receipt model.Receipt // of the commit that carried the batch
 	at      int           // index of recs[0] in that commit
 	err     error
-}
-
-func newDirect(in *Ingress) *direct {
-	return &direct{in: in, lanes: map[model.PartitionKey]*lane{}}
 }
 
 // takes reports whether partition p can use the direct path.
@@ -67,7 +64,6 @@ func (d *direct) takes(view *model.TopicView, p int) bool {
 // that it did not commit.
 func (d *direct) commit(ctx context.Context, view *model.TopicView, records []record, which []int, places []Place) (left []int) {
 	byPartition := map[int32]*directBatch{}
-	sent := map[int32][]int{}
 	for _, i := range which {
 		r := &records[i]
 		if !d.takes(view, int(r.partition)) {
@@ -81,8 +77,7 @@ func (d *direct) commit(ctx context.Context, view *model.TopicView, records []re
 		}
 		rec := r.Record
 		rec.AcceptedAt = 0 // not acknowledged yet, so the leader may reject it for lack of disk space
-		c.recs = append(c.recs, rec)
-		sent[r.partition] = append(sent[r.partition], i)
+		c.recs, c.which = append(c.recs, rec), append(c.which, i)
 	}
 	for p, c := range byPartition {
 		d.send(model.PartitionKey{Topic: view.Name, Partition: int(p)}, c)
@@ -97,7 +92,7 @@ func (d *direct) commit(ctx context.Context, view *model.TopicView, records []re
 		case <-ctx.Done():
 		}
 		err := d.outcome(ctx, model.PartitionKey{Topic: view.Name, Partition: int(p)}, c)
-		for n, i := range sent[p] {
+		for n, i := range c.which {
 			if err != nil {
 				records[i].tried = err != errNotTried && commit.Classify(err) != commit.NotStored
 				left = append(left, i)

@@ -225,10 +225,6 @@ func (d *dispatcher) publishProgress(now time.Time) {
 // account tells the memory pool what the dispatcher holds. The dispatcher never waits for the
 // pool: its bounds are derived from the pool's size.
 func (d *dispatcher) account(bytes int64) {
-	if bytes > d.reported {
-		d.memory.Force(bytes - d.reported)
-	} else {
-		d.memory.Release(d.reported - bytes)
-	}
+	d.memory.Adjust(bytes - d.reported)
 	d.reported = bytes
 }

@@ -123,7 +123,7 @@ func Open(o Options) (*Ingress, error) {
 		metrics: newMetrics(), turns: newRotations(), waits: waits, dedupIDs: newDedupIDs(), admission: adm,
 		requireFormat: o.RequireFormat,
 	}
-	in.direct = newDirect(in)
+	in.direct = &direct{in: in, lanes: map[model.PartitionKey]*lane{}}
 	in.commits = commit.Client{Placement: o.Placement, Clock: o.Clock, Go: in.direct.begin}
 	sched := newScheduler(o.Directory, o.Placement, o.Node, log.Checkpoint(), newReporter(in.metrics, o.Logger, o.Clock), waits)
 	sched.origin, sched.draining, sched.bounds, sched.ownFrom = in.dedupIDs.origin, o.Draining, bounds, log.Next()

@@ -60,3 +60,11 @@ func TestLevelsCommitOnce(t *testing.T) {
 		c.clock.Advance(unsupportedTTL)
 	}
 }
+
+// reencodeCommitOnce is the row of op 63 in requestDecoders.
+func reencodeCommitOnce(b []byte) (any, []byte, error) {
+	r, err := decodeCommitOnce(noderpc.NewDecoder(b), model.LevelNewest)
+	var e noderpc.Encoder
+	_, _ = encodeCommitOnce(&e, r)
+	return r, e, err
+}

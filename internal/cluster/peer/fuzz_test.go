@@ -13,13 +13,12 @@ import (
 // requestDecoders read whatever arrives, as each release would, into something that can be
 // compared. again encodes what was read.
 func requestDecoders(level model.ReleaseLevel) []func(b []byte) (v any, again []byte, err error) {
-	type out = func(b []byte) (any, []byte, error)
 	encoded := func(f func(e *noderpc.Encoder)) []byte {
 		var e noderpc.Encoder
 		f(&e)
 		return e
 	}
-	return []out{
+	return []func(b []byte) (any, []byte, error){
 		func(b []byte) (any, []byte, error) {
 			r, err := decodeCommit(noderpc.NewDecoder(b), level)
 			return r, encoded(func(e *noderpc.Encoder) { _, _ = r.encode(e) }), err
@@ -36,10 +35,7 @@ func requestDecoders(level model.ReleaseLevel) []func(b []byte) (v any, again []
 			r, err := decodeFind(noderpc.NewDecoder(b))
 			return r, encoded(func(e *noderpc.Encoder) { _ = r.encode(e) }), err
 		},
-		func(b []byte) (any, []byte, error) {
-			r, err := decodeCommitOnce(noderpc.NewDecoder(b), level)
-			return r, encoded(func(e *noderpc.Encoder) { _, _ = encodeCommitOnce(e, r) }), err
-		},
+		reencodeCommitOnce,
 		func(b []byte) (any, []byte, error) {
 			r, err := decodeCommitOne(noderpc.NewDecoder(b), level)
 			return r, nil, err

@@ -45,6 +45,7 @@ func extendCommand(r *app) *cobra.Command {
 func settleCommand(r *app, verb, short string, settle settlement) *cobra.Command {
 	return &cobra.Command{
 		Use: verb + " <topic> <handle>...", Short: short,
+		Long:    short + ".\n\nA handle is the receipt handle that 'narad consume' prints at the end of each message.",
 		Example: fmt.Sprintf("  narad %s orders 2:1187:5530917400218863\n  narad %[1]s orders \"$first\" \"$second\"", verb),
 		Args:    cobra.MinimumNArgs(2),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -34,8 +34,7 @@ func clusterMembers(r *app) *cobra.Command {
 	c.AddCommand(&cobra.Command{
 		Use: "forget <id>", Short: "Remove a Raft server that never became a member", Args: cobra.ExactArgs(1),
 		Long: "Remove a server that is in the Raft configuration but has no member record, which happens when a\n" +
-			"node is admitted and never starts. No data is touched. To remove a member, use 'narad cluster\n" +
-			"decommission'.",
+			"node is admitted and never starts. No data is touched.\n\nTo remove a member, use 'narad cluster decommission'.",
 		Example: "  narad cluster members forget narad-3",
 		RunE: r.ask("forget server", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			voter, err := cl.ForgetServer(ctx, args[0])

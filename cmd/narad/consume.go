@@ -33,11 +33,11 @@ func consumeCommand(r *app) *cobra.Command {
 	var f consumeFlags
 	c := &cobra.Command{
 		Use: "consume <topic>", Short: "Receive messages and print them",
-		Long: "Receive messages and print one per line: [p<partition> @<offset>] key=<key> <time> <payload>\n" +
-			"<handle>. Control characters are escaped unless you pass --raw.\n\n" +
+		Long: "Receive messages and print one per line, with control characters escaped:\n\n" +
+			"  [p<partition> @<offset>] key=<key> <time> <payload> <handle>\n\n" +
 			"A received message is leased: other consumers do not see it until the topic's visibility timeout\n" +
-			"ends, and then it is delivered again. Pass its receipt handle to 'narad ack', 'narad nack' or 'narad\n" +
-			"extend', or use --ack to ack each message once it is printed.",
+			"ends, and then it is delivered again. Pass its receipt handle to 'narad ack', 'narad nack' or\n" +
+			"'narad extend', or use --ack to ack each message once it is printed.",
 		Example: "  narad consume orders --ack\n  narad consume orders --follow --ack --json",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {

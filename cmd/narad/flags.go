@@ -57,7 +57,13 @@ func durationVar(c *cobra.Command, to *time.Duration, name string, value time.Du
 	c.Flags().Var(durationFlag{to}, name, usage)
 }
 
-func (d durationFlag) String() string { return d.to.String() }
+// String returns "" for zero, so that the help shows no default for it.
+func (d durationFlag) String() string {
+	if *d.to == 0 {
+		return ""
+	}
+	return d.to.String()
+}
 
 // Type implements pflag.Value.
 func (durationFlag) Type() string { return "duration" }

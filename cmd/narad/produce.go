@@ -69,7 +69,7 @@ func produceCommand(r *app) *cobra.Command {
 		},
 	}
 	c.Flags().StringVarP(&f.key, "key", "k", "", "message key; messages with the same key go to the same partition")
-	c.Flags().StringVar(&f.idempotencyKey, "idempotency-key", "", "deduplication id: messages sent with the same id within 10 minutes are stored once")
+	c.Flags().StringVar(&f.idempotencyKey, "idempotency-key", "", "deduplication id: if the same message is sent with it again within 10 minutes, it is stored only once")
 	partitionVar(c, &f.partition, "send to this partition (-1 = by key, or round-robin without a key)")
 	c.Flags().StringVarP(&f.file, "file", "f", "", "read from this file instead of standard input")
 	c.Flags().BoolVar(&f.lines, "lines", false, "send each line as a message; blank lines are skipped")

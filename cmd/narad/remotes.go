@@ -31,7 +31,7 @@ func (f *remoteFlags) register(c *cobra.Command) {
 	flags, l := c.Flags(), &f.Limits
 	flags.StringVar(&f.URL, "url", "", "URL of the remote cluster: https://host[:port][/path]")
 	flags.StringVar(&f.Username, "username", "", "user on the remote cluster; it needs a produce grant and must not be an admin")
-	flags.BoolVar(&f.passwordStdin, "remote-password-stdin", false, "read that user's password, 24 to 72 bytes, from the first line of standard input")
+	flags.BoolVar(&f.passwordStdin, "remote-password-stdin", false, "read the remote user's password, 24 to 72 bytes, from the first line of standard input")
 	flags.StringVar(&f.caFile, "remote-ca-file", "", "PEM file with the CA certificates for the remote, used instead of the system's")
 	flags.IntVar(&l.MaxInFlight, "max-in-flight", 0, "maximum batches in flight from each node (default 32)")
 	durationVar(c, &l.RequestTimeout, "request-timeout", 0, "timeout of one request (default 30s)")

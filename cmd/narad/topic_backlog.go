@@ -137,6 +137,7 @@ func topicSeek(r *app) *cobra.Command {
 	var force bool
 	c := &cobra.Command{
 		Use: "seek <name> --to <time>", Short: "Rewind or fast-forward delivery to a point in time", Args: cobra.ExactArgs(1),
+		Long:    "Deliver every message committed at or after --to, even if it was acked, and skip all earlier\nmessages. This affects all consumers of the topic, and ends their leases.",
 		Example: "  narad topic seek orders --to 2h\n  narad topic seek orders --to oldest",
 		PreRunE: func(_ *cobra.Command, args []string) error {
 			if to != client.Oldest && to != client.Newest {

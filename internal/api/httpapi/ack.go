@@ -7,13 +7,13 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/rawjson"
-	"github.com/narad-mq/narad/internal/queue/broker"
+	"github.com/narad-mq/narad/internal/service/queue"
 	"github.com/narad-mq/narad/internal/service/request"
 )
 
 var ackParams = [...]string{"receipt_handle", "extend"}
 
-var errBodyBesideHandle = &refusal{Status: 400, Code: request.CodeInvalid, Text: "invalid argument: a request with receipt_handle in the query takes no body: the route (ack, nack or extend) says what to do, " +
+var errBodyWithHandle = &refusal{Status: 400, Code: request.CodeInvalid, Text: "invalid argument: a request with receipt_handle in the query takes no body: the route (ack, nack or extend) says what to do, " +
 	"and a list of receipt_handles goes in the body without that parameter"}
 
 // ack serves POST /v1/topics/{topic}/ack (A-1 to A-16).
@@ -28,7 +28,8 @@ func (a *API) extend(c *call, be *Backends) error { return a.settle(c, be, model
 // settle applies op to the handle in the query or, without one, to the list in the body. The
 // parameter extend can turn an ack into either of the other two.
 func (a *API) settle(c *call, be *Backends, op model.SettleOp) error {
-	if err := c.caller.MayConsume(c.topic); err != nil {
+	settler, err := be.Queue.AdmitSettle(c.by(), c.topic)
+	if err != nil {
 		return err
 	}
 	var p [len(ackParams)]param
@@ -36,28 +37,24 @@ func (a *API) settle(c *call, be *Backends, op model.SettleOp) error {
 		return err
 	}
 	if op == model.Ack {
-		var err error
 		if op, err = settleOp(p[1]); err != nil {
 			return err
 		}
 	}
+	s := model.Settlement{Op: op}
 	if !p[0].set {
-		return a.ackBatch(c, be, op)
+		return a.settleBatch(c, settler, s)
 	}
 	if p[0].value == "" {
-		return errHandleRequired
+		return queue.ErrNoHandle
 	}
 	if c.req.ContentLength != 0 {
-		if words, err := c.strayWords(errBodyBesideHandle); err != nil || len(words) > 0 {
-			return cmp.Or[error](err, errBodyBesideHandle)
+		if words, err := c.strayWords(errBodyWithHandle); err != nil || len(words) > 0 {
+			return cmp.Or[error](err, errBodyWithHandle)
 		}
 	}
-	h, err := model.ParseHandle(p[0].value)
-	if err != nil {
-		be.Router.CountRejected(broker.RejectBadHandle)
-		return err
-	}
-	if err := be.Router.Settle(c.req.Context(), c.topic, model.Settlement{Handle: h, Op: op}); err != nil {
+	s.Handle, _ = model.ParseHandle(p[0].value) // the service rejects the zero handle
+	if err := settler.One(c.req.Context(), s); err != nil {
 		return err
 	}
 	c.empty(204)
@@ -76,64 +73,38 @@ func settleOp(extend param) (model.SettleOp, error) {
 	return 0, request.Invalid("extend must be true or 1 to extend, 0 to nack, or false")
 }
 
-// ackBatch settles a list of handles in order and answers with one result each:
-// exactly what the single form would have answered.
-func (a *API) ackBatch(c *call, be *Backends, op model.SettleOp) error {
+// settleBatch applies s to each handle in the body, and responds with one result each (AB-1, AB-2).
+func (a *API) settleBatch(c *call, settler queue.Settler, s model.Settlement) error {
 	body, err := readBody(c.req, ackBodyMax, errBodyTooLarge, nil)
 	if err != nil {
 		return err
 	}
 	if len(body) == 0 {
-		return errHandleRequired
+		return queue.ErrNoHandle
 	}
-	list, err := decodeHandles(withoutBOM(body))
+	list, err := decodeHandles(withoutBOM(body), s)
 	if err != nil {
 		return err
 	}
-	if len(list) == 0 {
-		return errHandleRequired
-	}
-	results := make([]*refusal, len(list))
-	handles := make([]model.Handle, 0, len(list))
-	places := make([]int, 0, len(list)) // of handles in results
-	for i, item := range list {
-		if item.err != nil {
-			be.Router.CountRejected(broker.RejectBadHandle)
-			results[i] = request.Translate(c.route.op, item.err)
-			continue
-		}
-		handles, places = append(handles, item.handle), append(places, i)
-	}
-	errs, err := be.Router.SettleMany(c.req.Context(), c.topic, model.Settlements(op, handles))
+	errs, err := settler.Many(c.req.Context(), list)
 	if err != nil {
 		return err
-	}
-	for j, err := range errs {
-		if err != nil {
-			results[places[j]] = request.Translate(c.route.op, err)
-		}
 	}
 	buf := a.buffers.get(16 + 96*len(list))
 	defer a.buffers.put(buf)
-	*buf = appendResults(*buf, results)
+	*buf = appendResults(*buf, c.route.op, errs)
 	_ = c.send(200, typeJSON, *buf)
 	return nil
 }
 
-// listedHandle is one entry of a batch: a handle, or why it is none.
-type listedHandle struct {
-	handle model.Handle
-	err    error
-}
-
-// decodeHandles reads {"receipt_handles":[...]} one handle at a time and stops
-// at the 101st.
-func decodeHandles(body []byte) ([]listedHandle, error) {
+// decodeHandles reads {"receipt_handles":[...]} into a copy of each for every handle, and stops at the
+// 101st. A malformed handle becomes the zero handle.
+func decodeHandles(body []byte, each model.Settlement) ([]model.Settlement, error) {
 	s := rawjson.NewScanner(body)
-	var list []listedHandle
+	var list []model.Settlement
 	elem := func() error {
 		if len(list) == model.ScanMessagesMax {
-			return errTooManyHandles
+			return queue.ErrTooManyHandles
 		}
 		if s.Peek() != '"' {
 			return s.Mistyped("receipt_handles", "string")
@@ -142,8 +113,8 @@ func decodeHandles(body []byte) ([]listedHandle, error) {
 		if err != nil {
 			return err
 		}
-		h, err := model.ParseHandle(string(text))
-		list = append(list, listedHandle{handle: h, err: err})
+		each.Handle, _ = model.ParseHandle(string(text))
+		list = append(list, each)
 		return nil
 	}
 	err := s.Object("body", func(name []byte) error {
@@ -164,16 +135,17 @@ func decodeHandles(body []byte) ([]listedHandle, error) {
 	return list, s.End()
 }
 
-func appendResults(dst []byte, results []*refusal) []byte {
+func appendResults(dst []byte, op string, errs []error) []byte {
 	dst = append(dst, `{"results":[`...)
-	for i, r := range results {
+	for i, err := range errs {
 		if i > 0 {
 			dst = append(dst, ',')
 		}
-		if r == nil {
+		if err == nil {
 			dst = append(dst, `{"status":204}`...)
 			continue
 		}
+		r := request.Translate(op, err)
 		dst = append(dst, `{"status":`...)
 		dst = strconv.AppendInt(dst, int64(r.Status), 10)
 		dst = append(dst, `,"error":`...)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/service/request"
 )
 
@@ -107,7 +108,7 @@ func FuzzDecodeHandles(f *testing.F) {
 	f.Add([]byte(`{"receipt_handles":null}`))
 	f.Add([]byte(`{"receipt_handles":["\xff"]}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
-		list, err := decodeHandles(body)
+		list, err := decodeHandles(body, model.Settlement{})
 		if err != nil {
 			if r := request.Translate("ack", err); r.Status != 400 || !json.Valid(errorBody(r)) {
 				t.Fatalf("%d %s", r.Status, errorBody(r))
@@ -121,8 +122,8 @@ func FuzzDecodeHandles(f *testing.F) {
 			t.Fatalf("%d handles, encoding/json has %d: %v", len(list), len(want.Handles), err)
 		}
 		for i, h := range list {
-			if h.err == nil && h.handle.String() != want.Handles[i] {
-				t.Fatalf("handle %d: %v, want %s", i, h.handle, want.Handles[i])
+			if h.Handle != (model.Handle{}) && h.Handle.String() != want.Handles[i] {
+				t.Fatalf("handle %d: %v, want %s", i, h.Handle, want.Handles[i])
 			}
 		}
 	})

@@ -16,25 +16,17 @@ import (
 	"github.com/narad-mq/narad/internal/base/access"
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/config"
-	"github.com/narad-mq/narad/internal/base/memory"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/queue/router"
 	"github.com/narad-mq/narad/internal/remote/remote"
+	"github.com/narad-mq/narad/internal/service/queue"
 	"github.com/narad-mq/narad/internal/service/request"
 	"github.com/narad-mq/narad/internal/service/users"
 )
 
 // Router reaches whatever node owns a partition: package router.
 type Router interface {
-	Consume(ctx context.Context, req model.ConsumeRequest) ([]model.Delivery, error)
-	Read(ctx context.Context, topic string, partition int, offset int64) (model.Message, bool, error)
-	// Release gives back what no client got.
-	Release(ctx context.Context, topic string, ds []model.Delivery)
-	Settle(ctx context.Context, topic string, s model.Settlement) error
-	SettleMany(ctx context.Context, topic string, list []model.Settlement) ([]error, error)
-	// CountRejected counts a settlement that was refused before Settle.
-	CountRejected(reason string)
 	// Describe reports a topic with the state of its partitions.
 	Describe(ctx context.Context, topic string, partition int) (router.Details, error)
 	DescribeAll(ctx context.Context, views []*model.TopicView) ([]router.Details, error)
@@ -52,8 +44,7 @@ type Backends struct {
 	Links     Links
 	Children  Children
 	Router    Router
-	Backlog   Backlog
-	Produce   Producer
+	Queue     *queue.Service
 	Health    Health
 	Members   Members
 	Nodes     Nodes
@@ -70,7 +61,6 @@ type Options struct {
 	Logger   *slog.Logger
 	Registry prometheus.Registerer // nil = metrics are kept but not exported
 	Metrics  http.Handler          // serves /metrics; nil = 404
-	Memory   *memory.Pool          // for the bodies of produce requests; nil = unlimited
 	// Starting is why the node is not ready before Begin, if it can tell; it may be nil.
 	Starting func() error
 }
@@ -93,13 +83,7 @@ type API struct {
 
 	legacyClients []string // http.legacy_clients
 
-	maxWait     time.Duration
 	writeBudget time.Duration // of a metadata change, see changeContext
-	consumeCap  *identityCap
-	produceCap  *identityCap
-	batchBudget byteBudget
-	bodies      *memory.Pool
-	topicBodies topicPools
 
 	starting func() error
 	serving  atomic.Pointer[Backends] // nil until Begin
@@ -110,10 +94,6 @@ type API struct {
 	buffers  buffers
 	decoders decoders
 }
-
-// writeMargin is how long before http.write_timeout a handler that waits must
-// have answered (SRV-2).
-const writeMargin = 2 * time.Second
 
 // errorLogPeriod limits the log lines about 5xx answers: one per operation and
 // code in this time. All of them are counted.
@@ -129,19 +109,13 @@ func New(o Options) *API {
 		scrapeOnly:  o.Config.MetricsAddr != "",
 		openMetrics: o.Config.MetricsUnauthenticated && o.Config.MetricsAddr == "",
 		secured:     o.Secured,
-		maxWait:     o.Config.LongestWait(),
-		writeBudget: max(o.Config.WriteTimeout-writeMargin, writeMargin),
-		consumeCap:  newIdentityCap(o.Config.MaxConsumeInFlightPerID, "consume"),
-		produceCap:  newIdentityCap(o.Config.MaxProduceInFlightPerID, "produce"),
-		bodies:      o.Memory,
+		writeBudget: o.Config.ChangeTimeout(),
 
 		legacyClients: o.Config.LegacyClients,
 	}
 	if !a.secured {
 		a.everybody = access.SecurityOff()
 	}
-	a.batchBudget.max = o.Config.MaxBatchBodyBytesInFlight
-	a.batchBudget.rejected = a.metrics.budgetRejections.Inc
 	a.stopping, a.stop = context.WithCancel(context.Background())
 	a.calls.New = func() any { return new(call) }
 	return a

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -37,14 +36,6 @@ func (a *API) readmit(c *call, be *Backends, err error) bool {
 	return true
 }
 
-// stillMayConsume checks credentials and grant once more before a consume that may have waited
-// hands out messages: either may have been taken away meanwhile. While no user changes that is
-// a look into the cache.
-func (a *API) stillMayConsume(c *call, be *Backends) error {
-	caller, err := c.Reauthenticate()
-	return cmp.Or(err, caller.MayConsume(c.topic))
-}
-
 // by is the caller as the services take it.
 func (c *call) by() request.Caller {
 	return request.Caller{Caller: c.caller, LimitKey: c.identity, Credentials: c}
@@ -60,15 +51,6 @@ func (c *call) Reauthenticate() (*access.Caller, error) {
 		return c.caller, nil
 	}
 	return be.Auth.Authenticate(c.req.Context(), c.req.Header.Get("Authorization"))
-}
-
-// stillOpen comes between a body, which a client may hold back, and what no leader checks again: a
-// node with security off may have learnt meanwhile that its cluster is secured (AUTH-15).
-func (a *API) stillOpen(c *call, be *Backends) error {
-	if a.secured {
-		return nil
-	}
-	return c.mayAct(be)
 }
 
 // admit finds out who calls (PIPE-3). Unknown paths need credentials as well: without

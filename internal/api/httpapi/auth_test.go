@@ -232,7 +232,7 @@ func TestPIPE7_CapsCountUsers(t *testing.T) {
 	n.do(t, "POST", "/v1/topics", `{"name":"alice-1"}`, as("alice")).expect(t, 201, "alice-1")
 	parked := make(chan answer, 1)
 	go func() { parked <- n.do(t, "GET", "/v1/topics/alice-1/consume?wait=10s", "", as("bob")) }()
-	testutil.Eventually(t, 5*time.Second, func() bool { return n.api.consumeCap.of("bob") == 1 }, "the consume to take the cap")
+	testutil.Eventually(t, 5*time.Second, func() bool { return n.consuming.Load() == 1 }, "the consume to take the cap")
 	n.do(t, "GET", "/v1/topics/alice-1/consume", "", as("bob")).expect(t, 429, "too many in-flight consume requests for this identity (limit 1 per node)")
 	n.do(t, "GET", "/v1/topics/alice-1/consume?wait=x", "", as("bob")).expect(t, 429, "too many in-flight")
 	n.do(t, "GET", "/v1/topics/alice-1/consume?max=0", "", as("bob")).expect(t, 429, "too many in-flight")
@@ -254,7 +254,7 @@ func TestAGrantTakenAwayEndsWhatWaits(t *testing.T) {
 	}{{"PUT", "/grants", `{"grants":[]}`, 403}, {"DELETE", "", "", 401}} {
 		parked := make(chan answer, 1)
 		go func() { parked <- n.do(t, "GET", "/v1/topics/alice-1/consume?wait=10s", "", as("bob")) }()
-		testutil.Eventually(t, 5*time.Second, func() bool { return n.api.consumeCap.of("bob") == 1 }, "the consume to wait")
+		testutil.Eventually(t, 5*time.Second, func() bool { return n.consuming.Load() == 1 }, "the consume to wait")
 		if a := n.do(t, tc.method, "/v1/users/bob"+tc.path, tc.body, as("admin")); a.status >= 300 {
 			t.Fatalf("%d %s", a.status, a.body)
 		}
@@ -278,7 +278,7 @@ func TestANodeThatFellBehindGivesNothingToWhatWaits(t *testing.T) {
 	front, w := newFront(t, leader, true)
 	parked := make(chan answer, 1)
 	go func() { parked <- front.do(t, "GET", "/v1/topics/alice-1/consume?wait=10s", "", as("bob")) }()
-	testutil.Eventually(t, 5*time.Second, func() bool { return front.api.consumeCap.of("bob") == 1 }, "the consume to wait")
+	testutil.Eventually(t, 5*time.Second, func() bool { return leader.consuming.Load() == 1 }, "the consume to wait")
 	w.set(func(w *hop) { w.behind = model.ErrBehind })
 	leader.do(t, "POST", "/v1/topics/alice-1/produce", "1", as("cara")).expect(t, 202, "")
 	a := <-parked

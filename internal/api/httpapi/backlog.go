@@ -2,35 +2,23 @@ package httpapi
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/queue/router"
+	"github.com/narad-mq/narad/internal/service/queue"
 	"github.com/narad-mq/narad/internal/service/request"
 )
 
-// Backlog looks at and changes the queues of a topic, of one partition or of all: package router.
-type Backlog interface {
-	Peek(ctx context.Context, view *model.TopicView, partition int, from router.Place, q model.PeekRequest) (router.Page, error)
-	Offsets(ctx context.Context, view *model.TopicView, partition int, at int64) (router.Offsets, error)
-	Purge(ctx context.Context, view *model.TopicView, partition int, q model.PurgeRequest) (model.Purged, error)
-	Seek(ctx context.Context, view *model.TopicView, partition int, at int64) (router.Offsets, error)
-}
-
-// What a peek shows unless it says otherwise.
+// Defaults of query parameters.
 const (
 	peekDefault    = 20
 	previewDefault = 1024
+	replayDefault  = 100
 )
-
-// seekAheadMax is how far in the future a seek may be, for a client whose clock is ahead (Q-35).
-const seekAheadMax = time.Minute
 
 // backlogQuery reads the parameter partition, and those of names.
 func backlogQuery(c *call, names ...string) (partition int, p []param, err error) {
@@ -43,32 +31,30 @@ func backlogQuery(c *call, names ...string) (partition int, p []param, err error
 
 // peek serves GET /v1/topics/{topic}/messages (Q-31).
 func (a *API) peek(c *call, be *Backends) error {
-	names := [...]string{"state", "after", "limit", "preview_bytes"}
-	partition, p, err := backlogQuery(c, names[:]...)
-	from, badAfter := placeParam(p[1])
+	browser, err := be.Queue.AdmitBrowse(c.by(), c.topic)
+	if err != nil {
+		return err
+	}
+	defer browser.Close()
+	partition, p, err := backlogQuery(c, "state", "after", "limit", "preview_bytes")
+	from, badAfter := cursorParam(p[1])
 	limit, badLimit := intParam("limit", p[2], peekDefault, 1, model.PeekMessagesMax)
 	preview, badPreview := intParam("preview_bytes", p[3], previewDefault, 0, model.PayloadBytesMax)
 	q := model.PeekRequest{Leased: p[0].value == "leased", Limit: limit, Preview: preview}
 	if p[0].set && !q.Leased && p[0].value != "ready" {
 		err = request.Invalid("state must be ready or leased")
 	}
-	view, missing := readableHere(c, be)
-	if err := cmp.Or(c.caller.MayPeek(c.topic), missing, err, badAfter, badLimit, badPreview); err != nil {
+	if err := cmp.Or(err, badAfter, badLimit, badPreview); err != nil {
 		return err
 	}
-	share, refused := a.consumeCap.take(c.identity, 1)
-	if refused != nil {
-		return refused
-	}
-	defer share.release()
-	page, err := be.Backlog.Peek(c.req.Context(), view, partition, from, q)
+	page, err := browser.Peek(c.req.Context(), partition, from, q)
 	if err == nil {
 		_ = c.send(200, typeJSON, encodePage(&page))
 	}
 	return err
 }
 
-// encodePage is written by hand, as every message is: a payload keeps its bytes (ENC-1).
+// encodePage does not use encoding/json, so that a payload keeps its bytes (ENC-1).
 func encodePage(page *router.Page) []byte {
 	b := []byte(`{"messages":[`)
 	for i := range page.Messages {
@@ -81,7 +67,7 @@ func encodePage(page *router.Page) []byte {
 	}
 	b = append(b, ']')
 	if page.Missing != nil {
-		missing, _ := json.Marshal(page.Missing) // numbers encode
+		missing, _ := json.Marshal(page.Missing) // a list of numbers cannot fail
 		b = fmt.Appendf(b, `,"missing_partitions":%s`, missing)
 	}
 	if b = append(b, `,"next":"`...); page.Next != nil {
@@ -90,18 +76,18 @@ func encodePage(page *router.Page) []byte {
 	return append(b, "\"}\n"...)
 }
 
-// placeParam reads the next of a page.
-func placeParam(p param) (router.Place, error) {
+// cursorParam reads a page cursor, which is the field next of an earlier page.
+func cursorParam(p param) (router.Place, error) {
 	before, after, _ := strings.Cut(cmp.Or(p.value, "0:0"), ":")
 	partition, badPartition := strconv.ParseUint(before, 10, 31)
 	offset, badOffset := strconv.ParseUint(after, 10, 63)
 	if badPartition != nil || badOffset != nil {
-		return router.Place{}, request.Invalid("after must be the next of an earlier answer")
+		return router.Place{}, request.Invalid("after must be the next of an earlier response")
 	}
 	return router.Place{Partition: int(partition), Offset: int64(offset)}, nil
 }
 
-// parseTime reads a time as a place in a log (Q-35).
+// parseTime reads a time that names a position in a log (Q-35).
 func parseTime(name, s string) (int64, error) {
 	switch s {
 	case "oldest":
@@ -131,35 +117,76 @@ func (f *timeField) UnmarshalJSON(text []byte) error {
 
 // offsets serves GET /v1/topics/{topic}/offsets (Q-35).
 func (a *API) offsets(c *call, be *Backends) error {
-	names := [...]string{"at"}
-	partition, p, err := backlogQuery(c, names[:]...)
-	at, badTime := parseTime("at", p[0].value)
-	view, missing := readableHere(c, be)
-	if err := cmp.Or(c.caller.MayPeek(c.topic), missing, err, badTime); err != nil {
+	browser, err := be.Queue.AdmitBrowse(c.by(), c.topic)
+	if err != nil {
 		return err
 	}
-	found, err := be.Backlog.Offsets(c.req.Context(), view, partition, at)
+	defer browser.Close()
+	partition, p, err := backlogQuery(c, "at")
+	at, badTime := parseTime("at", p[0].value)
+	if err := cmp.Or(err, badTime); err != nil {
+		return err
+	}
+	found, err := browser.Offsets(c.req.Context(), partition, at)
 	if err != nil {
 		return err
 	}
 	return a.sendJSON(c, 200, found)
 }
 
+// replayBatch serves GET /v1/topics/{topic}/replay (R-9). The service bounds the messages' size, so
+// their JSON stays below batchResponseMax even if every byte is escaped.
+func (a *API) replayBatch(c *call, be *Backends) error {
+	browser, err := be.Queue.AdmitBrowse(c.by(), c.topic)
+	if err != nil {
+		return err
+	}
+	defer browser.Close()
+	partition, p, err := backlogQuery(c, "offset", "max")
+	offset, badOffset := parseOffset(p[0], partition != model.AnyPartition)
+	if !p[0].set {
+		badOffset = request.Invalid("offset is required, with partition; GET /v1/topics/{topic}/offsets?at=oldest lists the first of each partition")
+	}
+	limit, badLimit := intParam("max", p[1], replayDefault, 1, model.PeekMessagesMax)
+	if err := cmp.Or(err, badOffset, badLimit); err != nil {
+		return err
+	}
+	messages, err := browser.Replay(c.req.Context(), router.Place{Partition: partition, Offset: offset}, limit)
+	if err != nil {
+		return err
+	}
+	if len(messages) == 0 {
+		c.empty(204)
+		return nil
+	}
+	size := 0
+	for i := range messages {
+		size += messageSizeHint(&messages[i].Message)
+	}
+	buf := a.buffers.get(size)
+	defer a.buffers.put(buf)
+	*buf = append(*buf, `{"messages":[`...)
+	for i := range messages {
+		if i > 0 {
+			*buf = append(*buf, ',')
+		}
+		*buf = appendReplayed(*buf, &messages[i].Message, currentForm)
+	}
+	*buf = append(*buf, "]}\n"...)
+	_ = c.send(200, typeJSON, *buf)
+	return nil
+}
+
 // purge serves POST /v1/topics/{topic}/purge (Q-32).
 func (a *API) purge(c *call, be *Backends) error {
-	names := [...]string{"storage", "acked_only"}
-	partition, p, err := backlogQuery(c, names[:]...)
+	partition, p, err := backlogQuery(c, "storage", "acked_only")
 	storage, badStorage := boolParam("storage", p[0])
 	ackedOnly, badAckedOnly := boolParam("acked_only", p[1])
 	if err := cmp.Or(err, badStorage, badAckedOnly); err != nil {
 		return err
 	}
-	q := model.PurgeRequest{Settle: !ackedOnly, Storage: storage || ackedOnly}
-	done, err := managing(a, c, be, func(ctx context.Context, view *model.TopicView) (model.Purged, error) {
-		return be.Backlog.Purge(ctx, view, partition, q)
-	})
-	if err := a.audited(c, "topic.purge", c.topic, 200, err, slog.Int("partition", partition), slog.Bool("storage", q.Storage),
-		slog.Int64("purged", done.Messages), slog.Int64("freed_bytes", done.FreedBytes)); err != nil {
+	done, err := be.Queue.Purge(c.req.Context(), c.by(), c.topic, partition, model.PurgeRequest{Settle: !ackedOnly, Storage: storage || ackedOnly})
+	if err != nil {
 		return err
 	}
 	return a.sendJSON(c, 200, done)
@@ -173,42 +200,12 @@ func (a *API) seek(c *call, be *Backends) error {
 	partition, _, err := backlogQuery(c)
 	badBody := a.readJSON(c, errBodyTooLarge, &b)
 	at, badTime := parseTime("to", string(b.To))
-	if now := a.clock.Now(); at != model.TimeNewest && at > now.Add(seekAheadMax).UnixMilli() {
-		badTime = request.Invalid(fmt.Sprintf("to %.40s is in the future (it is %s) and would skip every message: if that is meant, say newest",
-			b.To, now.UTC().Format(time.RFC3339)))
-	}
 	if err := cmp.Or(err, badBody, badTime); err != nil {
 		return err
 	}
-	found, err := managing(a, c, be, func(ctx context.Context, view *model.TopicView) (router.Offsets, error) {
-		return be.Backlog.Seek(ctx, view, partition, at)
-	})
-	if err := a.audited(c, "topic.seek", c.topic, 200, err, slog.Int("partition", partition), slog.String("to", string(b.To))); err != nil {
+	found, err := be.Queue.Seek(c.req.Context(), c.by(), c.topic, queue.SeekRequest{Partition: partition, At: at, To: string(b.To)})
+	if err != nil {
 		return err
 	}
 	return a.sendJSON(c, 200, found)
-}
-
-// managing does something to the topic of the path that only its owner or an admin may (AZ-2).
-func managing[T any](a *API, c *call, be *Backends, do func(context.Context, *model.TopicView) (T, error)) (none T, err error) {
-	view, ok := be.Directory.Topic(c.topic)
-	if !ok {
-		return none, model.ErrTopicNotFound
-	}
-	caller, err := c.Reauthenticate() // the body may have been held back
-	if err := cmp.Or(err, caller.MayManage(&view.Topic), view.CheckLocal()); err != nil {
-		return none, err
-	}
-	ctx, cancel := a.changeContext(c.req)
-	defer cancel()
-	return do(ctx, view)
-}
-
-// readableHere is readable for a topic that has its messages in this cluster (RC-7).
-func readableHere(c *call, be *Backends) (*model.TopicView, error) {
-	view, err := readable(c, be)
-	if err != nil {
-		return nil, err
-	}
-	return view, view.CheckLocal()
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/narad-mq/narad/internal/service/queue"
 )
 
 func TestQ32Q35PurgeAndSeekAreAudited(t *testing.T) {
@@ -57,7 +59,7 @@ func TestQ35ASeekRefusesATimeThatCannotBeMeant(t *testing.T) {
 	seek(17, 400, "not an offset")
 	seek(int64(1e11-1), 400, "not an offset")
 	n.do(t, "POST", "/v1/topics/t/purge", "").expect(t, 200, `"purged":1`)
-	for _, to := range []any{0, int64(1e11), now.Unix(), now.Add(seekAheadMax).UnixMilli(), "newest"} {
+	for _, to := range []any{0, int64(1e11), now.Unix(), now.Add(queue.SeekAheadMax).UnixMilli(), "newest"} {
 		seek(to, 200, "offsets")
 	}
 }

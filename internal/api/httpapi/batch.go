@@ -8,6 +8,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/rawjson"
 	"github.com/narad-mq/narad/internal/queue/ingress"
+	"github.com/narad-mq/narad/internal/service/queue"
 	"github.com/narad-mq/narad/internal/service/request"
 )
 
@@ -20,7 +21,7 @@ const (
 	encodingUnknown
 )
 
-// batchElement is one element of "messages", decoded but not yet judged.
+// batchElement is one element of "messages", decoded but not yet checked.
 type batchElement struct {
 	payload         []byte // the value as written; nil = absent
 	key             []byte
@@ -37,17 +38,17 @@ type batchElement struct {
 // noSource is the position of an element that names none.
 func noSource() ingress.SourcePosition { return ingress.SourcePosition{Offset: -1, TimeMS: -1} }
 
-// decodeBatch reads the body of a batch produce: first the whole text, element by
-// element, refusing the 1,001st; then the form of every message. Payloads and
-// keys alias body, which belongs to the messages from then on. Range and schema
-// are the next floor's pass. The stream is nil unless the batch has a field of one.
+// decodeBatch reads the body of a batch produce: first the whole JSON text, stopping at
+// the 1,001st element, then the fields of each message. Payloads and keys alias body, which
+// belongs to the messages from then on. The ingress checks partition range and schema. The
+// stream is nil unless the batch has an origin or a topic id.
 func decodeBatch(body []byte) ([]ingress.Message, *ingress.Stream, error) {
 	elements, stream, err := scanBatch(body)
 	if err != nil {
 		return nil, nil, err
 	}
 	if len(elements) == 0 {
-		return nil, nil, errMessages
+		return nil, nil, queue.ErrNoMessages
 	}
 	messages := make([]ingress.Message, len(elements))
 	for i := range elements {
@@ -65,7 +66,7 @@ func decodeBatch(body []byte) ([]ingress.Message, *ingress.Stream, error) {
 	return messages, stream, nil
 }
 
-// elementsHint is where the list of elements starts; it doubles up to the bound.
+// elementsHint is the initial capacity of the list of elements.
 const elementsHint = 128
 
 func scanBatch(body []byte) ([]batchElement, *ingress.Stream, error) {
@@ -75,7 +76,7 @@ func scanBatch(body []byte) ([]batchElement, *ingress.Stream, error) {
 	field := func(name []byte) error { return batchField(s, name, &element) }
 	elem := func() error {
 		if len(elements) == model.BatchMessagesMax {
-			return errTooMany
+			return queue.ErrTooManyMessages
 		}
 		if elements == nil {
 			elements = make([]batchElement, 0, elementsHint)
@@ -107,7 +108,7 @@ func scanBatch(body []byte) ([]batchElement, *ingress.Stream, error) {
 	return elements, stream, s.End()
 }
 
-// streamField takes a member of the body other than its messages.
+// streamField reads a field of the body other than messages.
 func streamField(s *rawjson.Scanner, name []byte, stream *ingress.Stream) error {
 	into := &stream.Origin
 	if string(name) == "topic_id" {
@@ -123,7 +124,7 @@ func streamField(s *rawjson.Scanner, name []byte, stream *ingress.Stream) error 
 	return err
 }
 
-// sourceField takes a part of a source position; null is -1.
+// sourceField reads a source offset or time; null is -1.
 func sourceField(s *rawjson.Scanner, field string) (int64, error) {
 	v, set, err := s.OptionalInt(field)
 	if !set {
@@ -132,7 +133,7 @@ func sourceField(s *rawjson.Scanner, field string) (int64, error) {
 	return v, nil
 }
 
-// batchField takes one member of an element. A repeated name overrides.
+// batchField reads one field of an element. Of repeated fields, the last one wins.
 func batchField(s *rawjson.Scanner, name []byte, e *batchElement) (err error) {
 	switch string(name) {
 	case "payload":
@@ -184,12 +185,11 @@ func encodingField(s *rawjson.Scanner, field string) (encoding, error) {
 	return encodingUnknown, nil
 }
 
-// message judges the form of one element. Its errors do not name the
-// message.
+// message checks and decodes one element. Its errors do not include the element's index.
 func (e *batchElement) message() (ingress.Message, error) {
-	m := ingress.Message{Content: model.Content{Payload: e.payload, Key: e.key, Attrs: e.attrs}, Partition: anyPartition}
+	m := ingress.Message{Content: model.Content{Payload: e.payload, Key: e.key, Attrs: e.attrs}, Partition: model.AnyPartition}
 	if e.payload == nil {
-		return m, errMessage
+		return m, queue.ErrNoPayload
 	}
 	switch e.payloadEncoding {
 	case encodingUnknown:
@@ -207,20 +207,17 @@ func (e *batchElement) message() (ingress.Message, error) {
 			return m, errPayloadBase64
 		}
 	}
-	if len(m.Payload) == 0 {
-		return m, errMessage
+	if err := queue.CheckPayload(m.Payload); err != nil {
+		return m, err
 	}
-	if len(m.Payload) > model.PayloadBytesMax {
-		return m, errMessageTooBig
-	}
-	if err := e.judgeKey(&m); err != nil {
+	if err := e.decodeKey(&m); err != nil {
 		return m, err
 	}
 	if e.idempotencyKey != nil {
-		if n := len(e.idempotencyKey); n == 0 || n > idempotencyKeyMax {
-			return m, errIdempotencyKey
-		}
 		m.IdempotencyKey = string(e.idempotencyKey)
+		if err := queue.CheckIdempotencyKey(m.IdempotencyKey); err != nil {
+			return m, err
+		}
 	}
 	if e.pinned {
 		if e.partition < 0 || e.partition > 1<<31-1 {
@@ -231,7 +228,7 @@ func (e *batchElement) message() (ingress.Message, error) {
 	return m, nil
 }
 
-func (e *batchElement) judgeKey(m *ingress.Message) (err error) {
+func (e *batchElement) decodeKey(m *ingress.Message) (err error) {
 	switch {
 	case e.keyBad:
 		return &refusal{Status: 400, Code: "invalid_key", Text: "key is not valid UTF-8: send it with key_encoding base64"}

@@ -12,7 +12,15 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/service/queue"
 	"github.com/narad-mq/narad/internal/service/request"
+)
+
+// Bounds of request bodies, in bytes.
+const (
+	bodyMax      = model.PayloadBytesMax // LIM-1, LIM-3
+	batchBodyMax = queue.BatchBytesMax   // LIM-2
+	ackBodyMax   = 64 << 10              // LIM-4
 )
 
 // A body of at most exactMax declared bytes is read into one buffer of exactly
@@ -23,9 +31,9 @@ const (
 	growth   = 4
 )
 
-// readBody reads a whole body of at most limit bytes; one byte more is refused
-// with over. The buffer is the caller's.
-func readBody(r *http.Request, limit int, over *refusal, share *budgetShare) ([]byte, error) {
+// readBody reads a whole body of at most limit bytes; a longer one is rejected
+// with over. held may be nil. The caller owns the buffer.
+func readBody(r *http.Request, limit int, over *refusal, held *queue.BodyMemory) ([]byte, error) {
 	n := r.ContentLength
 	switch {
 	case n > int64(limit):
@@ -39,7 +47,7 @@ func readBody(r *http.Request, limit int, over *refusal, share *budgetShare) ([]
 		}
 		return buf, nil
 	}
-	buf, err := readGrowing(r.Body, n, limit, over, share)
+	buf, err := readGrowing(r.Body, n, limit, over, held)
 	if err != nil {
 		return nil, bodyError(r, err)
 	}
@@ -48,7 +56,7 @@ func readBody(r *http.Request, limit int, over *refusal, share *budgetShare) ([]
 
 // readGrowing reads src to its end. declared is its length if known (else
 // negative) and only bounds the last growth step.
-func readGrowing(src io.Reader, declared int64, limit int, over *refusal, share *budgetShare) ([]byte, error) {
+func readGrowing(src io.Reader, declared int64, limit int, over *refusal, held *queue.BodyMemory) ([]byte, error) {
 	size := exactMax
 	ceiling := limit + 1 // one more byte than allowed proves that there are more
 	if declared > 0 && declared <= int64(limit) {
@@ -65,7 +73,7 @@ func readGrowing(src io.Reader, declared int64, limit int, over *refusal, share 
 		if len(buf) > limit {
 			return nil, over
 		}
-		if e := share.cover(len(buf)); e != nil {
+		if e := held.Grow(int64(len(buf))); e != nil {
 			return nil, e
 		}
 		if err == io.EOF {
@@ -86,15 +94,15 @@ func trim(buf []byte) []byte {
 	return buf
 }
 
-// bodyError turns a failed read into the answer: the client's absence is not an
-// error of its request, a stalled or malformed body is.
+// bodyError classifies a failed read. A stalled or malformed body is an error of
+// the request; a client that disconnected is not.
 func bodyError(r *http.Request, err error) error {
 	var ref *refusal
 	var timeout net.Error
 	switch {
 	case errors.As(err, &ref), errors.Is(err, model.ErrOverloaded):
 		return err
-	case errors.As(err, &timeout) && timeout.Timeout(): // first: net/http ends Ctx then too
+	case errors.As(err, &timeout) && timeout.Timeout(): // first, because net/http also cancels the context then
 		return errBodyTimeout
 	case r.Context().Err() != nil, errors.Is(err, io.ErrUnexpectedEOF):
 		return request.ErrClientGone
@@ -123,7 +131,7 @@ func parseCoding(v string) (coding, error) {
 	return codingNone, errEncoding
 }
 
-// wire is a compressed body on its way to a decoder: it refuses a body that is
+// wire is a compressed body on its way to a decoder: it rejects a body that is
 // too long as sent, and remembers what went wrong on the network side, which a
 // decoder's error may hide.
 type wire struct {
@@ -145,8 +153,8 @@ func (w *wire) Read(p []byte) (int, error) {
 }
 
 // readCompressed reads a body of at most limit bytes through its decoder. Both sides are bounded;
-// what is held in memory, and counted against share, is the decoded one.
-func (p *decoders) readCompressed(r *http.Request, enc coding, limit int, over *refusal, share *budgetShare) ([]byte, error) {
+// what is held in memory, and counted against held, is the decoded one.
+func (p *decoders) readCompressed(r *http.Request, enc coding, limit int, over *refusal, held *queue.BodyMemory) ([]byte, error) {
 	if r.ContentLength > batchBodyMax {
 		return nil, over
 	}
@@ -155,7 +163,7 @@ func (p *decoders) readCompressed(r *http.Request, enc coding, limit int, over *
 	}
 	w := &wire{src: r.Body, left: batchBodyMax}
 	defer func() { w.src = nil }() // a pooled decoder may still hold w
-	buf, err := p.decode(w, enc, func(z io.Reader) ([]byte, error) { return readGrowing(z, -1, limit, over, share) })
+	buf, err := p.decode(w, enc, func(z io.Reader) ([]byte, error) { return readGrowing(z, -1, limit, over, held) })
 	var ref *refusal
 	switch {
 	case err == nil:

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"compress/gzip"
 	"context"
-	"errors"
 	"strings"
 	"sync"
 	"testing"
@@ -13,10 +12,13 @@ import (
 	promtest "github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/narad-mq/narad/internal/base/memory"
-	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/queue/ingress"
+	"github.com/narad-mq/narad/internal/service/queue"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
+
+// freeBody is the largest body that takes no memory from the pool; a larger one takes twice its size (LIM-16).
+const freeBody = 16 << 10
 
 func gzipText(t *testing.T, text string) string {
 	t.Helper()
@@ -31,13 +33,12 @@ func gzipText(t *testing.T, text string) string {
 func TestLIM16BodiesWaitForMemory(t *testing.T) {
 	f, pool := &fake{}, memory.NewPool("requests", 4<<20)
 	s := serve(t, nil)
-	s.api.bodies = pool
-	s.api.Begin(f.backends())
+	s.begin(f, queue.Options{Memory: pool})
 	const line = "/v1/topics/t/produce"
 	large := strings.Repeat("x", bodyMax)
 	pool.Force(pool.Size())
 
-	s.do(t, "POST", line, large[:bodyFree/bodyCopies]).expect(t, 202, "")
+	s.do(t, "POST", line, large[:freeBody]).expect(t, 202, "")
 	got := s.do(t, "POST", line, large)
 	if got.expect(t, 503, `"code":"overloaded"`); got.header.Get("Retry-After") != "1" {
 		t.Errorf("headers %v", got.header)
@@ -46,28 +47,10 @@ func TestLIM16BodiesWaitForMemory(t *testing.T) {
 		defer pool.Release(pool.Size())
 		testutil.Eventually(t, time.Minute, func() bool { return pool.Waiting() == 1 }, "the produce to wait")
 	}()
-	s.do(t, "POST", line, large[:bodyFree/bodyCopies+1]).expect(t, 202, "")
+	s.do(t, "POST", line, large[:freeBody+1]).expect(t, 202, "")
 	s.idle(t)
 	if len(f.accepted) != 2 || pool.Used() != 0 {
 		t.Errorf("%d messages accepted, %d bytes still held", len(f.accepted), pool.Used())
-	}
-}
-
-func TestLIM16BodiesOfUnknownLengthOverdrawThePoolByHalf(t *testing.T) {
-	pool := memory.NewPool("requests", 4<<20)
-	first, second := bodyMemory{pool: pool}, bodyMemory{pool: pool}
-	if err := errors.Join(first.grow(2<<20), second.grow(1<<20)); err != nil {
-		t.Fatalf("at the bound: %v", err)
-	}
-	if err := second.grow(1<<20 + 1); !errors.Is(err, model.ErrOverloaded) {
-		t.Fatalf("past the bound: %v", err)
-	}
-	second.release()
-	if err := first.grow(batchBodyMax); err != nil {
-		t.Fatalf("a body larger than the pool, alone: %v", err)
-	}
-	if first.release(); pool.Used() != 0 {
-		t.Errorf("%d bytes still held", pool.Used())
 	}
 }
 
@@ -117,12 +100,9 @@ func (p stuckTopic) Accept(ctx context.Context, topic string, m ingress.Message)
 
 func TestLIM16OneTopicLeavesMemoryToTheOthers(t *testing.T) {
 	const size, producers = 64 << 10, 12
-	f, pool := stuckTopic{&fake{}, make(chan struct{})}, memory.NewPool("requests", 8*bodyCopies*size)
+	f, pool := stuckTopic{&fake{}, make(chan struct{})}, memory.NewPool("requests", 8*2*size)
 	s := serve(t, nil)
-	s.api.bodies = pool
-	be := f.backends()
-	be.Produce = f
-	s.api.Begin(be)
+	s.begin(f.fake, queue.Options{Memory: pool, Ingress: f})
 	body := strings.Repeat("x", size)
 	var all sync.WaitGroup
 	finish := sync.OnceFunc(func() { close(f.gate); all.Wait() })
@@ -138,9 +118,7 @@ func TestLIM16OneTopicLeavesMemoryToTheOthers(t *testing.T) {
 	s.do(t, "POST", "/v1/topics/quiet/produce/batch", list(100, `{"payload":1}`)).expect(t, 202, `"accepted":100`)
 	finish()
 	s.idle(t)
-	s.api.topicBodies.mu.Lock()
-	defer s.api.topicBodies.mu.Unlock()
-	if n := len(s.api.topicBodies.byName); n != 0 || pool.Used() != 0 {
-		t.Errorf("%d topics and %d bytes are left", n, pool.Used())
+	if pool.Used() != 0 {
+		t.Errorf("%d bytes are still held", pool.Used())
 	}
 }

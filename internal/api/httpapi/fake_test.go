@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"io"
 	"net"
@@ -24,6 +25,8 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/metastore"
 	"github.com/narad-mq/narad/internal/queue/ingress"
 	"github.com/narad-mq/narad/internal/queue/router"
+	"github.com/narad-mq/narad/internal/service/queue"
+	"github.com/narad-mq/narad/internal/service/request"
 	"github.com/narad-mq/narad/internal/service/topics"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
@@ -31,6 +34,8 @@ import (
 // fake stands in for the floors below where a test needs an answer they give only
 // when something is broken. Its zero value knows topic "t" with 3 partitions.
 type fake struct {
+	queue.Router // nil: the fake has no peek, purge or seek
+
 	stats    []model.PartitionStats          // of whatever is described
 	degraded []string                        // of Health
 	err      error                           // answered by every operation
@@ -152,12 +157,22 @@ func (f *fake) Ready() error { return f.err }
 func (f *fake) Degraded() []string { return f.degraded }
 
 func (f *fake) backends() Backends {
-	return Backends{Directory: f, Topics: f, Router: f, Produce: f, Health: f}
+	return Backends{Directory: f, Topics: f, Router: f, Queue: f.queue(queue.Options{Config: config.Default().HTTP}), Health: f}
+}
+
+// queue returns a service over f.
+func (f *fake) queue(o queue.Options) *queue.Service {
+	o.Directory, o.Router, o.Clock, o.Logger = f, f, clock.Real(), telemetry.Discard()
+	if o.Ingress == nil {
+		o.Ingress = f
+	}
+	return queue.New(o)
 }
 
 // server is a real HTTP server over an API.
 type server struct {
 	api  *API
+	cfg  config.HTTP
 	addr string
 	reg  *prometheus.Registry
 	log  *lockedBuffer
@@ -194,7 +209,7 @@ func serveWith(t testing.TB, edit func(*config.HTTP), secured bool) *server {
 	if edit != nil {
 		edit(&cfg)
 	}
-	s := &server{reg: prometheus.NewRegistry(), log: &lockedBuffer{}}
+	s := &server{cfg: cfg, reg: prometheus.NewRegistry(), log: &lockedBuffer{}}
 	log, err := telemetry.NewLogger(s.log, "info", "json")
 	if err != nil {
 		t.Fatal(err)
@@ -227,8 +242,33 @@ func serveWith(t testing.TB, edit func(*config.HTTP), secured bool) *server {
 func serveFake(t testing.TB, f *fake, edit func(*config.HTTP)) *server {
 	t.Helper()
 	s := serve(t, edit)
-	s.api.Begin(f.backends())
+	s.begin(f, queue.Options{})
 	return s
+}
+
+// begin opens the routes over a fake. The service has the server's settings.
+func (s *server) begin(f *fake, o queue.Options) {
+	be := f.backends()
+	o.Config, o.Registry = s.cfg, s.reg
+	be.Queue = f.queue(o)
+	s.api.Begin(be)
+}
+
+// holdBatchBudget takes size bytes of the budget for batch bodies, as a request that is being read does.
+func (s *server) holdBatchBudget(t testing.TB, size int64) (release func()) {
+	t.Helper()
+	p, err := s.api.serving.Load().Queue.AdmitProduce(request.Caller{Caller: access.SecurityOff()}, "t", true)
+	if err := cmp.Or(err, p.Body.Grow(size)); err != nil {
+		t.Fatalf("%d bytes of the batch budget are not free: %v", size, err)
+	}
+	return p.Close
+}
+
+// expectFreeBatchBudget fails the test if finished requests still hold any of that budget.
+func (s *server) expectFreeBatchBudget(t testing.TB) {
+	t.Helper()
+	s.idle(t)
+	s.holdBatchBudget(t, s.cfg.MaxBatchBodyBytesInFlight)()
 }
 
 // idle waits until every request is recorded, which is after its answer was sent.

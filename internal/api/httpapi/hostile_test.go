@@ -161,9 +161,7 @@ func TestZipBombs(t *testing.T) {
 	if grown := after.TotalAlloc - before.TotalAlloc; grown > 160<<20 {
 		t.Fatalf("%d MiB allocated for two bombs", grown>>20)
 	}
-	if n := s.api.batchBudget.used.Load(); n != 0 {
-		t.Fatalf("%d bytes of the budget are held", n)
-	}
+	s.expectFreeBatchBudget(t)
 }
 
 // TestPB10_Wire: a compressed body over 16 MiB as sent is refused although next to

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -14,49 +13,15 @@ import (
 	"testing/iotest"
 	"time"
 
-	promtest "github.com/prometheus/client_golang/prometheus/testutil"
-
 	"github.com/narad-mq/narad/internal/api/httpserver"
+	"github.com/narad-mq/narad/internal/base/access"
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/config"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
+	"github.com/narad-mq/narad/internal/service/queue"
 	"github.com/narad-mq/narad/internal/service/request"
-	"github.com/narad-mq/narad/internal/testing/testutil"
 )
-
-// TestIdentityCap: weights are clamped to the cap, refused at once when they do
-// not fit, and given back exactly once.
-func TestIdentityCap(t *testing.T) {
-	k := newIdentityCap(10, "consume")
-	a, err := k.take("a", 6)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := k.take("a", 5); err == nil || err.Error() != "too many in-flight consume requests for this identity (limit 10 per node)" {
-		t.Fatalf("11 of 10: %v", err)
-	}
-	b, err := k.take("b", 100)
-	if err != nil || b.weight != 10 {
-		t.Fatalf("another identity, clamped: %+v %v", b, err)
-	}
-	if err := a.raise(4); err != nil || a.weight != 6 {
-		t.Fatalf("raise below what is held: %+v %v", a, err)
-	}
-	if err := a.raise(10); err != nil || k.held["a"] != 10 {
-		t.Fatalf("raise to the cap: %+v %v", a, err)
-	}
-	a.release()
-	a.release()
-	b.release()
-	if len(k.held) != 0 {
-		t.Fatalf("held %v after all releases", k.held)
-	}
-	off := newIdentityCap(0, "produce")
-	if h, err := off.take("a", 1<<30); err != nil || h.weight != 0 {
-		t.Fatalf("no cap: %+v %v", h, err)
-	}
-}
 
 // TestLIM8_ConsumeCap: a consume holds one of the cap for its whole life, whatever its max;
 // E-429C with Retry-After.
@@ -93,12 +58,17 @@ func TestLIM8_AnswersWeighTheirMessages(t *testing.T) {
 	for i := range 7 {
 		f.deliver = append(f.deliver, model.Delivery{Message: model.Message{Topic: "t", Content: model.Content{Payload: []byte("1")}}, Handle: model.Handle{Offset: int64(i), Nonce: 1}})
 	}
-	a := New(Options{Config: config.HTTP{MaxConsumeInFlightPerID: 5}, Clock: clock.Real(), Logger: telemetry.Discard()})
-	a.Begin(f.backends())
-	for _, others := range []int{0, 2, 4} {
-		hold, err := a.consumeCap.take("me", others)
-		if err != nil {
-			t.Fatal(err)
+	a := New(Options{Clock: clock.Real(), Logger: telemetry.Discard()})
+	be := f.backends()
+	be.Queue = f.queue(queue.Options{Config: config.HTTP{MaxConsumeInFlightPerID: 5}})
+	a.Begin(be)
+	for _, others := range []int{0, 2, 4, 0} { // the last round finds the whole cap free again
+		held := make([]queue.Consumer, others)
+		for i := range held {
+			var err error
+			if held[i], err = be.Queue.AdmitConsume(request.Caller{Caller: access.SecurityOff(), LimitKey: "me"}, "t", false); err != nil {
+				t.Fatal(err)
+			}
 		}
 		f.released = nil
 		out, req := httptest.NewRecorder(), httptest.NewRequest("GET", "/v1/topics/t/consume?max=7", nil)
@@ -108,10 +78,9 @@ func TestLIM8_AnswersWeighTheirMessages(t *testing.T) {
 		if n := strings.Count(out.Body.String(), "receipt_handle"); n != 5-others || len(f.released) != 7-n || f.released[0].Offset != int64(n) {
 			t.Errorf("beside %d: %d messages, released %v", others, n, f.released)
 		}
-		hold.release()
-	}
-	if len(a.consumeCap.held) != 0 {
-		t.Errorf("held %v", a.consumeCap.held)
+		for i := range held {
+			held[i].Close()
+		}
 	}
 }
 
@@ -143,44 +112,17 @@ func TestLIM9_ProduceCap(t *testing.T) {
 func TestLIM10_BatchBudget(t *testing.T) {
 	s := serveFake(t, &fake{}, func(c *config.HTTP) { c.MaxBatchBodyBytesInFlight = 3 << 20 })
 	big := list(2, `{"payload":"`+strings.Repeat("x", 900_000)+`"}`) // 2 steps
-	held, release := io.Pipe()
-	done := make(chan error, 1)
-	go func() {
-		req, _ := http.NewRequest("POST", "http://"+s.addr+"/v1/topics/t/produce/batch", held)
-		req.Header.Set(clientHeader, "t")
-		resp, err := http.DefaultClient.Do(req)
-		if err == nil {
-			resp.Body.Close()
-			if resp.StatusCode != 202 {
-				err = fmt.Errorf("status %d", resp.StatusCode)
-			}
-		}
-		done <- err
-	}()
-	if _, err := io.WriteString(release, big[:len(big)-10]); err != nil {
-		t.Fatal(err)
-	}
-	testutil.Eventually(t, 5*time.Second, func() bool { return s.api.batchBudget.used.Load() == 2<<20 }, "2 MiB of budget taken")
+	release := s.holdBatchBudget(t, 2<<20)
 	got := s.do(t, "POST", "/v1/topics/t/produce/batch", big)
 	got.expect(t, 503, `{"error":"batch produce bodies in flight on this node are at their limit; retry","code":"batch_body_budget"}`)
 	if got.header.Get("Retry-After") != "1" {
 		t.Fatalf("headers %v", got.header)
 	}
-	if n := promtest.ToFloat64(s.api.metrics.budgetRejections); n != 1 {
-		t.Fatalf("%v rejections counted", n)
-	}
+	s.do(t, "GET", "/metrics", "").expect(t, 200, "narad_http_batch_body_budget_rejections_total 1\n")
 	s.do(t, "POST", "/v1/topics/t/produce/batch", list(1, `{"payload":1}`)).expect(t, 202, "1")
-	if _, err := io.WriteString(release, big[len(big)-10:]); err != nil {
-		t.Fatal(err)
-	}
-	release.Close()
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
-	if n := s.api.batchBudget.used.Load(); n != 0 {
-		t.Fatalf("%d bytes still held", n)
-	}
+	release()
 	s.do(t, "POST", "/v1/topics/t/produce/batch", big).expect(t, 202, "2")
+	s.expectFreeBatchBudget(t)
 }
 
 // TestBodyBounds: LIM-1 to LIM-4 at the bound and one past it, declared and
@@ -321,14 +263,7 @@ func TestServerSettings(t *testing.T) {
 	if srv := httpserver.New(a, cfg, a.log); srv.MaxHeaderBytes < 1 {
 		t.Fatalf("MaxHeaderBytes %d means the library's own default", srv.MaxHeaderBytes)
 	}
-	if a := New(Options{Config: cfg, Clock: clock.Real(), Logger: telemetry.Discard()}); a.maxWait != 30*time.Second {
-		t.Fatalf("ceiling %v", a.maxWait)
+	if most := queue.New(queue.Options{Config: cfg}).MaxWait(); most != 30*time.Second {
+		t.Fatalf("ceiling %v", most)
 	}
-}
-
-// of is what an identity holds.
-func (k *identityCap) of(id string) int {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.held[id]
 }

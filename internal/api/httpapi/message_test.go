@@ -123,7 +123,7 @@ func TestCB4_AnswerBound(t *testing.T) {
 		t.Fatalf("%d of 3 kept, %d bytes", n, len(out))
 	}
 	huge := model.Delivery{Message: model.Message{Topic: "t", Content: model.Content{Payload: bytes.Repeat([]byte("<"), 3<<19)}}} // 9 MiB
-	if out, n := appendBatch(nil, []model.Delivery{huge, huge}, currentForm); n != 1 || len(out) < batchAnswerMax || !json.Valid(out) {
+	if out, n := appendBatch(nil, []model.Delivery{huge, huge}, currentForm); n != 1 || len(out) < batchResponseMax || !json.Valid(out) {
 		t.Fatalf("%d kept, %d bytes: the first record goes whatever its size", n, len(out))
 	}
 	small := model.Delivery{Message: model.Message{Topic: "t", Content: model.Content{Payload: bytes.Repeat([]byte("x"), 80_000)}}}

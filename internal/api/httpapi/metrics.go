@@ -42,12 +42,11 @@ type series struct {
 
 // metrics are the series that HTTP feeds. None names a topic.
 type metrics struct {
-	requests         *prometheus.CounterVec
-	duration         *prometheus.HistogramVec
-	inFlight         prometheus.Gauge
-	budgetRejections prometheus.Counter
-	serverErrors     prometheus.Counter
-	routes           map[*route]*routeMetrics // never written after newMetrics
+	requests     *prometheus.CounterVec
+	duration     *prometheus.HistogramVec
+	inFlight     prometheus.Gauge
+	serverErrors prometheus.Counter
+	routes       map[*route]*routeMetrics // never written after newMetrics
 }
 
 // routeMetrics are the series of one route.
@@ -68,8 +67,6 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		}, []string{"route", "method", "status"})),
 		inFlight: telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "narad_http_requests_in_flight", Help: "HTTP requests being served."})),
-		budgetRejections: telemetry.Register(reg, prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "narad_http_batch_body_budget_rejections_total", Help: "Batch bodies over 1 MiB refused for lack of budget."})),
 		serverErrors: telemetry.Errors(reg).WithLabelValues("http", "5xx"),
 		routes:       map[*route]*routeMetrics{},
 	}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -29,6 +30,7 @@ import (
 	"github.com/narad-mq/narad/internal/queue/ingress"
 	"github.com/narad-mq/narad/internal/queue/replica"
 	"github.com/narad-mq/narad/internal/queue/router"
+	"github.com/narad-mq/narad/internal/service/queue"
 	"github.com/narad-mq/narad/internal/service/topics"
 	"github.com/narad-mq/narad/internal/service/users"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
@@ -37,6 +39,8 @@ import (
 
 // node is a server over the real parts of a node, on a directory of its own.
 type node struct {
+	consuming atomic.Int32 // consumes that are admitted and in the router
+
 	*server
 	dir    string
 	store  *metastore.Store
@@ -139,12 +143,26 @@ func openNodeWith(t testing.TB, dir string, edit func(*config.HTTP), secured boo
 	authority := users.NewAuthority(store, secured, clock.Real())
 	n.be = Backends{
 		Auth: auth, Schemas: store, Users: users.NewManager(store, auth, authority), Authority: authority,
-		Directory: store, Router: n.router, Backlog: n.router, Produce: in, Health: store, Members: store,
+		Directory: store, Router: n.router, Health: store, Members: store,
 		Topics: manager, Links: manager, Children: n.fanout,
 	}
+	n.be.Queue = queue.New(queue.Options{
+		Config: n.cfg, Directory: store, Ingress: in, Router: countedConsumes{n.router, &n.consuming}, Clock: clock.Real(), Logger: n.api.log,
+	})
 	n.api.Begin(n.be)
 	n.stops = append(n.stops, func() { b.ReleaseWaiters(); n.router.ReleaseWaiters() })
 	return n
+}
+
+type countedConsumes struct {
+	*router.Router
+	running *atomic.Int32
+}
+
+func (r countedConsumes) Consume(ctx context.Context, req model.ConsumeRequest) ([]model.Delivery, error) {
+	r.running.Add(1)
+	defer r.running.Add(-1)
+	return r.Router.Consume(ctx, req)
 }
 
 // create makes a topic with 3 partitions.

@@ -138,7 +138,8 @@ func TestDocumentedCodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	src := ""
-	for _, name := range []string{"../../service/request/errors.go", "refusal.go", "limits.go", "batch.go"} {
+	for _, name := range []string{"../../service/request/errors.go", "refusal.go", "batch.go",
+		"../../service/queue/caps.go", "../../service/queue/produce.go", "../../service/queue/settle.go", "../../service/queue/body_memory.go"} {
 		b, err := os.ReadFile(name)
 		if err != nil {
 			t.Fatal(err)
@@ -196,9 +197,7 @@ func TestPIPE2_PanicContainment(t *testing.T) {
 	if !strings.Contains(s.log.String(), "kaboom") || !strings.Contains(s.log.String(), "pipeline_test.go") {
 		t.Fatalf("the log lacks the panic or its stack: %.500s", s.log.String())
 	}
-	if n := s.api.batchBudget.used.Load(); n != 0 {
-		t.Fatalf("%d bytes of the budget are held", n)
-	}
+	s.expectFreeBatchBudget(t)
 	f.accept = nil
 	s.do(t, "POST", "/v1/topics/t/produce", "x").expect(t, 202, "")
 }

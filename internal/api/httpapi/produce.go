@@ -1,41 +1,29 @@
 package httpapi
 
 import (
-	"context"
 	"errors"
+	"io"
+	"net/http"
 	"slices"
 	"strconv"
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/queue/ingress"
-	"github.com/narad-mq/narad/internal/service/request"
+	"github.com/narad-mq/narad/internal/service/queue"
 )
-
-// Producer takes messages into this node's write-ahead log: they are durable
-// when it returns nil. Commit and CommitMany wait until consumers can get them.
-type Producer interface {
-	Accept(ctx context.Context, topic string, m ingress.Message) error
-	AcceptMany(ctx context.Context, topic string, ms []ingress.Message) error
-	Commit(ctx context.Context, topic string, m ingress.Message) (ingress.Place, error)
-	CommitMany(ctx context.Context, topic string, ms []ingress.Message) ([]ingress.Place, error)
-	CommitStream(ctx context.Context, topic string, s ingress.Stream, ms []ingress.Message) error
-}
 
 // produceParams are the documented query parameters of a produce.
 var produceParams = [...]string{"key", "partition", "committed", "idempotency_key"}
 
-// produce serves POST /v1/topics/{topic}/produce (P-1 to P-24). The payload buffer is
-// handed down and never touched again.
+// produce serves POST /v1/topics/{topic}/produce (P-1 to P-24). The service gets the payload
+// buffer, which is not touched again.
 func (a *API) produce(c *call, be *Backends) error {
-	if err := c.caller.MayProduce(c.topic); err != nil {
-		return err
-	}
-	share, err := a.produceCap.take(c.identity, 1)
+	p, err := be.Queue.AdmitProduce(c.by(), c.topic, false)
 	if err != nil {
 		return err
 	}
-	defer share.release()
-	m, committed := ingress.Message{Partition: anyPartition}, false
+	defer p.Close()
+	m, committed := ingress.Message{Partition: model.AnyPartition}, false
 	keys := c.req.Header["Idempotency-Key"]
 	if c.query != "" {
 		var q [len(produceParams)]param
@@ -52,52 +40,38 @@ func (a *API) produce(c *call, be *Backends) error {
 			return err
 		}
 		if q[3].set && !slices.Equal(keys, []string{q[3].value}) {
-			keys = append(slices.Clip(keys), q[3].value) // beside a different header it is one too many
+			keys = append(slices.Clip(keys), q[3].value) // two different keys are rejected
 		}
 	}
 	if m.IdempotencyKey, err = idempotencyKey(keys); err != nil {
 		return err
 	}
-	held := bodyMemory{pool: a.bodies}
-	defer held.release()
-	if m.Payload, err = a.readProduce(c, &held, bodyMax, errMessageTooBig); err != nil {
+	if m.Payload, err = a.readProduce(c, &p.Body, bodyMax, queue.ErrPayloadTooLarge); err != nil {
 		return err
 	}
-	if len(m.Payload) == 0 {
-		return errMessage
-	}
-	if err := a.stillOpen(c, be); err != nil {
+	place, err := p.One(c.req.Context(), m, committed)
+	switch {
+	case err != nil:
 		return err
-	}
-	if committed {
-		place, err := be.Produce.Commit(c.req.Context(), c.topic, m)
-		if err != nil {
-			return err
-		}
+	case committed:
 		_ = c.send(200, typeJSON, append(appendPlace(make([]byte, 0, placeBytes), place), '\n'))
-		return nil
+	default:
+		c.empty(202)
 	}
-	if err := be.Produce.Accept(c.req.Context(), c.topic, m); err != nil {
-		return err
-	}
-	c.empty(202)
 	return nil
 }
 
-// idempotencyKeyMax is how long an idempotency key may be.
-const idempotencyKeyMax = 256
-
-func idempotencyKey(header []string) (string, error) {
-	switch {
-	case header == nil:
+func idempotencyKey(values []string) (string, error) {
+	switch len(values) {
+	case 0:
 		return "", nil
-	case len(header) > 1 || len(header[0]) == 0 || len(header[0]) > idempotencyKeyMax:
-		return "", errIdempotencyKey
+	case 1:
+		return values[0], queue.CheckIdempotencyKey(values[0])
 	}
-	return header[0], nil
+	return "", queue.ErrIdempotencyKey
 }
 
-// placeBytes is what a place takes in an answer, mostly.
+// placeBytes is the usual encoded size of a position.
 const placeBytes = 40
 
 func appendPlace(dst []byte, p ingress.Place) []byte {
@@ -106,77 +80,45 @@ func appendPlace(dst []byte, p ingress.Place) []byte {
 	return append(dst, '}')
 }
 
-// produceBatch serves POST /v1/topics/{topic}/produce/batch (PB-1 to PB-20). It holds its memory
-// and its share of the identity's cap until the response.
+// produceBatch serves POST /v1/topics/{topic}/produce/batch (PB-1 to PB-20).
 func (a *API) produceBatch(c *call, be *Backends) error {
-	if err := c.caller.MayProduce(c.topic); err != nil {
-		return err
-	}
-	share, err := a.produceCap.take(c.identity, 1)
+	p, err := be.Queue.AdmitProduce(c.by(), c.topic, true)
 	if err != nil {
 		return err
 	}
-	defer share.release()
-	committed, err := batchCommitted(c.query)
-	if err != nil {
+	defer p.Close()
+	var b queue.Batch
+	if b.Committed, err = batchCommitted(c.query); err != nil {
 		return err
 	}
 	if c.req.Header["Idempotency-Key"] != nil {
 		return errBatchIdempotencyKey
 	}
-	held := bodyMemory{pool: a.bodies, batch: true}
-	defer held.release()
-	body, err := a.readProduce(c, &held, batchBodyMax, errBodyTooLarge)
+	body, err := a.readProduce(c, &p.Body, batchBodyMax, errBodyTooLarge)
 	if err != nil {
 		return err
 	}
-	messages, stream, err := decodeBatch(withoutBOM(body))
+	if b.Messages, b.Stream, err = decodeBatch(withoutBOM(body)); err != nil {
+		return err
+	}
+	places, err := p.Many(c.req.Context(), b)
 	if err != nil {
 		return err
 	}
-	if err := a.stillOpen(c, be); err != nil {
-		return err
-	}
-	if err := share.raise(len(messages)); err != nil {
-		return err
-	}
-	switch {
-	case stream != nil && committed:
-		return request.Invalid("a batch with an origin is always answered after its commit, without positions: leave committed out")
-	case stream != nil:
-		err = be.Produce.CommitStream(c.req.Context(), c.topic, *stream, messages)
-	case committed:
-		places, err := be.Produce.CommitMany(c.req.Context(), c.topic, messages)
-		if err != nil {
-			return err
-		}
-		_ = c.send(200, typeJSON, batchPlaces(places))
+	out := strconv.AppendInt(append(make([]byte, 0, (len(places)+1)*placeBytes), `{"accepted":`...), int64(len(b.Messages)), 10)
+	if !b.Committed {
+		_ = c.send(202, typeJSON, append(out, "}\n"...))
 		return nil
-	default:
-		err = be.Produce.AcceptMany(c.req.Context(), c.topic, messages)
 	}
-	if err != nil {
-		return err
-	}
-	_ = c.send(202, typeJSON, append(appendAccepted(make([]byte, 0, 24), len(messages)), '}', '\n'))
-	return nil
-}
-
-// appendAccepted begins the answer to a batch.
-func appendAccepted(dst []byte, n int) []byte {
-	return strconv.AppendInt(append(dst, `{"accepted":`...), int64(n), 10)
-}
-
-// batchPlaces is the answer to a batch that was committed.
-func batchPlaces(places []ingress.Place) []byte {
-	body := append(appendAccepted(make([]byte, 0, (len(places)+1)*placeBytes), len(places)), `,"positions":[`...)
-	for i, p := range places {
+	out = append(out, `,"positions":[`...)
+	for i, place := range places {
 		if i > 0 {
-			body = append(body, ',')
+			out = append(out, ',')
 		}
-		body = appendPlace(body, p)
+		out = appendPlace(out, place)
 	}
-	return append(body, "]}\n"...)
+	_ = c.send(200, typeJSON, append(out, "]}\n"...))
+	return nil
 }
 
 // batchCommitted reads the query of a batch.
@@ -197,31 +139,50 @@ func batchCommitted(query string) (committed bool, err error) {
 	return boolParam(produceParams[2], q[2])
 }
 
-var errBatchIdempotencyKey = &refusal{Status: 400, Code: errIdempotencyKey.Code,
+var errBatchIdempotencyKey = &refusal{Status: 400, Code: queue.ErrIdempotencyKey.Code,
 	Text: `a batch as a whole takes no idempotency key: give each message an "idempotency_key" field`}
 
 // readProduce waits for memory, then reads and decompresses a body of at most limit bytes. A larger
 // one is rejected with over.
-func (a *API) readProduce(c *call, held *bodyMemory, limit int, over *refusal) (body []byte, err error) {
+func (a *API) readProduce(c *call, held *queue.BodyMemory, limit int, over *refusal) (body []byte, err error) {
 	header := c.req.Header.Get("Content-Encoding")
 	enc, err := parseCoding(header)
 	// Some clients put a character set there, which a single produce has always accepted.
-	if err != nil && (held.batch || rejectCompression(header) != nil) {
+	if err != nil && (limit == batchBodyMax || rejectCompression(header) != nil) {
 		return nil, err
 	}
-	if err := a.reserveBody(c, held, enc, int64(limit)); err != nil {
-		return nil, err
+	defer held.Done()
+	waited, err := held.Reserve(c.req.Context(), expectedSize(c.req.ContentLength, enc, int64(limit)))
+	if waited { // that was not the client's fault, so its time to send the body starts again
+		if s, ok := c.req.Context().Value(http.ServerContextKey).(*http.Server); ok && s.ReadTimeout > 0 {
+			_ = http.NewResponseController(c.resp).SetReadDeadline(a.clock.Now().Add(s.ReadTimeout))
+		}
 	}
-	share := budgetShare{budget: &a.batchBudget, memory: held}
-	defer share.release()
-	if enc == codingNone {
-		body, err = readBody(c.req, limit, over, &share)
-	} else {
-		body, err = a.decoders.readCompressed(c.req, enc, limit, over, &share)
+	switch {
+	case err != nil:
+	case enc == codingNone:
+		body, err = readBody(c.req, limit, over, held)
+	default:
+		body, err = a.decoders.readCompressed(c.req, enc, limit, over, held)
 	}
 	if errors.Is(err, model.ErrOverloaded) {
-		held.release()
-		discardBody(c.req, int64(limit))
+		// A client that is still sending would see a broken connection instead of the response, and
+		// not know that nothing was stored.
+		_, _ = io.CopyN(io.Discard, c.req.Body, int64(limit))
 	}
 	return body, err
+}
+
+// expectedSize guesses the decoded size of a body from its Content-Length.
+func expectedSize(declared int64, enc coding, limit int64) int64 {
+	const compressionRate = 4
+	switch {
+	case declared > limit:
+		return 0 // it is rejected unread
+	case declared < 0:
+		return exactMax
+	case enc != codingNone:
+		return min(declared*compressionRate, limit)
+	}
+	return declared
 }

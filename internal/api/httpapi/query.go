@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/service/request"
 )
 
@@ -17,7 +18,7 @@ type param struct {
 
 // queryParams collects the parameters of names from a raw query into out, which
 // is parallel to names; the first value of each is kept. Unknown parameters are
-// left to checkParams; a documented one that does not decode is refused.
+// left to checkParams; a documented one that does not decode is rejected.
 // Nothing is allocated unless a value needs decoding.
 func queryParams(query string, names []string, out []param) error {
 	for query != "" {
@@ -55,7 +56,7 @@ func unescapeQuery(s string) (string, error) {
 }
 
 // onceEach is queryParams for the routes where a documented parameter given
-// twice is refused (BODY-9).
+// twice is rejected (BODY-9).
 func onceEach(query string, names []string, out []param) error {
 	if query == "" {
 		return nil
@@ -71,14 +72,11 @@ func onceEach(query string, names []string, out []param) error {
 	return nil
 }
 
-// anyPartition stands for a partition that was not pinned.
-const anyPartition = -1
-
-// partitionParam reads an optional partition index; whatever is not one is out
+// partitionParam reads an optional partition index; any other value is out
 // of range (P-3, TG-3).
 func partitionParam(p param) (int, error) {
 	if !p.set {
-		return anyPartition, nil
+		return model.AnyPartition, nil
 	}
 	n, err := strconv.ParseInt(p.value, 10, 32)
 	if err != nil || n < 0 {

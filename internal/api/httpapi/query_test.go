@@ -3,6 +3,8 @@ package httpapi
 import (
 	"net/url"
 	"testing"
+
+	"github.com/narad-mq/narad/internal/base/model"
 )
 
 // TestQueryParams: first value, doubles, escapes, unknown names (BODY-9).
@@ -49,7 +51,7 @@ func TestPartitionParam(t *testing.T) {
 	if n, err := partitionParam(param{value: "010", set: true}); n != 10 || err != nil {
 		t.Errorf("010: %d, %v", n, err)
 	}
-	if n, err := partitionParam(param{}); n != anyPartition || err != nil {
+	if n, err := partitionParam(param{}); n != model.AnyPartition || err != nil {
 		t.Errorf("absent: %d, %v", n, err)
 	}
 	if n, err := partitionParam(param{value: "2147483647", set: true}); n != 1<<31-1 || err != nil {

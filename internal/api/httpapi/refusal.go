@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"errors"
-	"strconv"
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/peer"
@@ -23,23 +22,15 @@ var (
 	errPanic          = &refusal{Status: 500, Code: request.CodeInternal, Text: "internal server panic"}
 	errBodyTooLarge   = &refusal{Status: 413, Code: codeBodyTooLarge, Text: "request body too large"}
 	errUserBody       = &refusal{Status: 400, Code: codeBodyTooLarge, Text: "request body too large"} // LIM-1
-	errMessageTooBig  = &refusal{Status: 413, Code: "message_too_large", Text: "message too large"}
 	errBodyTimeout    = &refusal{Status: 400, Code: "body_unreadable", Text: "the request body did not arrive in time"}
 	errBodyUnreadable = &refusal{Status: 400, Code: "body_unreadable", Text: "the request body could not be read"}
-	errMessage        = &refusal{Status: 400, Code: "message_required", Text: "message required"}
-	errMessages       = &refusal{Status: 400, Code: "messages_required", Text: "messages required"}
-	errTooMany        = &refusal{Status: 400, Code: "too_many_messages", Text: "too many messages: more than " + strconv.Itoa(model.BatchMessagesMax)}
 	errPayloadBase64  = &refusal{Status: 400, Code: "invalid_base64", Text: "payload is not a string of standard padded base64"}
 	errKeyBase64      = &refusal{Status: 400, Code: "invalid_base64", Text: "key is not standard padded base64"}
-	errIdempotencyKey = &refusal{Status: 400, Code: "invalid_idempotency_key", Text: "an idempotency key has 1 to 256 bytes, and a message has one at most"}
 	errBatchQuery     = &refusal{Status: 400, Code: request.CodeInvalid, Text: "invalid argument: key and partition belong to each message of a batch, not to the query"}
-	errBudget         = &refusal{Status: 503, Code: "batch_body_budget", Text: "batch produce bodies in flight on this node are at their limit; retry", RetryAfter: "1"}
 	errPartitionRange = &refusal{Status: 400, Code: request.CodeInvalid, Text: "invalid argument: partition out of range"}
 	errReplayPart     = &refusal{Status: 400, Code: request.CodeInvalid, Text: "partition required for replay-mode consume"}
 	errBatchHeader    = &refusal{Status: 400, Code: "client_header_required", Text: "batch consume requires an X-Narad-Client header"}
-	errHandleRequired = &refusal{Status: 400, Code: "receipt_handle_required", Text: "receipt_handle required"}
 	errSchemaNull     = &refusal{Status: 400, Code: request.CodeInvalid, Text: "invalid argument: schema: the document must be a JSON object or true"}
-	errTooManyHandles = &refusal{Status: 400, Code: "too_many_receipt_handles", Text: "too many receipt_handles: more than " + strconv.Itoa(model.ScanMessagesMax)}
 )
 
 // aboutNode reports whether the error is a state of this node, so that another node may serve the

@@ -53,6 +53,13 @@ func (h *HTTP) LongestWait() time.Duration {
 	return h.MaxConsumeWait
 }
 
+// ChangeTimeout is how long a request may wait for a change to be decided. It ends before the write
+// timeout, so that the client is told if the outcome is unknown (SRV-2).
+func (h *HTTP) ChangeTimeout() time.Duration {
+	const margin = 2 * time.Second
+	return max(h.WriteTimeout-margin, margin)
+}
+
 // Cluster is the node's identity and its Raft settings.
 type Cluster struct {
 	NodeID            string

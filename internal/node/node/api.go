@@ -12,6 +12,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/cluster/controller"
 	"github.com/narad-mq/narad/internal/queue/reclaim"
+	"github.com/narad-mq/narad/internal/service/queue"
 	"github.com/narad-mq/narad/internal/service/topics"
 	"github.com/narad-mq/narad/internal/service/users"
 	"github.com/narad-mq/narad/internal/storage/disk"
@@ -22,7 +23,7 @@ func (n *Node) listen(context.Context) error {
 	n.memory.Register(n.reg)
 	n.api = httpapi.New(httpapi.Options{
 		Config: n.cfg.HTTP, Secured: n.cfg.Security.Enabled, Clock: n.clk, Logger: n.log, Registry: n.reg,
-		Metrics: telemetry.NewBudget(n.reg, n.cfg.Metrics.MaxBytes), Starting: n.starting, Memory: n.memory.Requests,
+		Metrics: telemetry.NewBudget(n.reg, n.cfg.Metrics.MaxBytes), Starting: n.starting,
 	})
 	if err := n.setClusterSecret(); err != nil {
 		return err
@@ -101,10 +102,13 @@ func (n *Node) openRoutes(context.Context) error {
 	n.poller = n.startPoller()
 	n.backups = n.newBackups()
 	authority := users.NewAuthority(n.store, n.cfg.Security.Enabled, n.clk)
+	dataPlane := queue.New(queue.Options{
+		Config: n.cfg.HTTP, Directory: n.store, Ingress: n.ingress, Router: n.router, Memory: n.memory.Requests, Clock: n.clk, Logger: n.log, Registry: n.reg,
+	})
 	n.api.Begin(httpapi.Backends{
 		Auth: n.auth, Directory: n.store, Topics: manager, Schemas: n.store, Remotes: n.remotes,
 		Users: users.NewManager(n.store, n.auth, httpapi.NewUserLeader(authority, n.members)), Authority: authority,
-		Links: manager, Children: n.fanout, Router: n.router, Backlog: n.router, Produce: n.ingress, Health: n,
+		Links: manager, Children: n.fanout, Router: n.router, Queue: dataPlane, Health: n,
 		Members: roster{n.store}, Nodes: n, Duties: duties{n.members, n.controller}, Forward: downgradeGate{n.members, n},
 	})
 	n.servePeers()

@@ -1,4 +1,4 @@
-package httpapi
+package queue
 
 import (
 	"context"
@@ -8,17 +8,15 @@ import (
 	"github.com/narad-mq/narad/internal/queue/router"
 )
 
-// olderBacklog stands for a leader that does not know PeekRequest.Replay.
-type olderBacklog struct{ Backlog }
+// olderLeader stands for a leader that does not know PeekRequest.Replay.
+type olderLeader struct{ Router }
 
-func (olderBacklog) Peek(_ context.Context, _ *model.TopicView, _ int, _ router.Place, q model.PeekRequest) (router.Page, error) {
+func (olderLeader) Peek(_ context.Context, _ *model.TopicView, _ int, _ router.Place, q model.PeekRequest) (router.Page, error) {
 	return router.Page{Messages: make([]model.Peeked, q.Limit)}, nil
 }
 
-// singleReads is a log of 100 messages, of which offset 40 is damaged and offset 50 is large.
-type singleReads struct{ Router }
-
-func (singleReads) Read(_ context.Context, _ string, _ int, offset int64) (model.Message, bool, error) {
+// Read serves a log of 100 messages, of which offset 40 is damaged and offset 50 is large.
+func (olderLeader) Read(_ context.Context, _ string, _ int, offset int64) (model.Message, bool, error) {
 	switch offset {
 	case 40:
 		return model.Message{}, false, model.ErrDamaged
@@ -29,12 +27,12 @@ func (singleReads) Read(_ context.Context, _ string, _ int, offset int64) (model
 }
 
 func TestR9BatchFromAnOlderLeader(t *testing.T) {
-	be := &Backends{Backlog: olderBacklog{}, Router: singleReads{}}
+	b := Browser{olderLeader{}, &model.TopicView{}, capShare{cap: &identityCap{}}}
 	for _, tc := range []struct {
 		from        int64
 		limit, want int
 	}{{0, 1000, singleReadsMax}, {0, 3, 3}, {35, 100, 5}, {40, 100, 0}, {48, 100, 2}, {50, 100, 1}, {98, 100, 2}, {100, 100, 0}} {
-		got, err := readStored(t.Context(), be, &model.TopicView{}, router.Place{Offset: tc.from}, tc.limit)
+		got, err := b.Replay(t.Context(), router.Place{Offset: tc.from}, tc.limit)
 		if len(got) != tc.want || (err != nil) != (tc.from == 40) {
 			t.Errorf("from %d: %d messages, want %d; %v", tc.from, len(got), tc.want, err)
 		}

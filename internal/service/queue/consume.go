@@ -1,0 +1,86 @@
+package queue
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/narad-mq/narad/internal/base/access"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/service/request"
+)
+
+// Consumer is an admitted consume, or an admitted replay of one message.
+type Consumer struct {
+	s      *Service
+	by     request.Caller
+	topic  string
+	replay bool
+	share  capShare
+}
+
+// AdmitConsume checks the caller's grant and in-flight cap. With replay the read grant is enough, and
+// Take is not allowed.
+func (s *Service) AdmitConsume(by request.Caller, topic string, replay bool) (Consumer, error) {
+	if err := by.MayConsume(topic); err != nil && (!replay || by.MayPeek(topic) != nil) {
+		return Consumer{}, err
+	}
+	c := Consumer{s, by, topic, replay, capShare{cap: &s.consumeCap, id: by.LimitKey}}
+	err := c.share.raise(1)
+	return c, err
+}
+
+// Close returns the request's share of the cap.
+func (c *Consumer) Close() { c.share.release() }
+
+// Take leases messages of the admitted topic, whatever req.Topic says, and waits at most MaxWait. It
+// returns no more than fit in the caller's cap, and at least one if there is any (LIM-8).
+func (c *Consumer) Take(ctx context.Context, req model.ConsumeRequest) ([]model.Delivery, error) {
+	if c.replay {
+		return nil, access.DeniedConsume
+	}
+	req.Topic, req.Wait = c.topic, min(req.Wait, c.s.MaxWait())
+	got, err := c.s.opts.Router.Consume(ctx, req)
+	if err != nil || len(got) == 0 {
+		return nil, err
+	}
+	if err = ctx.Err(); err == nil && req.Wait > 0 { // the password or the grant may have been revoked meanwhile
+		caller, authErr := c.by.Reauthenticate()
+		err = cmp.Or(authErr, caller.MayConsume(c.topic))
+	}
+	if err != nil {
+		c.Release(ctx, got)
+		return nil, err
+	}
+	n := c.share.extend(len(got))
+	c.Release(ctx, got[n:])
+	return got[:n], nil
+}
+
+// Release returns deliveries that did not reach the client. They are delivered again as if nobody had
+// taken them.
+func (c *Consumer) Release(ctx context.Context, ds []model.Delivery) {
+	c.s.opts.Router.Release(ctx, c.topic, ds)
+}
+
+// ReadRequest names one stored message.
+type ReadRequest struct {
+	Partition int
+	Offset    int64
+	Since     *int64 // if set, the first message from this time on, in Unix milliseconds, instead of Offset
+}
+
+// Read replays one message, without a lease or a wait. It returns false at the end of the log.
+func (c *Consumer) Read(ctx context.Context, req ReadRequest) (model.Message, bool, error) {
+	if req.Since != nil && req.Partition >= 0 { // the router rejects any other partition
+		view, err := c.s.topic(c.topic)
+		if err != nil {
+			return model.Message{}, false, err
+		}
+		found, err := c.s.opts.Router.Offsets(ctx, view, req.Partition, *req.Since)
+		if err != nil {
+			return model.Message{}, false, err
+		}
+		req.Offset = found.Offsets[0].Offset
+	}
+	return c.s.opts.Router.Read(ctx, c.topic, req.Partition, req.Offset)
+}

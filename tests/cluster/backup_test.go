@@ -211,7 +211,7 @@ func TestBAK2BackupHasWhatWaitsInTheWALs(t *testing.T) {
 	file := c.nodes[0].backUp()
 	alone := c.beside(1).nodes[0]
 	alone.own = []string{"NARAD_CLUSTER_PEERS="}
-	alone.says(true, " 0 in partitions, 7000 on their way", "restore", file)
+	alone.says(true, " 0 in partitions, 7000 accepted but not yet committed", "restore", file)
 	alone.c.start(alone)
 	alone.delivers("plain", answered)
 }

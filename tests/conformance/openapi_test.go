@@ -530,9 +530,11 @@ func TestOpenAPIAgainstTheCode(t *testing.T) {
 			inBodies = append(inBodies, tag[1])
 		}
 	}
-	for _, body := range []any{topics.RemoteTarget{}, topics.Pause{}, topics.Resume{}, topics.Skip{}} {
-		for f := range reflect.TypeOf(body).Fields() {
-			inBodies = append(inBodies, f.Tag.Get("json"))
+	for _, body := range []any{topics.CreateRequest{}, topics.AlterRequest{}, topics.RemoteTarget{}, topics.Pause{}, topics.Resume{}, topics.Skip{}} {
+		for _, f := range reflect.VisibleFields(reflect.TypeOf(body)) {
+			if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); !f.Anonymous && name != "-" {
+				inBodies = append(inBodies, name)
+			}
 		}
 	}
 	inBodies = append(inBodies, "messages", "receipt_handles") // read by a scanner of their own

@@ -82,9 +82,8 @@ func New(o Options) *Authenticator {
 	if o.Cost == 0 {
 		o.Cost = DefaultCost
 	}
-	queued := telemetry.Register(o.Registry, prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "narad_auth_verify_queued", Help: "Password checks that are queued or running, including those whose client has gone.",
-	}))
+	queued := telemetry.Gauge(o.Registry, "narad_auth_verify_queued",
+		"Password checks that are queued or running, including those whose client has gone.")
 	secret := make([]byte, sha256.BlockSize)
 	rand.Read(secret) // never fails since Go 1.24
 	a := &Authenticator{

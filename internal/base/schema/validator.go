@@ -41,14 +41,10 @@ func NewValidator(procs int, clk clock.Clock, reg prometheus.Registerer) *Valida
 		Help:    "Duration of payload checks that count against the node's concurrency limit, including decoding but not the wait for a slot.",
 		Buckets: telemetry.BucketsDisk,
 	}))
-	v.inFlight = telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "narad_schema_validations_in_flight",
-		Help: "Running payload checks that count against the node's concurrency limit.",
-	}))
-	vec := telemetry.Register(reg, prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "narad_schema_rejections_total",
-		Help: "Payloads rejected on topics with a schema, by reason.",
-	}, []string{"reason"}))
+	v.inFlight = telemetry.Gauge(reg, "narad_schema_validations_in_flight",
+		"Running payload checks that count against the node's concurrency limit.")
+	vec := telemetry.CounterVec(reg, "narad_schema_rejections_total",
+		"Payloads rejected on topics with a schema, by reason.", "reason")
 	for _, r := range []string{reasonDepth, reasonMalformed, reasonInvalid, reasonBusy, reasonCanceled, reasonPaths, reasonPattern} {
 		v.refused[r] = vec.WithLabelValues(r)
 	}

@@ -27,9 +27,8 @@ type Budget struct {
 
 // NewBudget serves reg within maxBytes; 0 is no bound.
 func NewBudget(reg *prometheus.Registry, maxBytes int) *Budget {
-	return &Budget{from: reg, bytes: maxBytes - maxBytes/spareShare, merged: Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "narad_metrics_merged_series", Help: "Series that the previous scrape merged into others to stay under metrics.max_bytes.",
-	}))}
+	return &Budget{from: reg, bytes: maxBytes - maxBytes/spareShare, merged: Gauge(reg, "narad_metrics_merged_series",
+		"Series that the previous scrape merged into others to stay under metrics.max_bytes.")}
 }
 
 // ServeHTTP responds to a scrape in the requested format.

@@ -53,10 +53,8 @@ var errSourcePanic = errors.New("panic")
 
 // NewPoller starts polling; loop is the label of its success stamp. Close ends it.
 func NewPoller(loop string, clk clock.Clock, log *slog.Logger, reg prometheus.Registerer, sources ...Source) *Poller {
-	vec := Register(reg, prometheus.NewGaugeVec(prometheus.GaugeOpts{
-		Name: "narad_poller_last_success_timestamp_seconds",
-		Help: "Unix time at which a metrics loop last read all of its sources; the poller's start time before the first read.",
-	}, []string{"loop"}))
+	vec := GaugeVec(reg, "narad_poller_last_success_timestamp_seconds",
+		"Unix time at which a metrics loop last read all of its sources; the poller's start time before the first read.", "loop")
 	p := &Poller{clk: clk, log: log, errors: Errors(reg), success: vec.WithLabelValues(loop), stop: make(chan struct{})}
 	for _, s := range sources {
 		ps := &polled{Source: s, busy: make(chan struct{}, 1)}

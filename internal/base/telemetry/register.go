@@ -26,6 +26,26 @@ func Register[C prometheus.Collector](reg prometheus.Registerer, c C) C {
 	return c
 }
 
+// Gauge registers a gauge as Register does.
+func Gauge(reg prometheus.Registerer, name, help string) prometheus.Gauge {
+	return Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{Name: name, Help: help}))
+}
+
+// Counter registers a counter as Register does.
+func Counter(reg prometheus.Registerer, name, help string) prometheus.Counter {
+	return Register(reg, prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help}))
+}
+
+// GaugeVec registers a gauge with labels as Register does.
+func GaugeVec(reg prometheus.Registerer, name, help string, labels ...string) *prometheus.GaugeVec {
+	return Register(reg, prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: name, Help: help}, labels))
+}
+
+// CounterVec registers a counter with labels as Register does.
+func CounterVec(reg prometheus.Registerer, name, help string, labels ...string) *prometheus.CounterVec {
+	return Register(reg, prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels))
+}
+
 // RegisterAll registers the collectors of a part that may be reopened in this process. It registers all of them,
 // until unregister is called, or none. A nil registry registers none.
 func RegisterAll(reg prometheus.Registerer, all ...prometheus.Collector) (unregister func(), err error) {
@@ -52,7 +72,5 @@ func RegisterAll(reg prometheus.Registerer, all ...prometheus.Collector) (unregi
 // Errors is narad_errors_total, shared by every component. Labels are a closed list
 // in code: component and kind.
 func Errors(reg prometheus.Registerer) *prometheus.CounterVec {
-	return Register(reg, prometheus.NewCounterVec(prometheus.CounterOpts{
-		Name: "narad_errors_total", Help: "Errors by component and kind.",
-	}, []string{"component", "kind"}))
+	return CounterVec(reg, "narad_errors_total", "Errors by component and kind.", "component", "kind")
 }

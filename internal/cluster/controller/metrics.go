@@ -37,30 +37,18 @@ func (m *metrics) set(t tally) {
 
 func newMetrics(reg prometheus.Registerer) *metrics {
 	return &metrics{
-		refused: telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "narad_dead_marking_refused",
-			Help: "1 while the leader refuses to mark voters dead, since fewer than a quorum would stay alive; 0 elsewhere.",
-		})),
-		colocated: telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "narad_colocated_child_partitions",
-			Help: "On the leader, child partitions on the node of their parent's partition of the same index; 0 elsewhere.",
-		})),
-		leaderless: telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "narad_partitions_without_leader",
-			Help: "On the leader, partitions whose partition leader is unreachable; 0 elsewhere.",
-		})),
-		underReplicated: telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "narad_partitions_under_replicated",
-			Help: "On the leader, partitions with fewer in-sync replicas than their topic's replicas setting; 0 elsewhere.",
-		})),
-		moving: telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "narad_moves_in_flight",
-			Help: "On the leader, partitions whose replicas are being moved or repaired; 0 elsewhere.",
-		})),
-		failovers: telemetry.Register(reg, prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "narad_failovers_total",
-			Help: "Partition failovers that this node performed as the Raft leader.",
-		})),
+		refused: telemetry.Gauge(reg, "narad_dead_marking_refused",
+			"1 while the leader refuses to mark voters dead, since fewer than a quorum would stay alive; 0 elsewhere."),
+		colocated: telemetry.Gauge(reg, "narad_colocated_child_partitions",
+			"On the leader, child partitions on the node of their parent's partition of the same index; 0 elsewhere."),
+		leaderless: telemetry.Gauge(reg, "narad_partitions_without_leader",
+			"On the leader, partitions whose partition leader is unreachable; 0 elsewhere."),
+		underReplicated: telemetry.Gauge(reg, "narad_partitions_under_replicated",
+			"On the leader, partitions with fewer in-sync replicas than their topic's replicas setting; 0 elsewhere."),
+		moving: telemetry.Gauge(reg, "narad_moves_in_flight",
+			"On the leader, partitions whose replicas are being moved or repaired; 0 elsewhere."),
+		failovers: telemetry.Counter(reg, "narad_failovers_total",
+			"Partition failovers that this node performed as the Raft leader."),
 	}
 }
 

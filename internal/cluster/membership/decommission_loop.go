@@ -20,10 +20,8 @@ type departure struct{ node, reason string }
 func newDepartures(reg prometheus.Registerer) *departures {
 	return &departures{
 		blocked: map[departure]string{},
-		metric: telemetry.Register(reg, prometheus.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "narad_decommission_blocked",
-			Help: "On the Raft leader, 1 for each reason that blocks a member's decommission.",
-		}, []string{"node", "reason"})),
+		metric: telemetry.GaugeVec(reg, "narad_decommission_blocked",
+			"On the Raft leader, 1 for each reason that blocks a member's decommission.", "node", "reason"),
 	}
 }
 

@@ -34,12 +34,10 @@ type heartbeats struct {
 func newHeartbeats(member string, c clock.Clock, log *slog.Logger, reg prometheus.Registerer) *heartbeats {
 	return &heartbeats{
 		member: member, clock: c, log: log,
-		failures: telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "narad_member_heartbeat_failures", Help: "Consecutive failed heartbeats of this node; 0 after a success.",
-		})),
-		lastSuccess: telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "narad_member_heartbeat_last_success_timestamp_seconds", Help: "When this node's last heartbeat was stored; 0 until the first.",
-		})),
+		failures: telemetry.Gauge(reg, "narad_member_heartbeat_failures",
+			"Consecutive failed heartbeats of this node; 0 after a success."),
+		lastSuccess: telemetry.Gauge(reg, "narad_member_heartbeat_last_success_timestamp_seconds",
+			"When this node's last heartbeat was stored; 0 until the first."),
 	}
 }
 

@@ -45,9 +45,8 @@ type opMetrics struct {
 // narad_cluster_rpc_request_seconds; a nil registry leaves them unregistered.
 func NewMetrics(reg prometheus.Registerer) *Metrics {
 	return &Metrics{
-		requests: telemetry.Register(reg, prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "narad_cluster_rpc_requests_total", Help: "Requests this node sent to others, by operation and outcome.",
-		}, []string{"op", "outcome"})),
+		requests: telemetry.CounterVec(reg, "narad_cluster_rpc_requests_total",
+			"Requests this node sent to others, by operation and outcome.", "op", "outcome"),
 		seconds: telemetry.Register(reg, prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "narad_cluster_rpc_request_seconds", Help: "Duration of requests to other nodes.", Buckets: telemetry.BucketsHTTP,
 		}, []string{"op"})),

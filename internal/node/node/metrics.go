@@ -16,20 +16,15 @@ import (
 
 // registerProcess registers the standard Go and process metrics and the build info.
 func registerProcess(reg *prometheus.Registry, b Build) {
-	build := prometheus.NewGaugeVec(prometheus.GaugeOpts{
-		Name: "narad_build_info", Help: "Constant 1, labelled by the build.",
-	}, []string{"version", "commit", "goversion"})
+	build := telemetry.GaugeVec(reg, "narad_build_info", "Constant 1, labelled by the build.", "version", "commit", "goversion")
 	build.WithLabelValues(b.Version, b.Commit, runtime.Version()).Set(1)
-	reg.MustRegister(build, collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	reg.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 }
 
 // registerBoot adds the series that exist once the node has come up.
 func registerBoot(reg prometheus.Registerer, took interface{ Seconds() float64 }, ready func() error) {
-	boot := prometheus.NewGauge(prometheus.GaugeOpts{
-		Name: "narad_boot_duration_seconds", Help: "Time from process start to the \"http listening\" log line; set once.",
-	})
-	boot.Set(took.Seconds())
-	reg.MustRegister(boot, prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+	telemetry.Gauge(reg, "narad_boot_duration_seconds", "Time from process start to the \"http listening\" log line; set once.").Set(took.Seconds())
+	reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "narad_ready", Help: "1 while /readyz returns 200.",
 	}, func() float64 {
 		if ready() != nil {
@@ -50,9 +45,8 @@ func registerRenamed(reg prometheus.Registerer, name, deprecated, help string, v
 // startPoller reads in the background whatever may hang on a failing disk, so that a scrape never hangs.
 func (n *Node) startPoller() *telemetry.Poller {
 	gauge := func(name, help string) prometheus.Gauge {
-		g := prometheus.NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
+		g := telemetry.Gauge(n.reg, name, help)
 		g.Set(math.NaN())
-		n.reg.MustRegister(g)
 		return g
 	}
 	registerRenamed(n.reg, "narad_topics", "narad_topics_total", "Topics in the cluster.", func() float64 {

@@ -90,12 +90,10 @@ func New(o Options) *Node {
 	// Start above the previous process's sequence numbers. If the clock went back, followers reject requests until the
 	// epoch change that follows every start (RS-3a).
 	n.seq.Store(uint64(o.Clock.Now().UnixNano()))
-	n.catchUpBytes = telemetry.Register(o.Registry, prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "narad_move_bytes_total", Help: "Bytes that this node sent to out-of-sync replicas, for moves and repairs.",
-	}))
-	n.replicaReads = telemetry.Register(o.Registry, prometheus.NewCounter(prometheus.CounterOpts{
-		Name: "narad_reads_from_copies_total", Help: "Reads that another replica served because this node's log is damaged or unreadable there.",
-	}))
+	n.catchUpBytes = telemetry.Counter(o.Registry, "narad_move_bytes_total",
+		"Bytes that this node sent to out-of-sync replicas, for moves and repairs.")
+	n.replicaReads = telemetry.Counter(o.Registry, "narad_reads_from_copies_total",
+		"Reads that another replica served because this node's log is damaged or unreadable there.")
 	n.ctx, n.stop = context.WithCancel(context.Background())
 	return n
 }

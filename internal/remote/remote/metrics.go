@@ -15,7 +15,7 @@ type metrics struct {
 func newMetrics(r *Registry) *metrics {
 	reg, byRemote := r.opts.Registry, []string{"remote"}
 	counter := func(name, help string, labels ...string) *prometheus.CounterVec {
-		return telemetry.Register(reg, prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, append(byRemote, labels...)))
+		return telemetry.CounterVec(reg, name, help, append(byRemote, labels...)...)
 	}
 	histogram := func(name, help string) *prometheus.HistogramVec {
 		return telemetry.Register(reg, prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help}, byRemote))

@@ -18,13 +18,10 @@ type linkCounts struct {
 }
 
 func newMetrics(reg prometheus.Registerer) *metrics {
-	count := func(name, help string, labels ...string) *prometheus.CounterVec {
-		return telemetry.Register(reg, prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels))
-	}
 	return &metrics{
-		failedChecks: count("narad_fanout_remote_check_failures_total", "Failed checks of a remote child's target.", "parent", "child"),
-		skipped:      count("narad_fanout_remote_skipped_records_total", "Records that the target rejected and an admin skipped. They never reach the target.", "parent", "child"),
-		resent:       count("narad_remote_resent_records_total", "Records that are resent because it is unknown whether they arrived.", "remote"),
+		failedChecks: telemetry.CounterVec(reg, "narad_fanout_remote_check_failures_total", "Failed checks of a remote child's target.", "parent", "child"),
+		skipped:      telemetry.CounterVec(reg, "narad_fanout_remote_skipped_records_total", "Records that the target rejected and an admin skipped. They never reach the target.", "parent", "child"),
+		resent:       telemetry.CounterVec(reg, "narad_remote_resent_records_total", "Records that are resent because it is unknown whether they arrived.", "remote"),
 	}
 }
 

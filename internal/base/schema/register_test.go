@@ -178,7 +178,7 @@ func TestCompileOfWhatTodayRefuses(t *testing.T) {
 		err = s.Validate([]byte(`1`))
 		refused, ok := errors.AsType[*payloadError](err)
 		if !ok || refused.reason != reason || !errors.Is(err, model.ErrInvalid) ||
-			!strings.HasPrefix(err.Error(), "invalid argument: schema: version 4 takes no payload: ") {
+			!strings.HasPrefix(err.Error(), "invalid argument: schema: version 4 accepts no payload: ") {
 			t.Errorf("%s: %v", short(doc), err)
 		}
 	}

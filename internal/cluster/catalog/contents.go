@@ -108,7 +108,7 @@ func (c *Contents) Check() error {
 		}
 	}
 	for child, parent := range parents {
-		return fmt.Errorf("topic %q is no child of its parent %q", child, parent)
+		return fmt.Errorf("topic %q is not a child of its parent %q", child, parent)
 	}
 	return nil
 }

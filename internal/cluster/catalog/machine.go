@@ -163,7 +163,7 @@ func (m *Machine) prepare(logs []*raft.Log) (todo []pending, unknown int) {
 		}
 		if err != nil {
 			m.metrics.applyErrors.WithLabelValues("undecodable").Inc()
-			m.opts.Logger.Error("metastore: raft entry does not decode; every node refuses it", "index", l.Index, "err", err)
+			m.opts.Logger.Error("metastore: raft entry does not decode; every node rejects it", "index", l.Index, "err", err)
 		}
 		todo = append(todo, pending{slot: i, index: l.Index, term: l.Term, cmd: cmd, err: err})
 	}

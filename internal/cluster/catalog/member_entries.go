@@ -33,7 +33,7 @@ func (c RegisterMember) apply(t *txn) error {
 		return err
 	}
 	if !SameCluster(t.cluster, c.Cluster, past) {
-		return rejectf(model.ErrOtherCluster, "%q is of cluster %s, this is cluster %s", c.ID, c.Cluster, t.cluster)
+		return rejectf(model.ErrOtherCluster, "%q belongs to cluster %s, but this is cluster %s", c.ID, c.Cluster, t.cluster)
 	}
 	old, _, err := getJSON[model.Member](t.tx, bucketMembers, []byte(c.ID))
 	if err != nil {
@@ -142,7 +142,7 @@ func (t *txn) checkUnassigned(id string) error {
 		case a.Owner == id:
 			err = rejectf(model.ErrConflict, "member %q still owns %s/%d", id, topic, p)
 		case a.Set != nil && a.Set.Names(id):
-			err = rejectf(model.ErrConflict, "member %q is still one of the copies of %s/%d", id, topic, p)
+			err = rejectf(model.ErrConflict, "member %q still has a replica of %s/%d", id, topic, p)
 		}
 		return err
 	})

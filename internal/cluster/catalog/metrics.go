@@ -38,7 +38,7 @@ func newMetrics(applied *atomic.Uint64) *metrics {
 	}
 	gauge("narad_metastore_fsm_bytes", "Size of fsm.db in bytes; a snapshot needs this much free space.", func() float64 { return float64(m.fsmBytes.Load()) })
 	gauge("narad_metastore_applied_index", "Highest index whose effects are stored.", func() float64 { return float64(applied.Load()) })
-	gauge("narad_metastore_apply_stalled", "1 while retrying a write the disk refused.", func() float64 { return flag(&m.applyStalled) })
+	gauge("narad_metastore_apply_stalled", "1 while retrying a failed disk write.", func() float64 { return flag(&m.applyStalled) })
 	gauge("narad_metastore_apply_stopped", "1 once this node stopped applying entries.", func() float64 { return flag(&m.applyStopped) })
 	gauge("narad_metastore_snapshot_bytes", "Size of the last snapshot written here.", func() float64 { return float64(m.snapshotBytes.Load()) })
 	gauge("narad_metastore_snapshot_duration_seconds", "Duration of the last snapshot written here, copy included.", func() float64 {

@@ -34,7 +34,7 @@ func (c InsertPlacement) apply(t *txn) error {
 		}
 	}
 	if free == 0 {
-		return rejectf(model.ErrConflict, "no partition of %q from %d on is without owner", c.Topic, c.First)
+		return rejectf(model.ErrConflict, "every partition of %q from %d on is already assigned", c.Topic, c.First)
 	}
 	return t.place(c.Topic, c.First, c.Owners)
 }
@@ -73,7 +73,7 @@ func (c MarkSilent) apply(t *txn) error {
 		return err
 	}
 	if m.HeartbeatAt != c.HeartbeatAt {
-		return rejectf(model.ErrConflict, "member %q was heard at %d, not last at %d", c.ID, m.HeartbeatAt, c.HeartbeatAt)
+		return rejectf(model.ErrConflict, "the last heartbeat of member %q is at %d, not %d", c.ID, m.HeartbeatAt, c.HeartbeatAt)
 	}
 	m.Status = model.MemberDead
 	return t.putMember(m)

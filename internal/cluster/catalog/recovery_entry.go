@@ -29,7 +29,7 @@ type RecoverCluster struct {
 }
 
 // RecoveryPause is why a recovery pauses remote children (ORG-5).
-const RecoveryPause = "the cluster was recovered: resume only if this is no copy of one that still sends, or the target drops messages of that one as repeats"
+const RecoveryPause = "the cluster was recovered: resume only if the original cluster no longer sends; otherwise the target drops the original's messages as duplicates"
 
 func (c RecoverCluster) apply(t *txn) error {
 	if c.Cluster.IsZero() {

@@ -16,7 +16,7 @@ func (c CreateReplicatedTopic) apply(t *txn) error {
 		return err
 	}
 	if len(c.Owners) > 0 || len(c.Copies) != c.Topic.Partitions {
-		return rejectf(model.ErrInvalid, "%d owners and copies of %d partitions, want 0 and %d", len(c.Owners), len(c.Copies), c.Topic.Partitions)
+		return rejectf(model.ErrInvalid, "%d owners and replica sets of %d partitions, want 0 and %d", len(c.Owners), len(c.Copies), c.Topic.Partitions)
 	}
 	sets, err := t.newSets(c.Topic.Name, 0, c.Copies)
 	if err != nil {

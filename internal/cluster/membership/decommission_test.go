@@ -95,7 +95,7 @@ func TestDM3MemberLeavesOnceItHasNothing(t *testing.T) {
 		w.eventually(func() bool { d := m.Departure(id); return d.Led == 0 && d.Copies == 1 }, "the lead to be elsewhere")
 	}
 	err := w.led(func(m *Membership) error { return m.store.Propose(context.Background(), catalog.RemoveMember{ID: id}) })
-	wantConflict(t, err, "is still one of the copies of t/0")
+	wantConflict(t, err, "still has a replica of t/0")
 	next.Epoch, next.Set.InSync = 2, []model.Volume{{Node: other}}
 	w.propose(catalog.ChangeReplicas{Changes: []catalog.ReplicaChange{next}})
 

@@ -76,7 +76,7 @@ func fieldsOf(op noderpc.Op) (fields, error) {
 			return c.has, nil
 		}
 	}
-	return 0, fmt.Errorf("%w: %s is no metadata change", model.ErrInvalid, op)
+	return 0, fmt.Errorf("%w: %s is not a metadata change", model.ErrInvalid, op)
 }
 
 // encode appends the change. A field the operation does not carry must be empty.

@@ -139,7 +139,7 @@ func (c *Client) Take(ctx context.Context, addr string, r ConsumeRequest) (got [
 	}
 	got, backlogged, err = c.consume(ctx, addr, budget, consumeMessage{r, queueOffset})
 	if err == nil && len(got) > r.Max {
-		return nil, BacklogUnknown, fmt.Errorf("%s at %s: %d messages answered, %d asked for", noderpc.OpConsume, addr, len(got), r.Max)
+		return nil, BacklogUnknown, fmt.Errorf("%s at %s: %d messages returned, %d requested", noderpc.OpConsume, addr, len(got), r.Max)
 	}
 	return got, backlogged, err
 }
@@ -181,7 +181,7 @@ func (c *Client) consume(ctx context.Context, addr string, budget time.Duration,
 	d := noderpc.NewDecoder(res.Body)
 	out, err := decodeDeliveries(d, m.Topic)
 	if err != nil {
-		return nil, BacklogUnknown, fmt.Errorf("%s at %s: answer: %w", noderpc.OpConsume, addr, err)
+		return nil, BacklogUnknown, fmt.Errorf("%s at %s: response: %w", noderpc.OpConsume, addr, err)
 	}
 	return out, decodeBacklogged(d), nil
 }

@@ -132,7 +132,7 @@ func TestBAK5HostileArchivesAreRefused(t *testing.T) {
 		{4, ":4", `:4,"retention_ms":-1`, "range"},
 		{4, ":4", `:4,"remote":{}`, "remote child"},
 		{4, ":4", `:4,"colour":1`, "unknown field"},
-		{4, ":4", `:4,"parent":"u"`, "no child"},
+		{4, ":4", `:4,"parent":"u"`, "not a child"},
 		{4, ":4", `:4,"parent":"t","children":["t"]`, "cannot have"},
 		{4, `"1"`, `"-1"`, "schema version"},
 		{4, "ccdd", "ccde", "incarnation"},
@@ -141,7 +141,7 @@ func TestBAK5HostileArchivesAreRefused(t *testing.T) {
 		{9, "", extent(0, 3, peer.CopyFile{Name: "../../../../x.offset"}), "not a sidecar file"},
 		{9, "", extent(0, 3, peer.CopyFile{Name: "hwm"}), "not a sidecar file"},
 		{10, `{"n":1}`, `{"n":2}`, "damaged"},
-		{11, "", golden()[10], "behind offset"},
+		{11, "", golden()[10], "after offset"},
 		{14, "", "Xno\x1b[2J", `failed: "no\x1b[2J"`},
 	} {
 		entries := golden()

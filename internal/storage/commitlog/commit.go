@@ -139,7 +139,7 @@ func (l *Log) leavePoisoned() {
 	}
 	if err != nil {
 		l.tail.poisonedUntil = l.opt.Clock.Now().Add(poisonCooldown)
-		l.warn("storage: cannot cut the log behind a failed fsync; it goes on refusing commits", "again_in", poisonCooldown, "err", err)
+		l.warn("storage: cannot truncate the log after a failed fsync; it still rejects commits", "again_in", poisonCooldown, "err", err)
 		return
 	}
 	if l.tail.end > 0 {
@@ -151,7 +151,7 @@ func (l *Log) leavePoisoned() {
 		l.tail.fileDurable = false // nothing of it was confirmed: create puts a new file under its name
 	}
 	l.tail.poison = nil
-	l.warn("storage: the log goes on in a new segment after a failed fsync", "segment", segmentName(l.activeBase()))
+	l.warn("storage: the log continues in a new segment after a failed fsync", "segment", segmentName(l.activeBase()))
 }
 
 func (l *Log) truncateActive() error {

@@ -9,7 +9,7 @@ import (
 )
 
 // ErrPlace means that the log does not end where the caller expected. The log is unchanged.
-var ErrPlace = errors.New("log is at another place")
+var ErrPlace = errors.New("log does not end at the expected position")
 
 // Take appends a chunk that another replica read with Frames, durably and byte for byte, provided that the
 // log ends at at. Readers do not see the records until Advance. The chunk is fully validated: an invalid
@@ -48,7 +48,7 @@ func (l *Log) take(at Place, c Chunk) error {
 	switch {
 	case l.tail.end > 0 && h.salt == l.tail.id.salt:
 		if id.seed != l.tail.id.seed || first.epoch < l.tail.epoch {
-			return fmt.Errorf("%w: frame of epoch %d in segment %d of topic incarnation %q, behind epoch %d in segment %d of %q in %s",
+			return fmt.Errorf("%w: frame of epoch %d in segment %d of topic incarnation %q, after epoch %d in segment %d of %q in %s",
 				model.ErrInvalid, first.epoch, h.base, h.incarnation, l.tail.epoch, active, l.tail.id.incarnation, l.opt.Dir)
 		}
 	case l.tail.end == 0 && h.base == active:
@@ -115,7 +115,7 @@ func (l *Log) at(p Place) error {
 // follow it.
 func (l *Log) takeGap(end, next int64) error {
 	if next < end || next > offsetMax {
-		return fmt.Errorf("%w: gap up to offset %d behind the end %d of %s", model.ErrInvalid, next, end, l.opt.Dir)
+		return fmt.Errorf("%w: gap up to offset %d past the end %d of %s", model.ErrInvalid, next, end, l.opt.Dir)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -162,7 +162,7 @@ func checkFrames(c Chunk, id identity, from int64) (first frameHeader, records i
 		h, ok := parseFrameHeader(b, id)
 		switch {
 		case !ok:
-			return first, 0, fmt.Errorf("%w: no frame of segment %016x behind offset %d", model.ErrInvalid, id.salt, last.end())
+			return first, 0, fmt.Errorf("%w: no frame of segment %016x after offset %d", model.ErrInvalid, id.salt, last.end())
 		case h.size() > int64(len(b)):
 			return first, 0, fmt.Errorf("%w: frame at offset %d takes %d bytes, %d are left", model.ErrInvalid, h.base, h.size(), len(b))
 		case disk.CRC32C(0, b[frameHeaderSize:h.size()]) != h.sum:
@@ -170,7 +170,7 @@ func checkFrames(c Chunk, id identity, from int64) (first frameHeader, records i
 		case h.formatError() != nil:
 			return first, 0, fmt.Errorf("%w: frame at offset %d: %w", model.ErrInvalid, h.base, h.formatError())
 		case h.base < last.end() || h.end() > offsetMax || h.epoch < last.epoch:
-			return first, 0, fmt.Errorf("%w: frame at offset %d of epoch %d behind offset %d of epoch %d", model.ErrInvalid, h.base, h.epoch, last.end(), last.epoch)
+			return first, 0, fmt.Errorf("%w: frame at offset %d of epoch %d after offset %d of epoch %d", model.ErrInvalid, h.base, h.epoch, last.end(), last.epoch)
 		}
 		if first.count == 0 {
 			first = h

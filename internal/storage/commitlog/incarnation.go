@@ -33,7 +33,7 @@ func LifeOf(fsys disk.FS, dir string) (model.Incarnation, error) {
 		}
 	}
 	if len(segs) > 0 {
-		return "", fmt.Errorf("%w: no segment in %s says whose it is", model.ErrCorrupt, dir)
+		return "", fmt.Errorf("%w: no segment in %s names its topic incarnation", model.ErrCorrupt, dir)
 	}
 	return "", nil
 }

@@ -130,7 +130,7 @@ func (l *Log) recoverActive(a *segment, b boundary) error {
 	}
 	for _, d := range a.idx.damage {
 		if d.readErr != nil {
-			l.warn("storage: the disk does not give a part of the active segment; its records are tried again when somebody reads them",
+			l.warn("storage: part of the active segment is unreadable; its records are retried on the next read",
 				"segment", segmentName(a.base), "position", d.pos, "from", d.from, "to", d.next, "err", d.readErr)
 			continue
 		}

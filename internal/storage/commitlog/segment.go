@@ -71,9 +71,9 @@ func (l *Log) quarantine(base int64, cause error) error {
 	name := l.segmentPath(base)
 	aside := fmt.Sprintf("%s%s.%d", name, foreignSuffix, l.opt.Clock.Now().UnixNano())
 	if err := l.opt.FS.Rename(name, aside); err != nil {
-		return fmt.Errorf("set aside: %w: %w", cause, err)
+		return fmt.Errorf("quarantine: %w: %w", cause, err)
 	}
-	l.opt.Logger.Error("storage: foreign segment set aside",
+	l.opt.Logger.Error("storage: foreign segment quarantined",
 		"topic", l.opt.Topic, "partition", l.opt.Partition, "path", aside, "err", cause)
 	return disk.SyncDir(l.opt.FS, l.opt.Dir)
 }

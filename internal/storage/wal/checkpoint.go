@@ -106,7 +106,7 @@ func (l *Log) readCheckpoint() (uint64, error) {
 	}
 	err = errors.Join(err, f.Close())
 	if disk.IsMediumError(err) {
-		l.opt.Logger.Warn("the disk does not give the ingress dispatch checkpoint; dispatch starts at the oldest WAL segment", "file", name, "err", err)
+		l.opt.Logger.Warn("the ingress dispatch checkpoint is unreadable; dispatch starts at the oldest WAL segment", "file", name, "err", err)
 		return 0, errCheckpointUnreadable
 	}
 	if err == nil {

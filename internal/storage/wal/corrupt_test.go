@@ -278,7 +278,7 @@ func TestMissingMiddle(t *testing.T) {
 		if err := fsys.Remove(fileOf(t, fsys, dir, 3)); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := Open(o); !errors.Is(err, model.ErrCorrupt) || !strings.Contains(err.Error(), "seq 3 is due, the next segment starts at 5") {
+		if _, err := Open(o); !errors.Is(err, model.ErrCorrupt) || !strings.Contains(err.Error(), "expected seq 3, but the next segment starts at 5") {
 			t.Fatalf("%v, want a refusal that names seqs 3 and 5", err)
 		}
 	})

@@ -79,7 +79,7 @@ func TestCloseIsBoundedWhileASyncHangs(t *testing.T) {
 		if err := l.Close(); !errors.Is(err, model.ErrWALFailed) || time.Since(began) != closeMax {
 			t.Errorf("closed with %v after %v, want an error after %v", err, time.Since(began), closeMax)
 		}
-		if !lines.has("does not answer") {
+		if !lines.has("is unresponsive") {
 			t.Error("nothing was said")
 		}
 		close(v.letGo)

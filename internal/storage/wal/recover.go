@@ -122,7 +122,7 @@ func (l *Log) scanFile(sc *scan, check func(*scan) error) error {
 		return err
 	}
 	for _, r := range sc.badRanges {
-		l.opt.Logger.Error("ingress WAL: the disk does not give a part of a segment", "file", sc.seg.path, "position", r.from, "err", r.err)
+		l.opt.Logger.Error("ingress WAL: part of a segment is unreadable", "file", sc.seg.path, "position", r.from, "err", r.err)
 	}
 	for _, h := range sc.holes {
 		l.opt.Logger.Error("ingress WAL: accepted records are damaged", "file", sc.seg.path, "position", h.pos,

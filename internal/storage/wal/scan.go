@@ -9,7 +9,7 @@ import (
 )
 
 var (
-	errMisplaced = errors.New("a valid frame stands where it was never written")
+	errMisplaced = errors.New("a valid frame is at a position where none was written")
 	errOverlap   = errors.New("the frame of the next segment's first seq is here too")
 )
 
@@ -45,7 +45,7 @@ func (s *scan) sealed() error {
 		return err
 	}
 	if at.next < s.until {
-		return corrupt(s.seg.path, at.end, fmt.Errorf("seq %d is due, the next segment starts at %d", at.next, s.until))
+		return corrupt(s.seg.path, at.end, fmt.Errorf("expected seq %d, but the next segment starts at %d", at.next, s.until))
 	}
 	f, _, bad, err := s.whole(at.end)
 	if err == nil && bad == nil && f.seq == s.until {
@@ -78,7 +78,7 @@ func (s *scan) walk() (at scanProgress, err error) {
 			return at, err
 		}
 		if bad == nil && (f.seq != at.next || f.group.number != at.expect) {
-			bad = fmt.Errorf("%w: seq %d of group %d, due are %d and %d", errMisplaced, f.seq, f.group.number, at.next, at.expect)
+			bad = fmt.Errorf("%w: seq %d of group %d, want %d and %d", errMisplaced, f.seq, f.group.number, at.next, at.expect)
 		}
 		if bad != nil {
 			if on, err := s.skipDamage(&at, bad); !on || err != nil {

@@ -114,7 +114,7 @@ func TestStartOnAFullVolume(t *testing.T) {
 		mustClose(t, l)
 		t.Fatal("the log started without room for a segment")
 	}
-	if text := err.Error(); strings.Count(text, "ingress WAL: ") != 1 || !strings.HasSuffix(text, "make room on the volume, then start again") {
+	if text := err.Error(); strings.Count(text, "ingress WAL: ") != 1 || !strings.HasSuffix(text, "free space on the volume, then start again") {
 		t.Errorf("the refusal is %q", text)
 	}
 }

@@ -129,7 +129,7 @@ func Open(o Options) (*Log, error) {
 	l.catalog.home = home
 	if err := l.recover(); err != nil {
 		if errors.Is(err, syscall.ENOSPC) {
-			err = fmt.Errorf("%w: make room on the volume, then start again", err)
+			err = fmt.Errorf("%w: free space on the volume, then start again", err)
 		}
 		return nil, errors.Join(fmt.Errorf("ingress WAL: %w", err), l.release())
 	}
@@ -226,7 +226,7 @@ func (l *Log) Close() error {
 		if clock.Within(l.opt.Clock, closeMax, func() { err = l.close() }) {
 			l.closing.err = err
 		} else {
-			l.closing.err = fmt.Errorf("%w: the disk does not answer; the next start recovers what was accepted", model.ErrWALFailed)
+			l.closing.err = fmt.Errorf("%w: the disk is unresponsive; the next start recovers what was accepted", model.ErrWALFailed)
 			l.opt.Logger.Error("ingress WAL: not closed", "dir", l.opt.Dir, "waited", closeMax, "err", l.closing.err)
 		}
 	})

@@ -306,7 +306,7 @@ var accessChecks = map[string]check{
 		p.ask(s, "POST /v1/topics", `{"name":"stays","partitions":3}`).is(201, "…")
 		p.ask(s, "POST /v1/cluster/moves/stays/0/abort", "").is(409, "…no move or leadership transfer is in progress…")
 		p.ask(s, "POST /v1/cluster/moves/stays/3/abort", "").is(400, "…has 0 to 2")
-		p.ask(s, "POST /v1/cluster/moves/stays/x/abort", "").is(400, `invalid argument: partition "x" is no number`)
+		p.ask(s, "POST /v1/cluster/moves/stays/x/abort", "").is(400, `invalid argument: partition "x" is not a number`)
 		p.ask(s, "POST /v1/cluster/moves/none/0/abort", "").is(404, "…")
 		p.ask(p.newUser(s), "POST /v1/cluster/moves/stays/0/abort", "").is(403, "…")
 	},

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/narad-mq/narad/internal/service/admin"
 	"github.com/narad-mq/narad/internal/service/topics"
 )
 
@@ -530,16 +531,18 @@ func TestOpenAPIAgainstTheCode(t *testing.T) {
 			inBodies = append(inBodies, tag[1])
 		}
 	}
-	for _, body := range []any{topics.CreateRequest{}, topics.AlterRequest{}, topics.RemoteTarget{}, topics.Pause{}, topics.Resume{}, topics.Skip{}} {
+	for _, body := range []any{
+		admin.CreateTopicRequest{}, topics.AlterRequest{}, admin.AttachRequest{}, topics.Pause{}, topics.Resume{}, topics.Skip{},
+		admin.CreateUserRequest{}, admin.GrantsRequest{}, admin.PasswordRequest{}, admin.CreateRemoteRequest{}, admin.TestRemoteRequest{},
+	} {
 		for _, f := range reflect.VisibleFields(reflect.TypeOf(body)) {
-			if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); !f.Anonymous && name != "-" {
+			if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" && name != "-" {
 				inBodies = append(inBodies, name)
 			}
 		}
 	}
 	inBodies = append(inBodies, "messages", "receipt_handles") // read by a scanner of their own
 	inBodies = append(inBodies, "origin", "topic_id")          // the same
-	inBodies = append(inBodies, "url", "ca_pem", "limits")     // of remote.Fields
 	for what, sets := range map[string][2][]string{
 		"routes": {routes, inRoutes}, "request fields": {requested, inBodies}, "error codes": {codes, errorCodes()},
 	} {
@@ -571,8 +574,8 @@ func TestOpenAPIAgainstTheRouteTable(t *testing.T) {
 		}
 		all = append(all, coded...)
 	}
-	for _, m := range regexp.MustCompile(`(?:\w+Params|names) :?= \[\.\.\.\]string\{([^}]+)\}`).FindAllStringSubmatch(code, -1) {
-		for _, name := range names(m[1]) {
+	for _, m := range regexp.MustCompile(`(?:\w+Params|names) :?= \[\.\.\.\]string\{([^}]+)\}|c\.flag\(("\w+")`).FindAllStringSubmatch(code, -1) {
+		for _, name := range names(m[1] + m[2]) {
 			if !slices.Contains(all, name) {
 				t.Errorf("a handler reads the parameter %s, which no route has", name)
 			}

@@ -18,6 +18,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/service/admin"
 	"github.com/narad-mq/narad/internal/service/topics"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
@@ -149,7 +150,7 @@ func TestAuthenticationErrors(t *testing.T) {
 			s := serveWith(t, nil, true)
 			be := (&fake{}).backends()
 			be.Auth = noAuth{tc.err}
-			s.api.Begin(be)
+			s.open(be)
 			a := s.do(t, "GET", "/v1/topics", "", as("alice"))
 			if a.status != tc.status || a.body != tc.body+"\n" || a.header.Get("Retry-After") != tc.retry || a.header.Get("Www-Authenticate") != "" {
 				t.Errorf("%d %q %v", a.status, a.body, a.header)
@@ -384,7 +385,7 @@ func TestAZ3_ListIsFilteredAfterTheCut(t *testing.T) {
 // between lets something happen after the node's own check of a change and before
 // the leader's.
 type between struct {
-	Topics
+	admin.Topics
 	do func()
 }
 
@@ -407,11 +408,11 @@ func (b between) Create(ctx context.Context, r topics.CreateRequest) (*model.Top
 // and the user as the leader knows it.
 func TestAZ21_AZ22_LeaderRechecks(t *testing.T) {
 	n := newSecuredNode(t, nil)
-	be := *n.api.serving.Load()
+	be := n.parts
 	plain := be.Topics
 	during := func(do func()) {
 		be.Topics = between{plain, do}
-		n.api.Begin(be)
+		n.open(be)
 	}
 	recreate := func() {
 		v, _ := n.store.Topic("alice-1")
@@ -474,7 +475,7 @@ func securedProduce(tb testing.TB) (*produceCall, *API, *discard) {
 	tb.Cleanup(func() { _ = auth.Close() })
 	be.Auth = auth
 	a := New(Options{Config: config.Default().HTTP, Secured: true, Clock: clock.Real(), Logger: telemetry.Discard()})
-	a.Begin(be)
+	a.Begin(be.Backends)
 	p := newProduceCall([]byte("{}"))
 	p.req.Header.Set("Authorization", strings.TrimPrefix(as("producer"), "Authorization: "))
 	return p, a, d

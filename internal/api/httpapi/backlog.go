@@ -127,11 +127,7 @@ func (a *API) offsets(c *call, be *Backends) error {
 	if err := cmp.Or(err, badTime); err != nil {
 		return err
 	}
-	found, err := browser.Offsets(c.req.Context(), partition, at)
-	if err != nil {
-		return err
-	}
-	return a.sendJSON(c, 200, found)
+	return c.ok(browser.Offsets(c.req.Context(), partition, at))
 }
 
 // replayBatch serves GET /v1/topics/{topic}/replay. The service bounds the messages' size, so
@@ -185,11 +181,7 @@ func (a *API) purge(c *call, be *Backends) error {
 	if err := cmp.Or(err, badStorage, badAckedOnly); err != nil {
 		return err
 	}
-	done, err := be.Queue.Purge(c.req.Context(), c.by(), c.topic, partition, model.PurgeRequest{Settle: !ackedOnly, Storage: storage || ackedOnly})
-	if err != nil {
-		return err
-	}
-	return a.sendJSON(c, 200, done)
+	return c.ok(be.Queue.Purge(c.req.Context(), c.by(), c.topic, partition, model.PurgeRequest{Settle: !ackedOnly, Storage: storage || ackedOnly}))
 }
 
 // seek serves POST /v1/topics/{topic}/seek.
@@ -203,9 +195,5 @@ func (a *API) seek(c *call, be *Backends) error {
 	if err := cmp.Or(err, badBody, badTime); err != nil {
 		return err
 	}
-	found, err := be.Queue.Seek(c.req.Context(), c.by(), c.topic, queue.SeekRequest{Partition: partition, At: at, To: string(b.To)})
-	if err != nil {
-		return err
-	}
-	return a.sendJSON(c, 200, found)
+	return c.ok(be.Queue.Seek(c.req.Context(), c.by(), c.topic, queue.SeekRequest{Partition: partition, At: at, To: string(b.To)}))
 }

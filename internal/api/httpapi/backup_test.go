@@ -7,11 +7,12 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/narad-mq/narad/internal/service/admin"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // endless is a cluster whose backup ends only when both its writer and its context do.
-type endless struct{ Nodes }
+type endless struct{ admin.Nodes }
 
 func (endless) Backup(ctx context.Context, to io.Writer, _ []string) (_ string, err error) {
 	for part := make([]byte, 16<<20); err == nil; {

@@ -213,7 +213,7 @@ func TestWriteFailureReleases(t *testing.T) {
 		f.deliver = append(f.deliver, model.Delivery{Message: model.Message{Topic: "t", Content: model.Content{Payload: []byte("1")}}, Handle: model.Handle{Offset: int64(i), Nonce: 1}})
 	}
 	a := New(Options{Config: config.Default().HTTP, Clock: clock.Real(), Logger: telemetry.Discard()})
-	a.Begin(f.backends())
+	a.Begin(f.backends().Backends)
 	consume := func(query string) {
 		req := httptest.NewRequest("GET", "/v1/topics/t/consume"+query, nil)
 		req.Header.Set(clientHeader, "x")
@@ -260,7 +260,7 @@ func BenchmarkConsumeHandler1KiB(b *testing.B) {
 		Handle:  model.Handle{Partition: 1, Offset: 7, Nonce: 1 << 60}, Count: 1,
 	}}}
 	a := New(Options{Config: config.Default().HTTP, Clock: clock.Real(), Logger: telemetry.Discard()})
-	a.Begin(f.backends())
+	a.Begin(f.backends().Backends)
 	h := a
 	r := httptest.NewRequest("GET", "/v1/topics/t/consume?wait=10s", nil)
 	w := &nullWriter{header: http.Header{}}

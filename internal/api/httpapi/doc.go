@@ -1,10 +1,9 @@
-// Package httpapi is the HTTP front door of a node: routes, decoding and limits.
+// Package httpapi is the native HTTP API of a node. It routes, authenticates, decodes and encodes.
+// Grants, limits, audit and forwarding belong to service/queue and service/admin.
 //
-// Handlers are thin: decode, call one floor down, encode. Each returns an error and never
-// writes one: the table of package model says what an error is answered with, and
-// refusal.go holds what this package refuses on its own account (docs/errors.md is the
-// public form of both).
+// A handler returns an error and never writes one. request.Translate turns the error into a status and
+// a code; refusal.go has the errors that concern only HTTP. docs/errors.md lists them all.
 //
-// Reading order: route.go (the table of routes), api.go (assembly, phases, pipeline), then
-// one file per route family. Hot bodies go through package rawjson.
+// Reading order: route.go (the table of routes), api.go (the steps that all requests share), then
+// one file per family of routes. Bodies on the hot paths go through package rawjson.
 package httpapi

@@ -23,8 +23,11 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
+	"github.com/narad-mq/narad/internal/cluster/noderpc"
+	"github.com/narad-mq/narad/internal/cluster/peer"
 	"github.com/narad-mq/narad/internal/queue/ingress"
 	"github.com/narad-mq/narad/internal/queue/router"
+	"github.com/narad-mq/narad/internal/service/admin"
 	"github.com/narad-mq/narad/internal/service/queue"
 	"github.com/narad-mq/narad/internal/service/request"
 	"github.com/narad-mq/narad/internal/service/topics"
@@ -156,8 +159,11 @@ func (f *fake) Ready() error { return f.err }
 
 func (f *fake) Degraded() []string { return f.degraded }
 
-func (f *fake) backends() Backends {
-	return Backends{Directory: f, Topics: f, Router: f, Queue: f.queue(queue.Options{Config: config.Default().HTTP}), Health: f}
+func (f *fake) backends() parts {
+	return parts{
+		Backends{Queue: f.queue(queue.Options{Config: config.Default().HTTP}), Health: f},
+		admin.Options{Directory: f, Topics: f, Stats: f},
+	}
 }
 
 // queue returns a service over f.
@@ -171,12 +177,13 @@ func (f *fake) queue(o queue.Options) *queue.Service {
 
 // server is a real HTTP server over an API.
 type server struct {
-	api  *API
-	cfg  config.HTTP
-	addr string
-	reg  *prometheus.Registry
-	log  *lockedBuffer
-	stop func() // idempotent
+	api   *API
+	parts parts // as last opened
+	cfg   config.HTTP
+	addr  string
+	reg   *prometheus.Registry
+	log   *lockedBuffer
+	stop  func() // idempotent
 }
 
 // lockedBuffer collects log lines.
@@ -246,12 +253,33 @@ func serveFake(t testing.TB, f *fake, edit func(*config.HTTP)) *server {
 	return s
 }
 
+// parts are the backends of an API, with the options of its admin service.
+type parts struct {
+	Backends
+	admin.Options
+}
+
+// open opens the routes, again if need be. Without a Leader, this node is the leader.
+func (s *server) open(p parts) {
+	s.parts = p
+	p.Secured, p.Timeout, p.Clock, p.Logger = s.api.secured, s.cfg.ChangeTimeout(), clock.Real(), s.api.log
+	p.Leader = cmp.Or[admin.Leader](p.Leader, &hop{leads: true})
+	p.Nodes = cmp.Or[admin.Nodes](p.Nodes, &nodes{})
+	p.Admin = admin.New(p.Options)
+	s.api.Begin(p.Backends)
+}
+
+// change forwards a change to this node.
+func (s *server) change(ctx context.Context, op noderpc.Op, ch peer.Change) peer.Answer {
+	return s.api.serving.Load().Admin.Change(ctx, op, ch)
+}
+
 // begin opens the routes over a fake. The service has the server's settings.
 func (s *server) begin(f *fake, o queue.Options) {
 	be := f.backends()
 	o.Config, o.Registry = s.cfg, s.reg
 	be.Queue = f.queue(o)
-	s.api.Begin(be)
+	s.open(be)
 }
 
 // holdBatchBudget takes size bytes of the budget for batch bodies, as a request that is being read does.

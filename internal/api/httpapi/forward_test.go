@@ -11,15 +11,16 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/access"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/service/admin"
 	"github.com/narad-mq/narad/internal/service/topics"
-	"github.com/narad-mq/narad/internal/service/users"
 )
 
 // hop is the way from a front to the leader: what the test wants to break.
 type hop struct {
-	to *API
+	to *server
 
 	mu     sync.Mutex // guards the rest
 	leads  bool       // this node does, after all
@@ -49,7 +50,7 @@ func (w *hop) Change(ctx context.Context, op noderpc.Op, ch peer.Change) (peer.A
 	case answer != nil:
 		return *answer, nil
 	}
-	a := w.to.Change(ctx, op, ch)
+	a := w.to.change(ctx, op, ch)
 	if lose {
 		return peer.Answer{}, errors.New("quic: 10.0.0.3 closed the connection")
 	}
@@ -87,8 +88,8 @@ func (w *hop) waits() int {
 
 // follower fails the test when a change is made on the node that only fronts.
 type follower struct {
-	Topics
-	Links
+	admin.Topics
+	admin.Links
 	t *testing.T
 }
 
@@ -119,18 +120,27 @@ func (f follower) Detach(context.Context, string, string, access.Identity) error
 	return model.ErrUnavailable
 }
 
+type readOnlyUsers struct {
+	admin.UserStore
+	t *testing.T
+}
+
+func (u readOnlyUsers) Propose(context.Context, catalog.Command) error {
+	u.t.Error("a follower changed a user itself")
+	return model.ErrUnavailable
+}
+
 // newFront starts the API of a node that does not lead, over the replica of one that does.
 func newFront(t *testing.T, leader *node, secured bool) (*server, *hop) {
 	t.Helper()
-	w := &hop{to: leader.api}
+	w := &hop{to: leader.server}
 	front := serveWith(t, nil, secured)
 	be := leader.be
-	be.Forward = w
-	be.Users = users.NewManager(leader.store, be.Auth.(users.Passwords), NewUserLeader(nil, w))
-	be.Authority = nil // a follower decides nothing
+	be.Leader, be.Current = w, w.Current
+	be.Users = readOnlyUsers{be.Users, t}
 	f := follower{Topics: be.Topics, Links: be.Links, t: t}
 	be.Topics, be.Links = f, f
-	front.api.Begin(be)
+	front.open(be)
 	return front, w
 }
 
@@ -176,8 +186,8 @@ func TestRT10_AnswersAreTheLeaders(t *testing.T) {
 		if got.status != tc.status || !strings.Contains(got.body, tc.text) || tc.status == 204 && got.body != "" {
 			t.Errorf("%d: %s %s %s: %d %s, want %d %s", i, tc.method, tc.path, tc.body, got.status, got.body, tc.status, tc.text)
 		}
-		if got.body != "" && got.header.Get("Content-Type") != typeJSON {
-			t.Errorf("%d: Content-Type %q", i, got.header.Get("Content-Type"))
+		if got.body != "" && (got.header.Get("Content-Type") != typeJSON || got.header.Get("X-Content-Type-Options") != "nosniff") {
+			t.Errorf("%d: headers %v", i, got.header)
 		}
 		if n := w.waits() - waits; n != 1 {
 			t.Errorf("%d: status %d, waited %d times for the other nodes, want once", i, got.status, n)
@@ -203,8 +213,8 @@ func TestChangeIsAnsweredOnceTheOthersShowIt(t *testing.T) {
 	leader := newNode(t, nil)
 	be := leader.be
 	w := &hop{leads: true, hold: make(chan struct{})}
-	be.Forward = w
-	leader.api.Begin(be)
+	be.Leader = w
+	leader.open(be)
 	answered := make(chan struct{})
 	go func() {
 		defer close(answered)
@@ -292,9 +302,9 @@ func TestAZ20_TheLeaderJudgesToo(t *testing.T) {
 	}
 
 	// The front's replica lags: it lacks the topic, and the leader decides.
-	be := *front.api.serving.Load()
+	be := front.parts
 	be.Directory = lacking{be.Directory}
-	front.api.Begin(be)
+	front.open(be)
 	const changed = `{"error":"only the owner of topic \"alice-1\" or an admin may modify it","code":"forbidden"}`
 	front.do(t, "DELETE", "/v1/topics/alice-1", "", as("bob")).expect(t, 403, changed)
 	front.do(t, "PATCH", "/v1/topics/alice-1", `{"partitions":9}`, as("bob")).expect(t, 403, changed)
@@ -319,7 +329,7 @@ func TestAZ20_TheLeaderJudgesToo(t *testing.T) {
 		{noderpc.OpDeleteUser, peer.Change{JSON: []byte(`{"username":"bob"}`)}},
 	} {
 		ch.ch.Caller = access.Identity{Username: "ghost"}
-		got := leader.api.Change(t.Context(), ch.op, ch.ch)
+		got := leader.change(t.Context(), ch.op, ch.ch)
 		if want := `{"error":"invalid credentials","code":"invalid_credentials"}` + "\n"; got.Status != 401 || string(got.Body) != want {
 			t.Errorf("AZ-22 %s: %d %s, want 401 %s", ch.op, got.Status, got.Body, want)
 		}
@@ -327,7 +337,7 @@ func TestAZ20_TheLeaderJudgesToo(t *testing.T) {
 }
 
 // lacking is a replica that holds no topic yet.
-type lacking struct{ Directory }
+type lacking struct{ admin.Directory }
 
 func (lacking) Topic(string) (*model.TopicView, bool) { return nil, false }
 
@@ -399,15 +409,14 @@ func TestTheLeaderDoesNotForward(t *testing.T) {
 	leader := newNode(t, nil)
 	w := &hop{leads: true}
 	be := leader.be
-	be.Forward = w
-	be.Users = users.NewManager(leader.store, be.Auth.(users.Passwords), NewUserLeader(be.Authority, w))
-	leader.api.Begin(be)
+	be.Leader = w
+	leader.open(be)
 	leader.create(t, "t")
 	leader.do(t, "PATCH", "/v1/topics/t", `{"partitions":4}`).expect(t, 200, `"partitions":4`)
 	leader.do(t, "POST", "/v1/users", `{"username":"u","password":"p"}`).expect(t, 201, `"username":"u"`)
 	leader.do(t, "PUT", "/v1/users/u/grants", `{"grants":[]}`).expect(t, 200, `"username":"u"`)
 	leader.do(t, "DELETE", "/v1/users/u", "").expect(t, 204, "")
-	if got := leader.api.Change(t.Context(), noderpc.OpDeleteTopic, peer.Change{Topic: "t"}); got.Status != 204 {
+	if got := leader.change(t.Context(), noderpc.OpDeleteTopic, peer.Change{Topic: "t"}); got.Status != 204 {
 		t.Errorf("handed to the leader: %d %s", got.Status, got.Body)
 	}
 	if len(w.sent) > 0 {
@@ -422,37 +431,33 @@ func TestNeverForwardedTwice(t *testing.T) {
 	leader.create(t, "t")
 	front, w := newFront(t, leader, false)
 	alter := peer.Change{Topic: "t", JSON: []byte(`{"retention_ms":7200000,"partitions":9}`)}
-	got := front.api.Change(t.Context(), noderpc.OpAlterTopic, alter)
+	got := front.change(t.Context(), noderpc.OpAlterTopic, alter)
 	if got.Status != 421 || len(w.sent) > 0 {
 		t.Errorf("a follower answered %d and sent %d changes on, want 421 and none", got.Status, len(w.sent))
 	}
-	if got := front.api.Change(t.Context(), noderpc.OpConsume, peer.Change{}); got.Status != 421 {
+	if got := front.change(t.Context(), noderpc.OpConsume, peer.Change{}); got.Status != 421 {
 		t.Errorf("no change of metadata: %d", got.Status)
 	}
-	if got := leader.api.Change(t.Context(), noderpc.OpConsume, peer.Change{}); got.Status != 400 {
+	if got := leader.change(t.Context(), noderpc.OpConsume, peer.Change{}); got.Status != 400 {
 		t.Errorf("no change of metadata, on the leader: %d", got.Status)
 	}
 
 	be := leader.be
 	steps := &stepping{Topics: be.Topics}
 	be.Topics = steps
-	leader.api.Begin(be)
-	if got := leader.api.Change(t.Context(), noderpc.OpAlterTopic, alter); got.Status != 421 {
+	leader.open(be)
+	if got := leader.change(t.Context(), noderpc.OpAlterTopic, alter); got.Status != 421 {
 		t.Errorf("deposed before the first group: %d %s, want 421", got.Status, got.Body)
 	}
 	steps.groups = 1
-	if got := leader.api.Change(t.Context(), noderpc.OpAlterTopic, alter); got.Status != 503 || !strings.Contains(string(got.Body), "control_plane_unavailable") {
+	if got := leader.change(t.Context(), noderpc.OpAlterTopic, alter); got.Status != 503 || !strings.Contains(string(got.Body), "control_plane_unavailable") {
 		t.Errorf("deposed after the first group: %d %s, want 503", got.Status, got.Body)
-	}
-
-	if got := serve(t, nil).api.Change(t.Context(), noderpc.OpDeleteTopic, peer.Change{Topic: "t"}); got.Status != 503 || !strings.Contains(string(got.Body), "not ready") {
-		t.Errorf("before Begin: %d %s, want 503 not ready", got.Status, got.Body)
 	}
 }
 
 // stepping applies some groups of an alter, then finds that it no longer leads.
 type stepping struct {
-	Topics
+	admin.Topics
 	groups int
 }
 
@@ -462,6 +467,53 @@ func (s *stepping) Alter(ctx context.Context, name string, r topics.AlterRequest
 	}
 	s.groups--
 	return s.Topics.Alter(ctx, name, r)
+}
+
+// A schema reaches the leader byte for byte, so that its size and its stored form do not depend on
+// the node that the client called.
+func TestForwardedSchemaKeepsItsBytes(t *testing.T) {
+	leader := newNode(t, nil)
+	front, w := newFront(t, leader, false)
+	const doc = `{ "title": "<a&b>" }`
+	front.do(t, "POST", "/v1/topics", `{"schema":`+doc+`,"name":"t","owner":7}`).expect(t, 201, `"name":"t"`)
+	front.do(t, "PATCH", "/v1/topics/t", `{"schema":`+doc+`}`).expect(t, 200, `"name":"t"`)
+	for i, want := range []string{`{"name":"t","schema":` + doc + `}`, `{"schema":` + doc + `}`} {
+		if got := string(w.sent[i].JSON); got != want {
+			t.Errorf("forwarded %s, want %s", got, want)
+		}
+	}
+}
+
+// Other releases decode requests strictly, and send what their client sent.
+func TestWireFormOfChanges(t *testing.T) {
+	front, w := newFront(t, newNode(t, nil), false)
+	w.set(func(w *hop) { w.err = peer.ErrUnreached })
+	for _, tc := range []struct{ method, path, body, want string }{
+		{"POST", "/v1/topics", `{"name":"t","retention_ms":0}`, `  {"name":"t","retention_ms":0}`},
+		{"PATCH", "/v1/topics/t", `{"replicas":0}`, `t  {"replicas":0}`},
+		{"DELETE", "/v1/topics/t", "", `t  `},
+		{"POST", "/v1/topics/t/children", `{"child":"c"}`, `t  {"child":"c"}`},
+		{"POST", "/v1/topics/t/children", `{"child":"c","remote":"r","dry_run":true}`, `t  {"child":"c","remote":"r","dry_run":true}`},
+		{"POST", "/v1/topics/t/children/c/pause", "", `t c {"reason":""}`},
+		{"DELETE", "/v1/topics/t/children/c", "", `t c `},
+		{"PUT", "/v1/users/u/grants", `{"grants":[]}`, `  {"username":"u","grants":[]}`},
+		{"DELETE", "/v1/users/u", "", `  {"username":"u"}`},
+		{"DELETE", "/v1/cluster/members/n/decommission", "", `n  {"abort":true}`},
+		{"POST", "/v1/cluster/partitions/t/2/recover?from=n&accept_loss=true", "", `t  {"partition":2,"from":"n"}`},
+		{"POST", "/v1/cluster/rebalance", "", `  {}`},
+	} {
+		front.do(t, tc.method, tc.path, tc.body).expect(t, 503, "control_plane_unavailable")
+		w.set(func(w *hop) {
+			ch := w.sent[len(w.sent)-1]
+			if got := fmt.Sprintf("%s %s %s", ch.Topic, ch.Child, ch.JSON); got != tc.want {
+				t.Errorf("%s %s: forwarded %q, want %q", tc.method, tc.path, got, tc.want)
+			}
+		})
+	}
+	raw := peer.Change{JSON: []byte(` {"owner":"x", "name":"t","schema":true,"retention_ms":null}`)}
+	if got := w.to.change(t.Context(), noderpc.OpCreateTopic, raw); got.Status != 201 || got.ContentType != typeJSON || !strings.HasSuffix(string(got.Body), "}\n") {
+		t.Errorf("a client's own body: %d %s %s", got.Status, got.ContentType, got.Body)
+	}
 }
 
 // The headers of the leader's answer reach the client, and what is about the leader's own

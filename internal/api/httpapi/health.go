@@ -10,11 +10,11 @@ import (
 	"github.com/narad-mq/narad/internal/service/request"
 )
 
-// Health says whether this node can do its part in the cluster.
+// Health reports whether this node can serve requests.
 type Health interface {
 	// Ready returns nil, or an error whose text is the reason (H-5 to H-16).
 	Ready() error
-	// Degraded names what is wrong and does not make the node not ready.
+	// Degraded lists the problems that leave the node ready.
 	Degraded() []string
 }
 
@@ -40,7 +40,7 @@ func (a *API) readyz(c *call, be *Backends) error {
 	}
 	err := be.Health.Ready()
 	if err == nil {
-		err = c.mayAct(be) // as other requests do
+		err = c.checkCurrent(be) // as other requests do
 	}
 	if err != nil {
 		return notReady(err)
@@ -62,7 +62,7 @@ func notReady(why error) error {
 }
 
 // scrapeMetrics serves /metrics through the handler of the Prometheus library.
-// The exposition is collected in memory first, as every answer is.
+// The exposition is collected in memory first, like every response.
 func (a *API) scrapeMetrics(c *call, _ *Backends) error {
 	if a.scrape == nil {
 		return errNoRoute

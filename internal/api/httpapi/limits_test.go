@@ -61,7 +61,7 @@ func TestLIM8_AnswersWeighTheirMessages(t *testing.T) {
 	a := New(Options{Clock: clock.Real(), Logger: telemetry.Discard()})
 	be := f.backends()
 	be.Queue = f.queue(queue.Options{Config: config.HTTP{MaxConsumeInFlightPerID: 5}})
-	a.Begin(be)
+	a.Begin(be.Backends)
 	for _, others := range []int{0, 2, 4, 0} { // the last round finds the whole cap free again
 		held := make([]queue.Consumer, others)
 		for i := range held {
@@ -256,8 +256,8 @@ func TestServerSettings(t *testing.T) {
 	if srv.ReadHeaderTimeout != 5*time.Second || srv.ReadTimeout != 10*time.Second || srv.WriteTimeout != 30*time.Second || srv.IdleTimeout != 2*time.Minute {
 		t.Fatalf("timeouts %v %v %v", srv.ReadHeaderTimeout, srv.WriteTimeout, srv.IdleTimeout)
 	}
-	if a.writeBudget != 28*time.Second {
-		t.Fatalf("a change may take %v", a.writeBudget)
+	if cfg.ChangeTimeout() != 28*time.Second {
+		t.Fatalf("a change may take %v", cfg.ChangeTimeout())
 	}
 	cfg.MaxHeaderBytes, cfg.MaxConsumeWait = 4096, 0
 	if srv := httpserver.New(a, cfg, a.log); srv.MaxHeaderBytes < 1 {

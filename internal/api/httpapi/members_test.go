@@ -15,6 +15,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/membership"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
 	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/service/admin"
 	"github.com/narad-mq/narad/internal/service/request"
 )
 
@@ -65,7 +66,7 @@ func (r *roster) ListTopics(after string, _ int) ([]*model.TopicView, bool) {
 
 // nodes answers NodeStatus by address, and Forget.
 type nodes struct {
-	Nodes // backups are taken of real ones
+	admin.Nodes // backups are taken of real ones
 
 	status map[string]func(ctx context.Context) (peer.NodeStatus, error)
 	forget func(id string, caller access.Identity) (bool, error)
@@ -79,6 +80,9 @@ func (n *nodes) Unreachable(context.Context) ([]string, error) {
 }
 
 func (n *nodes) NodeStatus(ctx context.Context, addr string) (peer.NodeStatus, error) {
+	if n.status[addr] == nil {
+		return peer.NodeStatus{}, peer.ErrUnreached
+	}
 	return n.status[addr](ctx)
 }
 
@@ -122,7 +126,7 @@ func serveRoster(t *testing.T, n *nodes) *server {
 	if n != nil {
 		be.Nodes = n
 	}
-	s.api.Begin(be)
+	s.open(be)
 	return s
 }
 
@@ -133,7 +137,7 @@ func TestMembersWithoutALeader(t *testing.T) {
 	s := serve(t, nil)
 	be := (&fake{}).backends()
 	be.Directory, be.Members, be.Duties = r, r, &duties{}
-	s.api.Begin(be)
+	s.open(be)
 	if got := s.do(t, "GET", "/v1/cluster/members", "").body; strings.Count(got, `"status":"unknown"`) != len(r.members) || strings.Contains(got, `"leader":true`) {
 		t.Errorf("%s", got)
 	}
@@ -144,11 +148,11 @@ func TestListMembers(t *testing.T) {
 	s := serveRoster(t, nil)
 	got := s.do(t, "GET", "/v1/cluster/members", "")
 	got.expect(t, 200, "members")
-	var list struct{ Members []memberView }
+	var list struct{ Members []admin.Member }
 	if err := json.Unmarshal([]byte(got.body), &list); err != nil || len(list.Members) != 3 {
 		t.Fatalf("%v: %s", err, got.body)
 	}
-	for i, want := range []memberView{
+	for i, want := range []admin.Member{
 		{ID: "n1", Addr: "h1:7942", Status: "alive", OwnedPartitions: 8, OutboundMoves: 3, Voter: true},
 		{ID: "n2", Addr: "h2:7942", Status: "alive", Draining: true, OwnedPartitions: 2, OutboundMoves: 1, Voter: true, Leader: true,
 			Blocked: []membership.Blocker{{Code: "no_receivers", Message: "h2"}}},
@@ -166,7 +170,7 @@ func TestListMembers(t *testing.T) {
 		t.Errorf("detail that was not asked for: %s", got.body)
 	}
 	s.do(t, "GET", "/v1/cluster/members?detail=yes", "").expect(t, 400, "invalid argument: detail")
-	s.do(t, "GET", "/v1/cluster/members?detail=true", "").expect(t, 200, `"status_error":"this node has no way to ask others"`)
+	s.do(t, "GET", "/v1/cluster/members?detail=true", "").expect(t, 200, `"status_error":"`+peer.ErrUnreached.Error())
 }
 
 func TestFG10UnreachableMembersAreMarked(t *testing.T) {
@@ -180,7 +184,7 @@ func TestFG10UnreachableMembersAreMarked(t *testing.T) {
 		"the leader is an old release":  {nodes{unreachableErr: peer.ErrUnsupported}, ""},
 	} {
 		got := serveRoster(t, &c.nodes).do(t, "GET", "/v1/cluster/members", "")
-		var list struct{ Members []memberView }
+		var list struct{ Members []admin.Member }
 		if err := json.Unmarshal([]byte(got.body), &list); err != nil || len(list.Members) != 3 {
 			t.Fatalf("%s: %v: %s", name, err, got.body)
 		}
@@ -211,6 +215,7 @@ func TestListMembersDetail(t *testing.T) {
 		},
 		"h3:7942": hang,
 	}})
+	const statusWait = 2 * time.Second
 	start := time.Now()
 	got := s.do(t, "GET", "/v1/cluster/members?detail=true", "")
 	got.expect(t, 200, `"node_status":{"node":"n1","draining":false,"produce_in_flight":0,"dispatch_backlog":7,`)
@@ -232,7 +237,7 @@ func TestCPT5NodeStatusListsTheMovesToTheMember(t *testing.T) {
 	be := (&fake{stats: []model.PartitionStats{{SizeBytes: 100, BehindBytes: map[string]int64{"n1": 30}}}}).backends()
 	be.Directory, be.Members, be.Duties = r, r, &duties{}
 	be.Nodes = &nodes{status: map[string]func(context.Context) (peer.NodeStatus, error){"h1:7942": status("n1"), "h2:7942": status("n2"), "h3:7942": status("n3")}}
-	s.api.Begin(be)
+	s.open(be)
 	s.do(t, "GET", "/v1/cluster/members?detail=true", "").expect(t, 200, `"moves":[`+
 		`{"topic":"b","partition":0,"source":"n2","target":"n1","started_at":"2023-11-14T22:13:20Z","phase":"moving","attempts":1,"copied_bytes":70},`+
 		`{"topic":"b","partition":1,"source":"n3","target":"n1","started_at":"2023-11-14T22:13:20Z","phase":"blocked","attempts":1,"copied_bytes":0,"blocked":"source_dead"}]`)
@@ -279,7 +284,7 @@ func TestMV1ListMoves(t *testing.T) {
 	s := serveRoster(t, nil)
 	be := (&fake{stats: []model.PartitionStats{{SizeBytes: 10, BehindBytes: map[string]int64{"n1": 4}, Stuck: []string{"n1"}}}}).backends()
 	be.Directory, be.Members, be.Duties = newRoster(), newRoster(), &duties{}
-	s.api.Begin(be)
+	s.open(be)
 	if got := s.do(t, "GET", "/v1/cluster/moves?detail=true", ""); strings.Count(got.body, `"blocked":"target_stuck","copied_bytes":6,"remaining_bytes":4}`) != 1 {
 		t.Errorf("%s, want the progress of the one to n1 whose members live, and that it is stuck", got.body)
 	}
@@ -332,9 +337,9 @@ func TestForget(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s := serveRoster(t, nil)
-			be := *s.api.serving.Load()
+			be := s.parts
 			if !strings.HasSuffix(tc.name, " here") {
-				be.Forward = &hop{}
+				be.Leader = &hop{}
 			}
 			be.Nodes = &nodes{forget: func(id string, caller access.Identity) (bool, error) {
 				if id != "n 9" || caller != (access.Identity{}) {
@@ -342,7 +347,7 @@ func TestForget(t *testing.T) {
 				}
 				return true, tc.err
 			}}
-			s.api.Begin(be)
+			s.open(be)
 			s.do(t, "POST", "/v1/cluster/members/n%209/forget", "").expect(t, tc.status, tc.text)
 			lines := s.auditLines("cluster.forget")
 			if len(lines) != 1 || !strings.Contains(lines[0], fmt.Sprintf(`"target":"n 9","status":%d,"outcome":%q`, tc.status, tc.outcome)) {
@@ -350,7 +355,6 @@ func TestForget(t *testing.T) {
 			}
 		})
 	}
-	serveRoster(t, nil).do(t, "POST", "/v1/cluster/members/x/forget", "").expect(t, 503, "control_plane_unavailable")
 }
 
 // What clients read when the owner of a partition cannot do its part, alone and in a

@@ -30,9 +30,9 @@ import (
 	"github.com/narad-mq/narad/internal/queue/ingress"
 	"github.com/narad-mq/narad/internal/queue/replica"
 	"github.com/narad-mq/narad/internal/queue/router"
+	"github.com/narad-mq/narad/internal/service/admin"
 	"github.com/narad-mq/narad/internal/service/queue"
 	"github.com/narad-mq/narad/internal/service/topics"
-	"github.com/narad-mq/narad/internal/service/users"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
@@ -48,7 +48,7 @@ type node struct {
 	fanout *fanout.Engine
 	router *router.Router
 	duties *controller.Controller
-	be     Backends
+	be     parts
 	stops  []func()
 }
 
@@ -140,16 +140,14 @@ func openNodeWith(t testing.TB, dir string, edit func(*config.HTTP), secured boo
 		OnDeleted: func(string, model.Incarnation) {},
 		Defaults:  config.Default().Topic,
 	})
-	authority := users.NewAuthority(store, secured, clock.Real())
-	n.be = Backends{
-		Auth: auth, Schemas: store, Users: users.NewManager(store, auth, authority), Authority: authority,
-		Directory: store, Router: n.router, Health: store, Members: store,
-		Topics: manager, Links: manager, Children: n.fanout,
-	}
+	n.be = parts{Backends{Auth: auth, Health: store}, admin.Options{
+		Directory: store, Schemas: store, Topics: manager, Links: manager, Children: n.fanout, Stats: n.router,
+		Users: store, Passwords: auth, Members: store,
+	}}
 	n.be.Queue = queue.New(queue.Options{
 		Config: n.cfg, Directory: store, Ingress: in, Router: countedConsumes{n.router, &n.consuming}, Clock: clock.Real(), Logger: n.api.log,
 	})
-	n.api.Begin(n.be)
+	n.open(n.be)
 	n.stops = append(n.stops, func() { b.ReleaseWaiters(); n.router.ReleaseWaiters() })
 	return n
 }

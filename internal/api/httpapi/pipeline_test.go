@@ -213,7 +213,7 @@ func TestPhases(t *testing.T) {
 	s.do(t, "GET", "/v1/topics", "").expect(t, 503, "not ready")
 	s.do(t, "GET", "/v1/nowhere", "").expect(t, 404, "404 page not found")
 
-	s.api.Begin(f.backends())
+	s.open(f.backends())
 	s.do(t, "GET", "/readyz", "").expect(t, 200, "{\"status\":\"ready\"}\n")
 	s.do(t, "POST", "/v1/topics/t/produce", "x").expect(t, 202, "")
 	f.err = errors.New("metastore: node is not ready: no raft leader known")

@@ -11,13 +11,14 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/controller"
 	"github.com/narad-mq/narad/internal/cluster/membership"
 	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/service/admin"
 )
 
 // duties notes what it is asked for.
 type duties struct {
-	Duties // what no test here asks for
-	err    error
-	asked  []string
+	admin.Duties // what no test here asks for
+	err          error
+	asked        []string
 }
 
 func (d *duties) Rebalance(_ context.Context, caller access.Identity, dryRun bool) ([]controller.Move, error) {
@@ -42,11 +43,11 @@ func (d *duties) Departure(id string) membership.Departure {
 // leads is a node that leads, and one that forwards to it; both count what is decided.
 func leads(t *testing.T) (here, there *server, d *duties) {
 	here, there, d = serveRoster(t, nil), serveRoster(t, nil), &duties{}
-	be := *here.api.serving.Load()
+	be := here.parts
 	be.Duties = d
-	here.api.Begin(be)
-	be.Forward = &hop{to: here.api}
-	there.api.Begin(be)
+	here.open(be)
+	be.Leader = &hop{to: here}
+	there.open(be)
 	return here, there, d
 }
 
@@ -115,9 +116,9 @@ func TestDM2ARejectionHasTheReasonsOfTheDryRun(t *testing.T) {
 	there.do(t, "POST", path, "").expect(t, 409, old+reasons)
 	const leaders = old + `,"reasons":[{"code":"held_back","message":"x"}]}`
 	for sent, want := range map[string]string{old + "}": old + reasons, leaders: leaders} {
-		be := *there.api.serving.Load()
-		be.Forward = &hop{answer: &peer.Answer{Status: 409, ContentType: typeJSON, Body: []byte(sent)}}
-		there.api.Begin(be)
+		be := there.parts
+		be.Leader = &hop{answer: &peer.Answer{Status: 409, ContentType: typeJSON, Body: []byte(sent)}}
+		there.open(be)
 		there.do(t, "POST", path, "").expect(t, 409, want)
 	}
 }
@@ -140,18 +141,10 @@ func TestMV2ListPartitions(t *testing.T) {
 // DM-7: a leader of an older release does not know these changes.
 func TestDM7OlderLeader(t *testing.T) {
 	_, there, _ := leads(t)
-	be := *there.api.serving.Load()
-	be.Forward = &hop{answer: &peer.Answer{Status: 501, ContentType: "application/json", Body: []byte(`{"error":"upgrade it first","code":"not_implemented"}`)}}
-	there.api.Begin(be)
+	be := there.parts
+	be.Leader = &hop{answer: &peer.Answer{Status: 501, ContentType: "application/json", Body: []byte(`{"error":"upgrade it first","code":"not_implemented"}`)}}
+	there.open(be)
 	for _, line := range []string{"rebalance", "rebalance?dry_run=true", "members/n1/decommission"} {
 		there.do(t, "POST", "/v1/cluster/"+line, "").expect(t, 501, "upgrade it first")
-	}
-}
-
-func TestMV2ExchangedVolumeIsNotInSync(t *testing.T) {
-	a, b := model.Volume{Node: "a", Instance: model.ID{1}}, model.Volume{Node: "b", Instance: model.ID{2}}
-	v := &model.TopicView{Sets: []*model.ReplicaSet{{Leader: "a", InSync: []model.Volume{a, b}}}}
-	if got := placeOf(v, 0, "a", map[string]model.ID{"a": {1}, "b": {3}}).InSync; len(got) != 1 || got[0] != "a" {
-		t.Errorf("in sync: %v", got)
 	}
 }

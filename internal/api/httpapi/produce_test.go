@@ -167,7 +167,7 @@ func (d *discard) reset() { d.accepted = d.accepted[:0] }
 func TestProduceAllocations(t *testing.T) {
 	d := &discard{}
 	a := New(Options{Config: config.Default().HTTP, Clock: clock.Real(), Logger: telemetry.Discard()})
-	a.Begin(d.backends())
+	a.Begin(d.backends().Backends)
 	payload := []byte(sampleJSON(1 << 10))
 	p := newProduceCall(payload)
 	for _, query := range []string{"", "?partition=1", "?key=customer-7"} {
@@ -200,7 +200,7 @@ func (w *nullWriter) Flush() {}
 func BenchmarkProduceHandler1KiB(b *testing.B) {
 	d := &discard{}
 	a := New(Options{Config: config.Default().HTTP, Clock: clock.Real(), Logger: telemetry.Discard()})
-	a.Begin(d.backends())
+	a.Begin(d.backends().Backends)
 	payload := []byte(sampleJSON(1 << 10))
 	body := bytes.NewReader(payload)
 	r := httptest.NewRequest("POST", "/v1/topics/t/produce?key=customer-7", body)

@@ -13,7 +13,7 @@ type refusal = model.Refusal
 
 const codeBodyTooLarge = "body_too_large"
 
-// The refusals that carry nothing of the request.
+// The errors whose text does not depend on the request.
 var (
 	errNoRoute        = &refusal{Status: 404, Text: "404 page not found"}
 	errMethod         = &refusal{Status: 405, Text: "Method Not Allowed"}
@@ -21,7 +21,8 @@ var (
 	errEncoding       = &refusal{Status: 415, Code: "unsupported_content_encoding", Text: "unsupported Content-Encoding: want zstd, gzip or none"}
 	errPanic          = &refusal{Status: 500, Code: request.CodeInternal, Text: "internal server panic"}
 	errBodyTooLarge   = &refusal{Status: 413, Code: codeBodyTooLarge, Text: "request body too large"}
-	errUserBody       = &refusal{Status: 400, Code: codeBodyTooLarge, Text: "request body too large"} // LIM-1
+	errUserBody       = &refusal{Status: 400, Code: codeBodyTooLarge, Text: "request body too large"}                      // LIM-1
+	errAttachBody     = &refusal{Status: 400, Code: request.CodeInvalid, Text: "invalid argument: request body too large"} // AC-2: 400, not 413
 	errBodyTimeout    = &refusal{Status: 400, Code: "body_unreadable", Text: "the request body did not arrive in time"}
 	errBodyUnreadable = &refusal{Status: 400, Code: "body_unreadable", Text: "the request body could not be read"}
 	errPayloadBase64  = &refusal{Status: 400, Code: "invalid_base64", Text: "payload is not a string of standard padded base64"}
@@ -30,7 +31,6 @@ var (
 	errPartitionRange = &refusal{Status: 400, Code: request.CodeInvalid, Text: "invalid argument: partition out of range"}
 	errReplayPart     = &refusal{Status: 400, Code: request.CodeInvalid, Text: "partition required for replay-mode consume"}
 	errBatchHeader    = &refusal{Status: 400, Code: "client_header_required", Text: "batch consume requires an X-Narad-Client header"}
-	errSchemaNull     = &refusal{Status: 400, Code: request.CodeInvalid, Text: "invalid argument: schema: the document must be a JSON object or true"}
 )
 
 // aboutNode reports whether the error is a state of this node, so that another node may serve the

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"bytes"
-	"context"
 	"net"
 	"net/http"
 	"strconv"
@@ -15,37 +14,30 @@ import (
 
 const typeJSON = request.TypeJSON
 
-// call is the state of one request on its way through the core. Calls are
-// pooled: nothing may hold one after Serve has returned.
+// call is the state of one request. Calls are pooled, so nothing may keep one after serve returns.
 type call struct {
 	api      *API
 	req      *http.Request
 	resp     http.ResponseWriter
-	path     string          // as sent, percent-encoded, without the query
-	query    string          // as sent, without the question mark
-	stopping context.Context // of the API
+	path     string // as sent, percent-encoded, without the query
+	query    string // as sent, without the question mark
 	start    time.Time
 	caller   *access.Caller // nil only where no credentials are needed
 	identity string         // whom limits count against
 	route    *route
-	topic    string  // from the path, percent-decoded
-	child    string  // likewise, of a fan-out link
-	user     string  // likewise; on the cluster routes the member, on those of remotes the remote
-	body     []byte  // of a request whose body is JSON
-	onBehalf bool    // a change that another node sent here for a client
-	shownBy  Forward // of a change: who tells when the other nodes show it; nil = of no change, or nobody
-	status   int     // of the answer sent or recorded; 0 = none yet
-	sent     int     // body bytes
+	name     string // the first name in the path, percent-decoded: a topic, user, remote or member
+	topic    string // the same, under /v1/topics only
+	child    string // the second name: a child topic or a partition
+	status   int    // of the response; 0 = none yet
+	sent     int    // body bytes
 }
 
-// send answers with the whole of a body, which it does not keep. A failed write is returned
-// and the status is kept: the answer was decided, whether or not it arrived. A node that
-// stops ends the connection with the answer.
+// send writes a complete response and does not keep body. The status is recorded even if the write
+// fails. A node that is stopping closes the connection after the response.
 func (c *call) send(status int, contentType string, body []byte) error {
 	c.status = status
-	c.waitUntilShown()
 	h := c.resp.Header()
-	if c.stopping.Err() != nil {
+	if c.api.stopping.Err() != nil {
 		h.Set("Connection", "close")
 	}
 	if len(body) == 0 { // net/http sets the length
@@ -66,7 +58,7 @@ func (c *call) send(status int, contentType string, body []byte) error {
 		return err
 	}
 	c.sent = len(body)
-	// An error of the write would otherwise pass unseen. It costs no system call: the
+	// Without the flush, a write error would go unnoticed. It costs no system call: the
 	// connection's buffer is written now instead of after the handler.
 	return http.NewResponseController(c.resp).Flush()
 }
@@ -77,7 +69,7 @@ var (
 	noStoreHeader = []string{"no-store"} // a cached consume would hand one lease to many clients (SRV-6)
 )
 
-// empty answers without a body. Its write error has no consequence.
+// empty sends a response without a body, and ignores a write error.
 func (c *call) empty(status int) { _ = c.send(status, "", nil) }
 
 // target is the request target as sent, split at the query.
@@ -97,7 +89,7 @@ func remoteHost(addr string) string {
 	return addr
 }
 
-// recorder is an http.ResponseWriter that keeps the answer.
+// recorder is an http.ResponseWriter that keeps the response.
 type recorder struct {
 	header http.Header
 	status int

@@ -11,6 +11,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/service/admin"
 )
 
 // meanwhile is an empty part of a body or a backup, at which something happens.
@@ -23,7 +24,7 @@ func (f meanwhile) Read([]byte) (int, error) {
 
 // archiveOf is a cluster whose backup is what a reader gives.
 type archiveOf struct {
-	Nodes
+	admin.Nodes
 	parts io.Reader
 }
 
@@ -39,9 +40,9 @@ func (streamRecorder) SetWriteDeadline(time.Time) error { return nil }
 func TestAUTH5NoBackupPurgeOrSeekOutlastsItsRight(t *testing.T) {
 	n := newSecuredNode(t, nil)
 	n.do(t, "POST", "/v1/topics", `{"name":"t"}`, as("admin")).expect(t, 201, `"t"`)
-	admin := model.Grant{Action: model.ActionAdmin}
+	grant := model.Grant{Action: model.ActionAdmin}
 	post := func(user, path string, body io.Reader) streamRecorder {
-		n.user(t, user, false, admin)
+		n.user(t, user, false, grant)
 		req, got := httptest.NewRequest("POST", path, body), streamRecorder{httptest.NewRecorder()}
 		req.SetBasicAuth(user, user+"-pw")
 		req.Header.Set("Content-Type", "application/json")
@@ -63,7 +64,7 @@ func TestAUTH5NoBackupPurgeOrSeekOutlastsItsRight(t *testing.T) {
 		}
 		be, user := n.be, fmt.Sprint("backup", status)
 		be.Nodes = archiveOf{parts: revokedBetween(user, "before", " and after")}
-		n.api.Begin(be)
+		n.open(be)
 		if got := post(user, "/v1/cluster/backup", nil).Body.String(); got != "before" {
 			t.Errorf("%s got %q", user, got)
 		}

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/narad-mq/narad/internal/cluster/noderpc"
 	"github.com/narad-mq/narad/internal/service/topics"
 )
 
@@ -15,17 +14,16 @@ type route struct {
 	path   string // each {name} stands for one segment
 	op     string // names the operation in log lines and in the text of its 500 (E-500)
 	handle func(*API, *call, *Backends) error
-	change noderpc.Op // of a change of metadata: what the leader is asked for; 0 = no change
-	params []string   // the query parameters that the handler reads; see checkParams for the others
+	params []string // the query parameters that the handler reads; see checkParams for the others
 	body   bodyKind
 	strict bool // no parameter is ignored: the route would destroy or skip more messages than was meant (BODY-9)
-	noHead bool // the handler refuses HEAD, after its other checks
+	noHead bool // the handler rejects HEAD, after its other checks
 	ops    bool // of the process itself: served from its start, with nil Backends, and on the metrics listener too
 }
 
 const metricsPath = "/metrics"
 
-// routes is the table. Matching goes from the top: what is asked for most comes first.
+// routes is the table. Matching goes from the top: the most frequent routes come first.
 var routes = [...]route{
 	{method: "POST", path: "/v1/topics/{topic}/produce", op: "produce", handle: (*API).produce, params: []string{"key", "partition", "committed", "idempotency_key"}, body: messageBody},
 	{method: "GET", path: "/v1/topics/{topic}/consume", op: "consume", handle: (*API).consume, noHead: true, params: []string{"wait", "partition", "offset", "max", "since"}},
@@ -34,49 +32,49 @@ var routes = [...]route{
 	{method: "POST", path: "/v1/topics/{topic}/nack", op: "nack", handle: (*API).nack, params: []string{"receipt_handle"}, body: jsonBody},
 	{method: "POST", path: "/v1/topics/{topic}/extend", op: "extend", handle: (*API).extend, params: []string{"receipt_handle"}, body: jsonBody},
 
-	{method: "POST", path: "/v1/topics", op: "create topic", handle: (*API).createTopic, change: noderpc.OpCreateTopic, body: jsonBody},
+	{method: "POST", path: "/v1/topics", op: "create topic", handle: (*API).createTopic, body: jsonBody},
 	{method: "GET", path: "/v1/topics", op: "list topics", handle: (*API).listTopics, params: []string{"limit", "page_token", "messages"}},
 	{method: "GET", path: "/v1/topics/{topic}", op: "get topic", handle: (*API).getTopic, params: []string{"partition"}},
-	{method: "PATCH", path: "/v1/topics/{topic}", op: "alter topic", handle: (*API).alterTopic, change: noderpc.OpAlterTopic, body: jsonBody},
-	{method: "DELETE", path: "/v1/topics/{topic}", op: "delete topic", handle: (*API).deleteTopic, change: noderpc.OpDeleteTopic, params: []string{"force"}, strict: true},
+	{method: "PATCH", path: "/v1/topics/{topic}", op: "alter topic", handle: (*API).alterTopic, body: jsonBody},
+	{method: "DELETE", path: "/v1/topics/{topic}", op: "delete topic", handle: (*API).deleteTopic, params: []string{"force"}, strict: true},
 	{method: "GET", path: "/v1/topics/{topic}/schema", op: "get schema", handle: (*API).getSchema},
 	{method: "GET", path: "/v1/topics/{topic}/messages", op: "peek", handle: (*API).peek, params: []string{"state", "after", "limit", "preview_bytes", "partition"}},
 	{method: "GET", path: "/v1/topics/{topic}/offsets", op: "find offsets", handle: (*API).offsets, params: []string{"at", "partition"}},
 	{method: "GET", path: "/v1/topics/{topic}/replay", op: "replay", handle: (*API).replayBatch, params: []string{"partition", "offset", "max"}},
 	{method: "POST", path: "/v1/topics/{topic}/purge", op: "purge", handle: (*API).purge, params: []string{"storage", "acked_only", "partition"}, strict: true},
 	{method: "POST", path: "/v1/topics/{topic}/seek", op: "seek", handle: (*API).seek, params: []string{"partition"}, body: jsonBody, strict: true},
-	{method: "POST", path: "/v1/topics/{parent}/children", op: "attach child", handle: (*API).attachChild, change: noderpc.OpAttachChild, body: jsonBody},
+	{method: "POST", path: "/v1/topics/{parent}/children", op: "attach child", handle: (*API).attachChild, body: jsonBody},
 	{method: "GET", path: "/v1/topics/{parent}/children", op: "list children", handle: (*API).listChildren, params: []string{"partitions", "confirmed"}},
-	{method: "DELETE", path: "/v1/topics/{parent}/children/{child}", op: "detach child", handle: (*API).detachChild, change: noderpc.OpDetachChild, params: []string{"force"}},
-	{method: "POST", path: "/v1/topics/{parent}/children/{child}/pause", op: "pause child", handle: changeRemoteChild[topics.Pause]("pause"), change: noderpc.OpPauseChild, body: jsonBody},
-	{method: "POST", path: "/v1/topics/{parent}/children/{child}/resume", op: "resume child", handle: changeRemoteChild[topics.Resume]("resume"), change: noderpc.OpResumeChild, body: jsonBody},
-	{method: "POST", path: "/v1/topics/{parent}/children/{child}/skip", op: "skip record", handle: changeRemoteChild[topics.Skip]("skip"), change: noderpc.OpSkipRecord, body: jsonBody},
+	{method: "DELETE", path: "/v1/topics/{parent}/children/{child}", op: "detach child", handle: (*API).detachChild, params: []string{"force"}},
+	{method: "POST", path: "/v1/topics/{parent}/children/{child}/pause", op: "pause child", handle: changeRemoteChild[topics.Pause], body: jsonBody},
+	{method: "POST", path: "/v1/topics/{parent}/children/{child}/resume", op: "resume child", handle: changeRemoteChild[topics.Resume], body: jsonBody},
+	{method: "POST", path: "/v1/topics/{parent}/children/{child}/skip", op: "skip record", handle: changeRemoteChild[topics.Skip], body: jsonBody},
 
-	{method: "POST", path: "/v1/users", op: "create user", handle: (*API).createUser, change: noderpc.OpCreateUser, body: jsonBody},
+	{method: "POST", path: "/v1/users", op: "create user", handle: (*API).createUser, body: jsonBody},
 	{method: "GET", path: "/v1/users", op: "list users", handle: (*API).listUsers},
 	{method: "GET", path: "/v1/users/{username}", op: "get user", handle: (*API).getUser},
-	{method: "DELETE", path: "/v1/users/{username}", op: "delete user", handle: (*API).deleteUser, change: noderpc.OpDeleteUser},
-	{method: "PUT", path: "/v1/users/{username}/grants", op: "set grants", handle: (*API).setGrants, change: noderpc.OpUpdateUser, body: jsonBody},
-	{method: "PUT", path: "/v1/users/{username}/password", op: "set password", handle: (*API).setPassword, change: noderpc.OpUpdateUser, body: jsonBody},
+	{method: "DELETE", path: "/v1/users/{username}", op: "delete user", handle: (*API).deleteUser},
+	{method: "PUT", path: "/v1/users/{username}/grants", op: "set grants", handle: (*API).setGrants, body: jsonBody},
+	{method: "PUT", path: "/v1/users/{username}/password", op: "set password", handle: (*API).setPassword, body: jsonBody},
 
-	{method: "POST", path: "/v1/remotes", op: "create remote", handle: remoteRoute("remote.create", 201, (*API).createRemote), change: noderpc.OpRemoteWrite, body: jsonBody},
-	{method: "GET", path: "/v1/remotes", op: "list remotes", handle: remoteRoute("remote.list", 200, (*API).showRemotes), params: []string{"nodes"}},
-	{method: "GET", path: "/v1/remotes/{name}", op: "get remote", handle: remoteRoute("remote.get", 200, (*API).showRemotes), params: []string{"nodes"}},
-	{method: "PATCH", path: "/v1/remotes/{name}", op: "update remote", handle: remoteRoute("remote.update", 200, (*API).updateRemote), change: noderpc.OpRemoteWrite, body: jsonBody},
-	{method: "DELETE", path: "/v1/remotes/{name}", op: "delete remote", handle: remoteRoute("remote.delete", 204, (*API).deleteRemote), change: noderpc.OpRemoteWrite, params: []string{"force"}},
-	{method: "POST", path: "/v1/remotes/{name}/test", op: "test remote", handle: remoteRoute("remote.test", 200, (*API).testRemote), body: jsonBody},
-	{method: "POST", path: "/v1/cluster/reencrypt-remotes", op: "re-encrypt remotes", handle: remoteRoute("remote.reencrypt", 200, (*API).reencryptRemotes), change: noderpc.OpRemoteWrite},
+	{method: "POST", path: "/v1/remotes", op: "create remote", handle: (*API).createRemote, body: jsonBody},
+	{method: "GET", path: "/v1/remotes", op: "list remotes", handle: (*API).listRemotes, params: []string{"nodes"}},
+	{method: "GET", path: "/v1/remotes/{name}", op: "get remote", handle: (*API).getRemote, params: []string{"nodes"}},
+	{method: "PATCH", path: "/v1/remotes/{name}", op: "update remote", handle: (*API).updateRemote, body: jsonBody},
+	{method: "DELETE", path: "/v1/remotes/{name}", op: "delete remote", handle: (*API).deleteRemote, params: []string{"force"}},
+	{method: "POST", path: "/v1/remotes/{name}/test", op: "test remote", handle: (*API).testRemote, body: jsonBody},
+	{method: "POST", path: "/v1/cluster/reencrypt-remotes", op: "re-encrypt remotes", handle: (*API).reencryptRemotes},
 
 	{method: "GET", path: "/v1/cluster/members", op: "list members", handle: (*API).listMembers, params: []string{"detail"}},
 	{method: "POST", path: "/v1/cluster/members/{id}/forget", op: "forget server", handle: (*API).forgetServer},
-	{method: "POST", path: "/v1/cluster/members/{id}/decommission", op: "decommission", handle: (*API).decommission, change: noderpc.OpDecommission, params: []string{"dry_run", "accept_loss"}},
-	{method: "DELETE", path: "/v1/cluster/members/{id}/decommission", op: "abort decommission", handle: (*API).abortDecommission, change: noderpc.OpDecommission},
+	{method: "POST", path: "/v1/cluster/members/{id}/decommission", op: "decommission", handle: (*API).decommission, params: []string{"dry_run", "accept_loss"}},
+	{method: "DELETE", path: "/v1/cluster/members/{id}/decommission", op: "abort decommission", handle: (*API).abortDecommission},
 	{method: "POST", path: "/v1/cluster/backup", op: "backup", handle: (*API).backup, params: []string{"without"}},
 	{method: "GET", path: "/v1/cluster/moves", op: "list moves", handle: (*API).listMoves, params: []string{"detail"}},
 	{method: "GET", path: "/v1/cluster/partitions", op: "list partitions", handle: (*API).listPartitions, params: []string{"limit", "page_token"}},
-	{method: "POST", path: "/v1/cluster/partitions/{topic}/{partition}/recover", op: "change partition", handle: (*API).recoverPartition, change: noderpc.OpChangePartition, params: []string{"from", "accept_loss"}},
-	{method: "POST", path: "/v1/cluster/moves/{topic}/{partition}/abort", op: "change partition", handle: (*API).abortMove, change: noderpc.OpChangePartition},
-	{method: "POST", path: "/v1/cluster/rebalance", op: "rebalance", handle: (*API).rebalance, change: noderpc.OpRebalance, params: []string{"dry_run"}},
+	{method: "POST", path: "/v1/cluster/partitions/{topic}/{partition}/recover", op: "change partition", handle: (*API).recoverPartition, params: []string{"from", "accept_loss"}},
+	{method: "POST", path: "/v1/cluster/moves/{topic}/{partition}/abort", op: "change partition", handle: (*API).abortMove},
+	{method: "POST", path: "/v1/cluster/rebalance", op: "rebalance", handle: (*API).rebalance, params: []string{"dry_run"}},
 	{method: "GET", path: "/v1/openapi.yaml", op: "api description", handle: (*API).describeAPI},
 
 	{method: "GET", path: "/healthz", op: "health check", handle: (*API).healthz, ops: true},
@@ -90,7 +88,7 @@ var unmatched = route{path: "unmatched", op: "request"}
 // label is the route label of the HTTP metrics.
 func (r *route) label() string { return strings.TrimSpace(r.method + " " + r.path) }
 
-// takes reports whether the route is the one of a method on its path.
+// takes reports whether the route serves a method.
 func (r *route) takes(method string) bool {
 	return method == r.method || method == "HEAD" && r.method == "GET"
 }
@@ -125,8 +123,8 @@ func (r *route) match(path string) (names [2]string, ok bool) {
 	}
 }
 
-// resolve finds the route of a request and what its path names. A method that the path
-// does not take gets another route of the path; a path that is none gets nil.
+// resolve finds the route of a request and the names in its path. For an unsupported method it
+// returns another route of the path, and for an unknown path nil.
 func resolve(method, path string) (found *route, names [2]string) {
 	for i := range routes {
 		r := &routes[i]

@@ -311,13 +311,13 @@ func TestSchemasAfterARestart(t *testing.T) {
 func TestTA12_SchemaRecreated(t *testing.T) {
 	n := newNode(t, nil)
 	n.createWith(t, "t", orderSchema)
-	be := *n.api.serving.Load()
+	be := n.parts
 	be.Topics = between{be.Topics, func() {
 		v, _ := n.store.Topic("t")
 		n.propose(t, catalog.DeleteTopic{Name: "t", ID: v.ID})
 		n.propose(t, catalog.CreateTopic{Topic: model.Topic{Name: "t", ID: model.NewIncarnation(), Partitions: 3}})
 	}}
-	n.api.Begin(be)
+	n.open(be)
 	n.do(t, "PATCH", "/v1/topics/t", `{"schema":{"type":"string"},"schema_base_version":1}`).expect(t, 409, "current version 0")
 	n.do(t, "PATCH", "/v1/topics/t", `{"schema":{"type":"string"}}`).expect(t, 200, "t")
 	if version, docs := n.history(t, "t"); version != 1 || docs[0] != `{"type":"string"}` {

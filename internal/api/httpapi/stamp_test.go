@@ -46,9 +46,9 @@ func newLaggingFront(t *testing.T, leader *node) (*server, *past) {
 	auth := access.New(access.Options{Users: p, Clock: clock.Real(), Logger: telemetry.Discard(), Cost: bcrypt.MinCost})
 	t.Cleanup(func() { _ = auth.Close() })
 	front, _ := newFront(t, leader, true)
-	be := *front.api.serving.Load()
+	be := front.parts
 	be.Auth = auth
-	front.api.Begin(be)
+	front.open(be)
 	return front, p
 }
 
@@ -164,7 +164,7 @@ func TestAUTH5_ChangesOfUsersCountFromTheNextRequest(t *testing.T) {
 // A password that is set to what it was while a change is on its way costs its user nothing.
 func TestAZ22_TheSamePasswordSetAgainRefusesNobody(t *testing.T) {
 	leader := newSecuredNode(t, nil)
-	be := *leader.api.serving.Load()
+	be := leader.parts
 	times := 0
 	be.Topics = between{be.Topics, func() {
 		if times++; times%2 == 1 {
@@ -175,7 +175,7 @@ func TestAZ22_TheSamePasswordSetAgainRefusesNobody(t *testing.T) {
 			leader.propose(t, catalog.SetPassword{Username: "ops", PasswordHash: string(hash), At: 2})
 		}
 	}}
-	leader.api.Begin(be)
+	leader.open(be)
 	front, _ := newFront(t, leader, true)
 	for name, s := range map[string]*server{"here": leader.server, "through-another": front} {
 		s.do(t, "POST", "/v1/topics", `{"name":"`+name+`"}`, as("ops")).expect(t, 201, name)

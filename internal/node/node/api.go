@@ -12,9 +12,9 @@ import (
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/cluster/controller"
 	"github.com/narad-mq/narad/internal/queue/reclaim"
+	"github.com/narad-mq/narad/internal/service/admin"
 	"github.com/narad-mq/narad/internal/service/queue"
 	"github.com/narad-mq/narad/internal/service/topics"
-	"github.com/narad-mq/narad/internal/service/users"
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
@@ -36,7 +36,7 @@ func (n *Node) listen(context.Context) error {
 	return n.listeners.open(n.api, n.cfg.HTTP, n.listenRPC)
 }
 
-// loadCertificate returns that of the API port, nil where it has no TLS.
+// loadCertificate returns the API port's certificate, or nil without TLS.
 func (n *Node) loadCertificate() (*httpserver.Certificate, error) {
 	if n.cfg.PasswordsInTheClear() {
 		n.log.Warn("the API has no TLS, so passwords and messages cross the network unencrypted: "+
@@ -54,14 +54,14 @@ func (n *Node) loadCertificate() (*httpserver.Certificate, error) {
 	}, func() float64 { return float64(cert.NotAfter().Unix()) }))
 }
 
-// openAccess opens the check of credentials. On a secured node it also makes the first user,
-// in the background where the leader is not known yet.
+// openAccess starts the authenticator. On a secured node it also creates the first user,
+// in the background if the leader is not known yet.
 func (n *Node) openAccess(context.Context) error {
 	n.auth = access.New(access.Options{Users: n.store, Clock: n.clk, Logger: n.log, Registry: n.reg})
 	if !n.cfg.Security.Enabled {
 		return nil
 	}
-	n.seeder = users.NewSeeder(users.SeederOptions{
+	n.seeder = admin.NewSeeder(admin.SeederOptions{
 		Store: n.store, Hash: n.auth.Hash, FS: disk.OS{}, DataDir: n.dataDir(),
 		Node: n.cfg.Cluster.NodeID, Password: n.secrets.AdminPassword, Clock: n.clk, Logger: n.log,
 	})
@@ -69,7 +69,7 @@ func (n *Node) openAccess(context.Context) error {
 	return nil
 }
 
-// callers is whom the topic manager asks who a caller is; nobody with security off.
+// callers is where the topic manager looks up callers; nil with security off.
 func (n *Node) callers() access.Reader {
 	if !n.cfg.Security.Enabled {
 		return nil
@@ -101,16 +101,16 @@ func (n *Node) openRoutes(context.Context) error {
 	})
 	n.poller = n.startPoller()
 	n.backups = n.newBackups()
-	authority := users.NewAuthority(n.store, n.cfg.Security.Enabled, n.clk)
+	n.admin = admin.New(admin.Options{
+		Directory: n.store, Schemas: n.store, Topics: manager, Links: manager, Children: n.fanout, Stats: n.router,
+		Users: n.store, Passwords: n.auth, Remotes: n.remotes,
+		Members: roster{n.store}, Nodes: n, Duties: duties{n.members, n.controller}, Leader: n.members,
+		Secured: n.cfg.Security.Enabled, Timeout: n.cfg.HTTP.ChangeTimeout(), Clock: n.clk, Logger: n.log,
+	})
 	dataPlane := queue.New(queue.Options{
 		Config: n.cfg.HTTP, Directory: n.store, Ingress: n.ingress, Router: n.router, Memory: n.memory.Requests, Clock: n.clk, Logger: n.log, Registry: n.reg,
 	})
-	n.api.Begin(httpapi.Backends{
-		Auth: n.auth, Directory: n.store, Topics: manager, Schemas: n.store, Remotes: n.remotes,
-		Users: users.NewManager(n.store, n.auth, httpapi.NewUserLeader(authority, n.members)), Authority: authority,
-		Links: manager, Children: n.fanout, Router: n.router, Queue: dataPlane, Health: n,
-		Members: roster{n.store}, Nodes: n, Duties: duties{n.members, n.controller}, Forward: downgradeGate{n.members, n},
-	})
+	n.api.Begin(httpapi.Backends{Auth: n.auth, Admin: n.admin, Queue: dataPlane, Health: n, Current: n.current})
 	n.servePeers()
 	registerBoot(n.reg, n.clk.Now().Sub(n.began), n.Ready)
 	n.log.Info("http listening", "addr", n.listeners.api.Addr().String(), "tls", n.cfg.HTTP.TLS())

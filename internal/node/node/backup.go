@@ -37,7 +37,7 @@ func (s backupSource) Backlog(_ context.Context, from uint64) (peer.Backlog, err
 	return page, err
 }
 
-// Backup implements httpapi.Nodes.
+// Backup implements admin.Nodes.
 func (n *Node) Backup(ctx context.Context, to io.Writer, without []string) (digest string, err error) {
 	return n.backups.Take(ctx, to, without)
 }

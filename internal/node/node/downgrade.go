@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/narad-mq/narad/internal/api/httpapi"
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/config"
 	"github.com/narad-mq/narad/internal/base/model"
@@ -150,19 +149,14 @@ func (n *Node) openMembers(ctx context.Context) (ids []string) {
 	return ids
 }
 
-// downgradeGate holds requests back while the member is unconfirmed, because the routes are already open then.
-type downgradeGate struct {
-	httpapi.Forward
-	n *Node
-}
-
-// Current implements httpapi.Forward.
-func (g downgradeGate) Current(ctx context.Context) error {
-	if err := g.Forward.Current(ctx); err != nil {
+// current is httpapi.Backends.Current. It also holds requests back while the member is unconfirmed, because the routes are
+// already open then.
+func (n *Node) current(ctx context.Context) error {
+	if err := n.members.Current(ctx); err != nil {
 		return err
 	}
-	err := g.n.checkDowngrade()
-	if err == nil && g.n.unconfirmed() && g.n.security.secretRejected.Load() {
+	err := n.checkDowngrade()
+	if err == nil && n.unconfirmed() && n.security.secretRejected.Load() {
 		err = errShutOut
 	}
 	if err != nil {

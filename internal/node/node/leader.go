@@ -55,7 +55,7 @@ func (n *Node) Forget(ctx context.Context, id string, caller access.Identity) (v
 	return n.peers.Forget(ctx, addr, id, caller)
 }
 
-// roster is what the members are listed from: httpapi.Members.
+// roster implements admin.Members.
 type roster struct{ *metastore.Store }
 
 // Leader returns no leader until the replica has caught up, so that a stale member list does not look current
@@ -67,13 +67,13 @@ func (r roster) Leader() (id, addr string) {
 	return r.Store.Leader()
 }
 
-// duties are the leader's for members and copies: httpapi.Duties.
+// duties implements admin.Duties.
 type duties struct {
 	*membership.Membership
 	copies *controller.Controller
 }
 
-// Rebalance implements httpapi.Duties.
+// Rebalance implements admin.Duties.
 func (d duties) Rebalance(ctx context.Context, caller access.Identity, dryRun bool) ([]controller.Move, error) {
 	if err := d.MayAdminister(ctx, caller); err != nil {
 		return nil, err
@@ -81,7 +81,7 @@ func (d duties) Rebalance(ctx context.Context, caller access.Identity, dryRun bo
 	return d.copies.Rebalance(ctx, dryRun)
 }
 
-// AbortMove implements httpapi.Duties.
+// AbortMove implements admin.Duties.
 func (d duties) AbortMove(ctx context.Context, caller access.Identity, key model.PartitionKey) error {
 	if err := d.MayAdminister(ctx, caller); err != nil {
 		return err
@@ -89,7 +89,7 @@ func (d duties) AbortMove(ctx context.Context, caller access.Identity, key model
 	return d.copies.AbortMove(ctx, key)
 }
 
-// RecoverPartition implements httpapi.Duties.
+// RecoverPartition implements admin.Duties.
 func (d duties) RecoverPartition(ctx context.Context, caller access.Identity, key model.PartitionKey, from string) error {
 	if err := d.MayAdminister(ctx, caller); err != nil {
 		return err

@@ -30,7 +30,7 @@ import (
 	"github.com/narad-mq/narad/internal/queue/replica"
 	"github.com/narad-mq/narad/internal/queue/router"
 	"github.com/narad-mq/narad/internal/remote/remote"
-	"github.com/narad-mq/narad/internal/service/users"
+	"github.com/narad-mq/narad/internal/service/admin"
 	"github.com/narad-mq/narad/internal/storage/identity"
 )
 
@@ -62,6 +62,7 @@ type Node struct {
 	self membership.Self
 
 	api       *httpapi.API
+	admin     *admin.Service
 	listeners *listeners
 	rpcServer *noderpc.Server
 	rpcClient *noderpc.Client
@@ -74,7 +75,7 @@ type Node struct {
 	auth     *access.Authenticator
 	remotes  *remote.Registry
 	security security
-	seeder   *users.Seeder // nil with security off
+	seeder   *admin.Seeder // nil with security off
 	lastLogs lastLogs      // of membership and metastore
 
 	copies     *replica.Node // replicates the partitions that this node leads

@@ -143,6 +143,6 @@ func (n *Node) servePeers() {
 	s.ServePurge(n.reclaimer)
 	s.ServeStatus(n.status)
 	s.ServeRemotes(n.remotes.Answer)
-	s.ServeChanges(n.api)
+	s.ServeChanges(n.admin)
 	n.rpcServer.Ready()
 }

@@ -6,10 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/rawjson"
+	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/cluster/peer"
 	"github.com/narad-mq/narad/internal/queue/ingress"
 )
@@ -113,4 +115,20 @@ func ErrorBody(r *model.Refusal) (contentType string, body []byte) {
 		}
 	}
 	return TypeJSON, append(body, '}', '\n')
+}
+
+// LogServerError logs the cause of a 5xx, as often as limiter allows for its operation and code. It
+// reports whether r is a server error: a node that is starting or stopping has not failed.
+func LogServerError(log *slog.Logger, limiter *telemetry.Limiter, op, topic string, r *model.Refusal) bool {
+	if r.Status < 500 || r.Code == CodeNotReady || r.Code == "shutting_down" {
+		return false
+	}
+	if limiter.Allow(op + "/" + r.Code) {
+		attrs := []any{slog.String("op", op), slog.Any("err", cmp.Or[error](r.Cause, r))}
+		if topic != "" {
+			attrs = append(attrs, slog.String("topic", topic))
+		}
+		log.Error("http server error", attrs...)
+	}
+	return true
 }

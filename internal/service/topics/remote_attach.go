@@ -55,11 +55,11 @@ const retentionAdvised = 72 * time.Hour
 // RemoteTarget has the fields that the attach of a remote child adds to an AttachRequest. Zero fields take their
 // defaults.
 type RemoteTarget struct {
-	Remote string `json:"remote"`
-	Topic  string `json:"remote_topic"`
-	From   string `json:"from"`
-	Lanes  int    `json:"lanes"`
-	DryRun bool   `json:"dry_run"`
+	Remote string `json:"remote,omitempty"`
+	Topic  string `json:"remote_topic,omitempty"`
+	From   string `json:"from,omitempty"`
+	Lanes  int    `json:"lanes,omitempty"`
+	DryRun bool   `json:"dry_run,omitempty"`
 }
 
 // check rejects fields that are invalid whatever exists (RC-2).

@@ -205,3 +205,34 @@ func isErrorText(e ast.Expr) bool {
 	sel, ok := call.Fun.(*ast.SelectorExpr)
 	return ok && sel.Sel.Name == "Error"
 }
+
+// policyNames are the grant checks of access.Caller, the audit log, and the way to the Raft leader.
+var policyNames = regexp.MustCompile(`^((May|Can)[A-Z]\w*|Allows|Audit\w*|LeaderIsHere|IsLeader|WaitUntilShown|Change|Propose)$`)
+
+// checkFrontEnds: packages of the api group only authenticate, decode and encode.
+func checkFrontEnds(files []*source) []finding {
+	var out []finding
+	for _, f := range files {
+		if f.test() || !f.under("internal/api") {
+			continue
+		}
+		ast.Inspect(f.ast, func(n ast.Node) bool {
+			var name string
+			switch n := n.(type) {
+			case *ast.SelectorExpr:
+				if policyNames.MatchString(n.Sel.Name) {
+					name = n.Sel.Name
+				}
+			case *ast.CallExpr: // as fields, these two names are harmless
+				if fun, ok := n.Fun.(*ast.SelectorExpr); ok && (fun.Sel.Name == "Admin" || fun.Sel.Name == "Root") {
+					name = fun.Sel.Name
+				}
+			}
+			if name != "" {
+				out = append(out, f.at(n.Pos(), "%s: grants, audit and forwarding belong in service/admin or service/queue", name))
+			}
+			return true
+		})
+	}
+	return out
+}

@@ -34,7 +34,6 @@ var floors = map[string]floor{
 	"internal/queue/router":       {level: 5},
 	"internal/service/request":    {level: 5},
 	"internal/service/topics":     {level: 5},
-	"internal/service/users":      {level: 5},
 	"internal/cluster/controller": {level: 5},
 	"internal/cluster/membership": {level: 5},
 	"internal/queue/fanout":       {level: 5},

@@ -17,6 +17,7 @@ var rules = map[string]func([]*source) []finding{
 	"function length": checkFuncLength,
 	"documentation":   checkDocs,
 	"package state":   checkVars,
+	"front ends":      checkFrontEnds,
 }
 
 func TestHouseRules(t *testing.T) {
@@ -71,6 +72,12 @@ var examples = []example{
 	{"imports", "client/a_test.go", `package client_test; import _ "github.com/narad-mq/narad/client"`, nil},
 	{"imports", "cmd/narad/a.go", `package main; import _ "github.com/narad-mq/narad/client"; import _ "github.com/narad-mq/narad/internal/api/httpapi"`, nil},
 	{"imports", "tests/crash/a.go", `package crash; import _ "github.com/narad-mq/narad/internal/testing/testutil"`, nil},
+
+	{"front ends", "internal/api/httpapi/a.go", `package httpapi; func f() { be.Admin.User(c.by()); ctx.Cancel() }`, nil},
+	{"front ends", "internal/api/httpapi/a.go", `package httpapi; func f() { c.caller.MayProduce(t); g(by.CanRead); c.caller.Admin() }`, []string{"MayProduce", "CanRead", "Admin"}},
+	{"front ends", "internal/api/sqsapi/a.go", `package sqsapi; func f() { request.Audit(log); l.LeaderIsHere(); _ = peer.Change{} }`, []string{"Audit", "LeaderIsHere", "Change"}},
+	{"front ends", "internal/api/httpapi/a_test.go", `package httpapi; func f() { c.caller.MayProduce(t) }`, nil},
+	{"front ends", "internal/service/admin/a.go", `package admin; func f() { by.MayAdminister() }`, nil},
 
 	{"time", "internal/storage/wal/a.go", `package wal; import "time"; var x = time.Second`, nil},
 	{"time", "internal/storage/wal/a.go", `package wal; import "time"; func f() { time.Now(); time.Since(t) }`, []string{"time.Now", "time.Since"}},

@@ -1,4 +1,4 @@
-package httpapi
+package admin
 
 import (
 	"cmp"
@@ -18,7 +18,7 @@ import (
 	"github.com/narad-mq/narad/internal/service/request"
 )
 
-// Members is the cluster as this node's replica knows it: package metastore.
+// Members is the cluster as this node's metadata has it: package metastore.
 type Members interface {
 	Members() []model.Member
 	Servers() []metastore.Server
@@ -26,25 +26,24 @@ type Members interface {
 	OwnedPartitions(member string) int
 }
 
-// Nodes reaches nodes by more than the replica knows of them.
+// Nodes asks other nodes for what the metadata does not have.
 type Nodes interface {
 	// NodeStatus asks the node whose API is at addr about itself.
 	NodeStatus(ctx context.Context, addr string) (peer.NodeStatus, error)
 	// Unreachable asks the leader which members do not respond to its heartbeats.
 	Unreachable(ctx context.Context) ([]string, error)
-	// Forget has the leader, here or elsewhere, remove a Raft server that never became a
-	// member, on behalf of caller. Its errors are as those of Forward.Change, and a
-	// refusal is one too.
+	// Forget has the leader, this node or another, remove a Raft server that never became a member.
+	// The error is a *peer.StatusError if another node rejected that, and otherwise as for Leader.Change.
 	Forget(ctx context.Context, id string, caller access.Identity) (voter bool, err error)
-	// Backup writes what all nodes hold; see backup.Service.Take.
+	// Backup writes an archive of all nodes; see backup.Service.Take.
 	Backup(ctx context.Context, to io.Writer, without []string) (digest string, err error)
 }
 
-// statusWait is what all members together get to tell their status (FG-10).
+// statusWait is how long all members together have to report their status (FG-10).
 const statusWait = 2 * time.Second
 
-// memberView is a member as the listing shows it.
-type memberView struct {
+// Member is a member as the listing shows it.
+type Member struct {
 	ID              string          `json:"id"`
 	Addr            string          `json:"addr"`
 	Zone            string          `json:"zone,omitempty"`
@@ -53,25 +52,30 @@ type memberView struct {
 	Unreachable     bool            `json:"unreachable,omitempty"`
 	Draining        bool            `json:"draining"`
 	OwnedPartitions int             `json:"owned_partitions"`
-	Copies          int             `json:"copies"` // of partitions that others lead
+	Copies          int             `json:"copies"` // replicas of partitions that other members lead
 	OutboundMoves   int             `json:"outbound_moves"`
 	Voter           bool            `json:"voter"`
 	Leader          bool            `json:"leader"`
 	HeartbeatAge    float64         `json:"heartbeat_age_seconds"`
 	NodeStatus      *nodeStatusView `json:"node_status,omitempty"`
 	StatusError     string          `json:"status_error,omitempty"`
-	// Blocked is what keeps it from leaving, while it is to.
+	// Blocked lists what keeps a draining member from leaving.
 	Blocked []membership.Blocker `json:"decommission_blocked,omitempty"`
 }
 
-// listMembers serves GET /v1/cluster/members (FG-10).
-func (a *API) listMembers(c *call, be *Backends) error {
-	detail, err := a.clusterRead(c)
+// MemberList is the members of the cluster, by id.
+type MemberList struct {
+	Members []Member `json:"members"`
+}
+
+// ListMembers lists the members (FG-10). With detail, it asks each one for its status.
+func (s *Service) ListMembers(ctx context.Context, by request.Caller, in Input[bool]) (MemberList, error) {
+	detail, err := in.read(by.MayAdminister())
 	if err != nil {
-		return err
+		return MemberList{}, err
 	}
 	outbound, copies := map[string]int{}, map[string]int{}
-	eachTopic(be, func(v *model.TopicView) {
+	s.eachTopic(func(v *model.TopicView) {
 		for p, set := range v.Sets {
 			for _, m := range controller.MovesOf(v.Name, p, set) {
 				outbound[m.From]++
@@ -85,45 +89,43 @@ func (a *API) listMembers(c *call, be *Backends) error {
 		}
 	})
 	voters := map[string]bool{}
-	for _, s := range be.Members.Servers() {
-		voters[s.ID] = s.Voter
+	for _, server := range s.Members.Servers() {
+		voters[server.ID] = server.Voter
 	}
-	leader, _ := be.Members.Leader()
-	unreachable := unreachableMembers(c.req.Context(), be.Nodes, leader)
-	now := a.clock.Now().UnixMilli()
-	list := []memberView{}
-	for _, m := range be.Members.Members() {
+	leader, _ := s.Members.Leader()
+	unreachable := unreachableMembers(ctx, s.Nodes, leader)
+	now := s.Clock.Now().UnixMilli()
+	list := []Member{}
+	for _, m := range s.Members.Members() {
 		status := memberStatus(&m)
 		if leader == "" {
 			status = "unknown" // only a leader finds out who is alive
 		}
 		age := time.Duration(max(0, now-m.HeartbeatAt)) * time.Millisecond
-		list = append(list, memberView{
+		list = append(list, Member{
 			ID: m.ID, Addr: m.Addr, Zone: m.Zone, Release: m.Build, Status: status, Draining: m.Draining,
 			Unreachable:     slices.Contains(unreachable, m.ID),
-			OwnedPartitions: be.Members.OwnedPartitions(m.ID), Copies: copies[m.ID], OutboundMoves: outbound[m.ID],
+			OwnedPartitions: s.Members.OwnedPartitions(m.ID), Copies: copies[m.ID], OutboundMoves: outbound[m.ID],
 			Voter: voters[m.ID], Leader: m.ID == leader, HeartbeatAge: float64(age.Milliseconds()) / 1000,
 		})
 		if m.Draining {
-			list[len(list)-1].Blocked = be.Duties.Departure(m.ID).Blocked
+			list[len(list)-1].Blocked = s.Duties.Departure(m.ID).Blocked
 		}
 	}
 	if len(list) == 0 && leader == "" {
-		return request.ErrNotReady // it knows nothing yet, which is not that there is nobody
+		return MemberList{}, request.ErrNotReady // an empty list would be wrong: this node knows nothing yet
 	}
-	slices.SortFunc(list, func(a, b memberView) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(list, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	if detail {
-		addDetail(c.req.Context(), be, list)
+		s.addDetail(ctx, list)
 	}
-	return a.sendJSON(c, 200, struct {
-		Members []memberView `json:"members"`
-	}{list})
+	return MemberList{list}, nil
 }
 
 // unreachableMembers returns the members that the leader does not reach, or the leader itself if this node cannot
 // connect to it. It returns none if the leader is unknown or cannot tell.
 func unreachableMembers(ctx context.Context, nodes Nodes, leader string) []string {
-	if nodes == nil || leader == "" {
+	if leader == "" {
 		return nil
 	}
 	ids, err := nodes.Unreachable(ctx)
@@ -131,19 +133,6 @@ func unreachableMembers(ctx context.Context, nodes Nodes, leader string) []strin
 		return []string{leader}
 	}
 	return ids
-}
-
-// clusterRead is what the reads of the cluster routes share: who may (AZ-11), and detail.
-func (a *API) clusterRead(c *call) (detail bool, err error) {
-	if err := c.caller.MayAdminister(); err != nil {
-		return false, err
-	}
-	names := [...]string{"detail"}
-	var p [len(names)]param
-	if err := queryParams(c.query, names[:], p[:]); err != nil {
-		return false, err
-	}
-	return boolParam("detail", p[0])
 }
 
 // memberStatus is alive or dead.
@@ -154,20 +143,16 @@ func memberStatus(m *model.Member) string {
 	return "dead"
 }
 
-// askStatus fills in what each member says of itself, all asked at once.
-func askStatus(ctx context.Context, nodes Nodes, list []memberView) {
+// askStatus fills in what each member reports about itself. It asks them concurrently.
+func askStatus(ctx context.Context, nodes Nodes, list []Member) {
 	ctx, cancel := context.WithTimeout(ctx, statusWait)
 	defer cancel()
 	var wg sync.WaitGroup
 	for i := range list {
-		if nodes == nil {
-			list[i].StatusError = "this node has no way to ask others"
-			continue
-		}
 		wg.Go(func() {
 			status, err := nodes.NodeStatus(ctx, list[i].Addr)
 			switch {
-			case err == nil && status.Node != list[i].ID: // it moved, and another one took its address
+			case err == nil && status.Node != list[i].ID: // the member moved, and another took its address
 				list[i].StatusError = "another member answers at its address"
 			case err == nil:
 				list[i].NodeStatus = &nodeStatusView{NodeStatus: status}
@@ -183,34 +168,4 @@ func askStatus(ctx context.Context, nodes Nodes, list []memberView) {
 		})
 	}
 	wg.Wait()
-}
-
-// forgetServer serves POST /v1/cluster/members/{id}/forget (FG-1 to FG-9).
-func (a *API) forgetServer(c *call, be *Backends) error {
-	if err := c.caller.MayAdminister(); err != nil {
-		return err
-	}
-	ctx, cancel := a.changeContext(c.req)
-	defer cancel()
-	voter, err := a.forget(ctx, c, be)
-	if err := a.audited(c, "cluster.forget", c.user, 200, err); err != nil {
-		return err
-	}
-	return a.sendJSON(c, 200, struct {
-		ID    string `json:"id"`
-		Voter bool   `json:"voter"`
-	}{c.user, voter})
-}
-
-func (a *API) forget(ctx context.Context, c *call, be *Backends) (voter bool, err error) {
-	if be.Nodes == nil {
-		return false, model.ErrUnavailable
-	}
-	forwarded := c.mustForward(be)
-	voter, err = be.Nodes.Forget(ctx, c.user, c.caller.Identity())
-	var refused *peer.StatusError
-	if err == nil || !forwarded || errors.As(err, &refused) {
-		return voter, err
-	}
-	return false, unanswered(ctx, err)
 }

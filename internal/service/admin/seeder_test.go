@@ -1,4 +1,4 @@
-package users
+package admin
 
 import (
 	"context"
@@ -122,7 +122,7 @@ type seedRig struct {
 	log   *logBuffer
 }
 
-func newSeed(fsys disk.FS, c Store, password string) *seedRig {
+func newSeed(fsys disk.FS, c SeederStore, password string) *seedRig {
 	r := &seedRig{clock: clock.NewFake(time.Unix(1_700_000_000, 42)), log: &logBuffer{}}
 	r.Seeder = NewSeeder(SeederOptions{
 		Store: c, Hash: cheapHash, FS: fsys, DataDir: dataDir, Node: "narad-0", Password: password,
@@ -132,7 +132,7 @@ func newSeed(fsys disk.FS, c Store, password string) *seedRig {
 }
 
 // seed runs one Seeder to its end, in one attempt.
-func seed(t testing.TB, fsys disk.FS, c Store, password string) *seedRig {
+func seed(t testing.TB, fsys disk.FS, c SeederStore, password string) *seedRig {
 	t.Helper()
 	r := newSeed(fsys, c, password)
 	if !r.attempt() {
@@ -476,9 +476,9 @@ func TestROOT1OverTheRealParts(t *testing.T) {
 	if users, err := store.Users(); err != nil || len(users) != 1 || !users[0].Root || users[0].Username != "admin" {
 		t.Fatal(users, err)
 	}
-	m := NewManager(store, auth, NewAuthority(store, true, clock.Real()))
+	m := serviceOver(store, auth, true, clock.Real())
 	root, err := auth.Authenticate(ctx, "Basic "+base64.StdEncoding.EncodeToString([]byte("admin:"+strings.TrimSpace(string(b)))))
 	must(t, err)
-	_, err = m.Create(ctx, root, CreateRequest{Username: "ada", Password: "pw", Grants: []model.Grant{admin}})
+	_, err = m.CreateUser(ctx, callerOf(root), given(CreateUserRequest{Username: "ada", Password: "pw", Grants: []model.Grant{admin}}))
 	must(t, err)
 }

@@ -1,4 +1,4 @@
-package users
+package admin
 
 import (
 	"context"
@@ -38,9 +38,17 @@ const (
 // passwordFileMax bounds what is read back: a generated password and a newline.
 const passwordFileMax = 128
 
+// SeederStore is what a Seeder needs of the metastore; see UserStore.
+type SeederStore interface {
+	HasUsers() (bool, error)
+	User(name string) (model.Account, bool, error)
+	Writable() error
+	Propose(ctx context.Context, c catalog.Command) error
+}
+
 // SeederOptions configures a Seeder.
 type SeederOptions struct {
-	Store    Store
+	Store    SeederStore
 	Hash     func(ctx context.Context, password string) (string, error) // access.Authenticator.Hash
 	FS       disk.FS
 	DataDir  string // slash-separated; exists
@@ -50,23 +58,21 @@ type SeederOptions struct {
 	Logger   *slog.Logger
 }
 
-// Seeder makes the root admin while there is no user and this node leads (ROOT-1 to
-// ROOT-5).
+// Seeder creates the root admin, if there is no user and this node is the Raft leader (ROOT-1 to ROOT-5).
 //
 // A generated password reaches its file in three steps, each durable before the next:
 //
 //  1. write    admin-password.pending
-//  2. propose  the root admin with the hash of what it holds; refused if any user exists
+//  2. propose  the root admin with the hash of that password; rejected if any user exists
 //  3. rename   to admin-password, or admin-password.<unix nanoseconds> if that is taken
 //
-// So there is never a root whose password nobody can read, and a file without the
-// suffix held root's password when it was made. A crash after step 1 leaves a password
-// that was never proposed, or whose entry this leader's barrier has decided: without
-// users it is worth nothing and step 1 replaces it. Within one process the password is
-// drawn once, since an entry whose outcome is unknown may still apply. A crash after
-// step 2 leaves the pending file beside a root it matches: renamed. Beside a root it
-// does not match (another node's seed won, or the password was changed since) it is
-// removed. No other file is ever removed or written over.
+// So root's password is always readable somewhere, and a file without the .pending suffix held root's
+// password when it was created. After a crash between steps 1 and 2, the leader's barrier has decided
+// any entry with the old password; if there are still no users, step 1 replaces the file. One process
+// generates only one password, because an entry whose outcome is unknown may still be applied. After
+// a crash between steps 2 and 3, the pending file matches root's hash and is renamed. If it does not
+// match (another node's seed won, or the password was changed since), it is removed. No other file is
+// ever removed or overwritten.
 type Seeder struct {
 	SeederOptions
 	limiter   *telemetry.Limiter
@@ -87,11 +93,11 @@ func NewSeeder(o SeederOptions) *Seeder {
 	return s
 }
 
-// Known reports whether this node's replica has users: once it has, somebody can sign in.
+// Known reports whether this node's metadata has users, so that somebody can sign in.
 func (s *Seeder) Known() bool { return s.known.Load() }
 
-// Start makes one attempt and, unless there are users then, goes on in the background until
-// there are, or Close. It is called once.
+// Start makes one attempt, and then retries in the background until there are users or Close is
+// called. Call it once.
 func (s *Seeder) Start() {
 	if !s.attempt() {
 		s.wg.Go(s.run)
@@ -126,7 +132,7 @@ func (s *Seeder) Close() error {
 
 // attempt is one try; true once there are users and nothing is left to do.
 func (s *Seeder) attempt() (done bool) {
-	writable := s.Store.Writable() // asked before the read: a leader's replica holds every change
+	writable := s.Store.Writable() // asked before the read: a leader's metadata has every change
 	exist, err := s.Store.HasUsers()
 	if err == nil && !exist {
 		if writable != nil {
@@ -145,7 +151,7 @@ func (s *Seeder) attempt() (done bool) {
 	case !exist:
 		return false
 	}
-	if err := s.settle(); err != nil {
+	if err := s.finish(); err != nil {
 		s.failed = true
 		s.report("the root admin is seeded, but its password file is not in place yet", err)
 		return false
@@ -153,14 +159,14 @@ func (s *Seeder) attempt() (done bool) {
 	return true
 }
 
-// report logs what every attempt may find again.
+// report logs an error that every attempt may repeat, at a limited rate.
 func (s *Seeder) report(msg string, err error) {
 	if s.ctx.Err() == nil && s.limiter.Allow(msg) {
 		s.Logger.Error(msg, slog.Any("err", err))
 	}
 }
 
-// seed proposes the root admin; true once there is one, ours or another's.
+// seed proposes the root admin; true once there is one, whichever node created it.
 func (s *Seeder) seed() (bool, error) {
 	ctx, cancel := context.WithTimeout(s.ctx, seedTimeout)
 	defer cancel()
@@ -182,8 +188,8 @@ func (s *Seeder) seed() (bool, error) {
 	return s.seeded, err
 }
 
-// password is what root will have: the configured one, or a generated one that its
-// pending file holds durably.
+// password returns root's password: the configured one, or a generated one that is durable in the
+// pending file.
 func (s *Seeder) password() (string, error) {
 	if s.Password != "" {
 		return s.Password, access.ValidatePassword("NARAD_ADMIN_PASSWORD", s.Password)
@@ -200,15 +206,15 @@ func (s *Seeder) password() (string, error) {
 
 func (s *Seeder) path(name string) string { return path.Join(s.DataDir, name) }
 
-// settle ends seeding on a cluster that has users: it puts the password file in its
-// place and says when a configured password has no effect (ROOT-5).
-func (s *Seeder) settle() error {
+// finish ends seeding in a cluster that has users. It renames the password file, and logs a warning
+// if a configured password has no effect (ROOT-5).
+func (s *Seeder) finish() error {
 	root, ok, err := s.Store.User(model.RootUsername)
 	if err != nil {
 		return err
 	}
 	ok = ok && root.Root
-	if err := s.settleFile(root.PasswordHash, ok); err != nil {
+	if err := s.finishFile(root.PasswordHash, ok); err != nil {
 		return err
 	}
 	s.generated = ""
@@ -216,22 +222,21 @@ func (s *Seeder) settle() error {
 	case s.Password == "":
 	case s.seeded:
 		s.Logger.Info("seeded root admin with the password of NARAD_ADMIN_PASSWORD", slog.String("node", s.Node))
-	case !ok || !is(root.PasswordHash, s.Password):
+	case !ok || !isHashOf(root.PasswordHash, s.Password):
 		s.Logger.Warn("NARAD_ADMIN_PASSWORD is set but ignored")
 	}
 	return nil
 }
 
-// is reports whether the hash is one of the password; a hash that is none matches
-// nothing.
-func is(hash, password string) bool {
+// isHashOf reports whether hash is a valid hash of password.
+func isHashOf(hash, password string) bool {
 	ok, err := access.Matches(hash, password)
 	return ok && err == nil
 }
 
-// settleFile renames the pending file if it holds the password of root's hash, and
+// finishFile renames the pending file if it holds the password of root's hash, and
 // removes it if it does not.
-func (s *Seeder) settleFile(hash string, haveRoot bool) error {
+func (s *Seeder) finishFile(hash string, haveRoot bool) error {
 	pending := s.path(pendingFile)
 	if err := s.remove(pending + ".tmp"); err != nil { // of a write that a crash cut off
 		return err

@@ -1,4 +1,4 @@
-package httpapi
+package admin
 
 import (
 	"context"
@@ -29,11 +29,11 @@ type inboundMove struct {
 
 // addDetail fills in node_status. The members and the leaders of moving partitions are asked at
 // the same time, so that both together take at most statusWait.
-func addDetail(ctx context.Context, be *Backends, list []memberView) {
-	moves := movesOf(be, underWay(be))
+func (s *Service) addDetail(ctx context.Context, list []Member) {
+	moves := s.movesOf(s.underWay())
 	var wg sync.WaitGroup
-	wg.Go(func() { askProgress(ctx, be.Router, moves) })
-	askStatus(ctx, be.Nodes, list)
+	wg.Go(func() { askProgress(ctx, s.Stats, moves) })
+	askStatus(ctx, s.Nodes, list)
 	wg.Wait()
 	for _, m := range list {
 		if m.NodeStatus != nil {
@@ -42,7 +42,7 @@ func addDetail(ctx context.Context, be *Backends, list []memberView) {
 	}
 }
 
-func movesTo(member string, moves []moveView) []inboundMove {
+func movesTo(member string, moves []Move) []inboundMove {
 	list := []inboundMove{}
 	for _, m := range moves {
 		if m.To != member {

@@ -1,4 +1,4 @@
-package users
+package admin
 
 import (
 	"context"
@@ -15,18 +15,20 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
+	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 func TestU1CreateAndU6Get(t *testing.T) {
 	r := newRig(t)
-	got, err := r.Create(ctx, r.root(t), CreateRequest{Username: "ada", Password: "pw", Grants: []model.Grant{produce}})
+	got, err := r.CreateUser(ctx, r.root(t), given(CreateUserRequest{Username: "ada", Password: "pw", Grants: []model.Grant{produce}}))
 	must(t, err)
 	b, err := json.Marshal(got)
 	must(t, err)
 	if want := `{"username":"ada","grants":[{"action":"produce","patterns":["orders-*"]}],"created_at_ms":1700000000000,"updated_at_ms":1700000000000}`; string(b) != want {
 		t.Fatalf("got %s", b)
 	}
-	read, err := r.Get(r.root(t), "ada")
+	read, err := r.User(r.root(t), "ada")
 	must(t, err)
 	if !reflect.DeepEqual(read, got) {
 		t.Fatalf("created %+v, read %+v", got, read)
@@ -34,23 +36,22 @@ func TestU1CreateAndU6Get(t *testing.T) {
 	if c := r.as(t, "ada", "pw"); c.MayProduce("orders-1") != nil || c.MayConsume("orders-1") == nil || c.Admin() {
 		t.Fatal("rights")
 	}
-	_, err = r.Get(r.root(t), "eve")
+	_, err = r.User(r.root(t), "eve")
 	wants(t, "U-6", err, model.ErrUserNotFound)
 }
 
 func TestU2CreateRefusesValues(t *testing.T) {
 	r := newRig(t)
-	for what, req := range map[string]CreateRequest{
+	for what, req := range map[string]CreateUserRequest{
 		"username": {Username: "a b", Password: "pw"}, "no username": {Password: "pw"}, "no password": {Username: "u"},
 		"long password": {Username: "u", Password: strings.Repeat("p", 73)},
 		"grant":         {Username: "u", Password: "pw", Grants: []model.Grant{{Action: "fly", Patterns: []string{"*"}}}},
 		"pattern":       {Username: "u", Password: "pw", Grants: []model.Grant{{Action: "produce", Patterns: []string{"*x"}}}},
 	} {
-		_, err := r.Create(ctx, r.root(t), req)
+		_, err := r.CreateUser(ctx, r.root(t), given(req))
 		wants(t, what, err, model.ErrInvalid)
-		wants(t, what, req.Validate(), model.ErrInvalid)
 	}
-	if list, err := r.List(r.root(t)); err != nil || len(list) != 1 {
+	if list, err := r.ListUsers(r.root(t)); err != nil || len(list) != 1 {
 		t.Fatal(list, err)
 	}
 }
@@ -58,17 +59,17 @@ func TestU2CreateRefusesValues(t *testing.T) {
 func TestU3U4U5Create(t *testing.T) {
 	r := newRig(t)
 	ada, nora := r.add(t, "ada", admin), r.add(t, "nora", produce)
-	_, err := r.Create(ctx, nora, CreateRequest{Username: "x", Password: "x"})
+	_, err := r.CreateUser(ctx, nora, given(CreateUserRequest{Username: "x", Password: "x"}))
 	wants(t, "U-3", err, access.DeniedAdmin)
-	_, err = r.Create(ctx, ada, CreateRequest{Username: "x", Password: "x", Grants: []model.Grant{admin}})
+	_, err = r.CreateUser(ctx, ada, given(CreateUserRequest{Username: "x", Password: "x", Grants: []model.Grant{admin}}))
 	wants(t, "U-3 ESC-1", err, access.DeniedEscalation)
-	_, err = r.Create(ctx, ada, CreateRequest{Username: "nora", Password: "x"})
+	_, err = r.CreateUser(ctx, ada, given(CreateUserRequest{Username: "nora", Password: "x"}))
 	wants(t, "U-4", err, model.ErrUserExists)
-	_, err = r.Create(ctx, ada, CreateRequest{Username: "admin", Password: "x"})
+	_, err = r.CreateUser(ctx, ada, given(CreateUserRequest{Username: "admin", Password: "x"}))
 	wants(t, "U-4 root", err, model.ErrUserExists)
-	_, err = r.Create(ctx, ada, CreateRequest{Username: "Bob", Password: "x", Grants: []model.Grant{produce}})
+	_, err = r.CreateUser(ctx, ada, given(CreateUserRequest{Username: "Bob", Password: "x", Grants: []model.Grant{produce}}))
 	must(t, err)
-	list, err := r.List(ada)
+	list, err := r.ListUsers(ada)
 	must(t, err)
 	var names []string
 	for _, u := range list {
@@ -77,27 +78,27 @@ func TestU3U4U5Create(t *testing.T) {
 	if got := strings.Join(names, " "); got != "Bob ada admin nora" {
 		t.Fatal(got)
 	}
-	_, err = r.List(nora)
+	_, err = r.ListUsers(nora)
 	wants(t, "AZ-10 list", err, access.DeniedAdmin)
-	_, err = r.Get(nora, "nora")
+	_, err = r.User(nora, "nora")
 	wants(t, "AZ-10 get", err, access.DeniedAdmin)
 }
 
 func TestU7U8Delete(t *testing.T) {
 	r := newRig(t)
 	ada, nora := r.add(t, "ada", admin), r.add(t, "nora", produce)
-	wants(t, "by a non-admin", r.Delete(ctx, nora, "ada"), access.DeniedAdmin)
-	wants(t, "ESC-4", r.Delete(ctx, ada, "admin"), access.DeniedRootDelete)
-	wants(t, "ESC-4 by root", r.Delete(ctx, r.root(t), "admin"), access.DeniedRootDelete)
-	wants(t, "ESC-5", r.Delete(ctx, ada, "ada"), access.DeniedOwnDelete)
-	wants(t, "missing", r.Delete(ctx, ada, "eve"), model.ErrUserNotFound)
-	must(t, r.Delete(ctx, ada, "nora"))
+	wants(t, "by a non-admin", r.DeleteUser(ctx, nora, "ada"), access.DeniedAdmin)
+	wants(t, "ESC-4", r.DeleteUser(ctx, ada, "admin"), access.DeniedRootDelete)
+	wants(t, "ESC-4 by root", r.DeleteUser(ctx, r.root(t), "admin"), access.DeniedRootDelete)
+	wants(t, "ESC-5", r.DeleteUser(ctx, ada, "ada"), access.DeniedOwnDelete)
+	wants(t, "missing", r.DeleteUser(ctx, ada, "eve"), model.ErrUserNotFound)
+	must(t, r.DeleteUser(ctx, ada, "nora"))
 	_, err := r.login("nora", "nora")
 	wants(t, "U-7 cached credentials", err, model.CredentialsInvalid)
 	if r.log.count("its topics still name it") != 0 {
 		t.Fatal("warned of topics it did not have")
 	}
-	wants(t, "again", r.Delete(ctx, ada, "nora"), model.ErrUserNotFound)
+	wants(t, "again", r.DeleteUser(ctx, ada, "nora"), model.ErrUserNotFound)
 }
 
 // olgasTopics makes n topics of a user olga.
@@ -115,7 +116,7 @@ func olgasTopics(t *testing.T, r *rig, n int) {
 func TestAZ23DeleteReleasesTopics(t *testing.T) {
 	r := newRig(t)
 	olgasTopics(t, r, 3)
-	must(t, r.Delete(ctx, r.root(t), "olga"))
+	must(t, r.DeleteUser(ctx, r.root(t), "olga"))
 	r.store.Range(func(v *model.TopicView) bool {
 		if v.Owner != "" {
 			t.Errorf("%s is %s's", v.Name, v.Owner)
@@ -134,7 +135,7 @@ func TestAZ23DeleteReleasesTopics(t *testing.T) {
 func TestAZ23DeleteWarnsWhileAMemberCannotRelease(t *testing.T) {
 	r := newRig(t, func(o *metastore.Options) { o.Level = model.Level30 })
 	olgasTopics(t, r, 22)
-	must(t, r.Delete(ctx, r.root(t), "olga"))
+	must(t, r.DeleteUser(ctx, r.root(t), "olga"))
 	line := r.log.String()
 	for _, want := range []string{
 		`level=WARN msg="user deleted, but its topics still name it as owner" component=audit`, ` topics="[t00 t01 `, ` t19]" topic_count=22 reason="`, "type 32",
@@ -150,7 +151,7 @@ func TestAZ23DeleteWarnsWhileAMemberCannotRelease(t *testing.T) {
 		t.Fatal(v, ok)
 	}
 	r.add(t, "nobody")
-	must(t, r.Delete(ctx, r.root(t), "nobody"))
+	must(t, r.DeleteUser(ctx, r.root(t), "nobody"))
 	if r.log.count("still name it") != 1 {
 		t.Fatal("warned of a user without topics")
 	}
@@ -162,7 +163,7 @@ func TestU9U10Grants(t *testing.T) {
 	r.add(t, "nora", produce)
 	r.clock.Advance(time.Second)
 	consume := model.Grant{Action: model.ActionConsume, Patterns: []string{"*"}}
-	got, err := r.SetGrants(ctx, ada, "nora", []model.Grant{consume})
+	got, err := r.SetGrants(ctx, ada, "nora", grants([]model.Grant{consume}))
 	must(t, err)
 	if len(got.Grants) != 1 || got.Grants[0].Action != model.ActionConsume || got.UpdatedAtMS != 1_700_000_001_000 || got.CreatedAtMS != 1_700_000_000_000 {
 		t.Fatalf("%+v", got)
@@ -171,38 +172,38 @@ func TestU9U10Grants(t *testing.T) {
 	if nora.MayProduce("orders-1") == nil || nora.MayConsume("orders-1") != nil {
 		t.Fatal("the next request has the old grants")
 	}
-	got, err = r.SetGrants(ctx, ada, "nora", []model.Grant{})
+	got, err = r.SetGrants(ctx, ada, "nora", grants([]model.Grant{}))
 	must(t, err)
 	if len(got.Grants) != 0 {
 		t.Fatalf("%+v", got)
 	}
-	_, err = r.SetGrants(ctx, ada, "nora", []model.Grant{{Action: "produce"}})
+	_, err = r.SetGrants(ctx, ada, "nora", grants([]model.Grant{{Action: "produce"}}))
 	wants(t, "U-2", err, model.ErrInvalid)
-	_, err = r.SetGrants(ctx, ada, "ada", nil)
+	_, err = r.SetGrants(ctx, ada, "ada", grants(nil))
 	wants(t, "U-10 own", err, access.DeniedOwnGrants)
-	_, err = r.SetGrants(ctx, ada, "admin", nil)
+	_, err = r.SetGrants(ctx, ada, "admin", grants(nil))
 	wants(t, "U-10 root's", err, access.DeniedRootGrants)
-	_, err = r.SetGrants(ctx, ada, "nora", []model.Grant{admin})
+	_, err = r.SetGrants(ctx, ada, "nora", grants([]model.Grant{admin}))
 	wants(t, "U-10 gives admin", err, access.DeniedEscalation)
-	_, err = r.SetGrants(ctx, ada, "eve", []model.Grant{admin})
+	_, err = r.SetGrants(ctx, ada, "eve", grants([]model.Grant{admin}))
 	wants(t, "U-10 missing", err, model.ErrUserNotFound)
-	_, err = r.SetGrants(ctx, nora, "ada", nil)
+	_, err = r.SetGrants(ctx, nora, "ada", grants(nil))
 	wants(t, "by a non-admin", err, access.DeniedAdmin)
 	r.add(t, "bea")
-	_, err = r.SetGrants(ctx, r.root(t), "bea", []model.Grant{admin})
+	_, err = r.SetGrants(ctx, r.root(t), "bea", grants([]model.Grant{admin}))
 	must(t, err)
-	wants(t, "U-10 a list that keeps admin", errOf(r.SetGrants(ctx, ada, "bea", []model.Grant{admin, produce})), access.DeniedEscalation)
-	_, err = r.SetGrants(ctx, ada, "bea", []model.Grant{produce})
+	wants(t, "U-10 a list that keeps admin", errOf(r.SetGrants(ctx, ada, "bea", grants([]model.Grant{admin, produce}))), access.DeniedEscalation)
+	_, err = r.SetGrants(ctx, ada, "bea", grants([]model.Grant{produce}))
 	must(t, err)
 }
 
-func errOf(_ model.User, err error) error { return err }
+func errOf(_ any, err error) error { return err }
 
 func TestU11ToU16Passwords(t *testing.T) {
 	r := newRig(t)
 	ada, nora := r.add(t, "ada", admin), r.add(t, "nora", produce)
-	set := func(by *access.Caller, who, current, next string) error {
-		return r.SetPassword(ctx, by, who, PasswordRequest{New: next, Current: current})
+	set := func(by request.Caller, who, current, next string) error {
+		return r.SetPassword(ctx, by, who, given(PasswordRequest{New: next, Current: current}))
 	}
 	wants(t, "U-16 empty", set(nora, "nora", "nora", ""), model.ErrInvalid)
 	wants(t, "U-16 73 bytes", set(nora, "nora", "nora", strings.Repeat("p", 73)), model.ErrInvalid)
@@ -241,22 +242,22 @@ func TestESC7GuessesAtTheCurrentPasswordAreThrottled(t *testing.T) {
 	nora := r.add(t, "nora")
 	var last error
 	for i := range 6 {
-		last = r.SetPassword(ctx, nora, "nora", PasswordRequest{New: "new", Current: fmt.Sprint("guess", i)})
+		last = r.SetPassword(ctx, nora, "nora", given(PasswordRequest{New: "new", Current: fmt.Sprint("guess", i)}))
 	}
 	wants(t, "the sixth guess", last, model.ErrAuthThrottled)
-	must(t, r.SetPassword(ctx, nora, "nora", PasswordRequest{New: "new", Current: "nora"})) // cached, as her requests are
+	must(t, r.SetPassword(ctx, nora, "nora", given(PasswordRequest{New: "new", Current: "nora"}))) // cached, as her requests are
 }
 
 func TestU17NoLeader(t *testing.T) {
 	r := newRig(t)
 	root := r.root(t)
-	r.Manager = NewManager(r.store, r.auth, NewAuthority(leaderless{r.store}, true, clock.Real()))
-	_, err := r.Create(ctx, root, CreateRequest{Username: "ada", Password: "pw"})
+	r.Service = serviceOver(leaderless{r.store}, r.auth, true, clock.Real())
+	_, err := r.CreateUser(ctx, root, given(CreateUserRequest{Username: "ada", Password: "pw"}))
 	wants(t, "create", err, model.ErrUnavailable)
-	wants(t, "grants", errOf(r.SetGrants(ctx, root, "ada", nil)), model.ErrUnavailable)
-	wants(t, "password", r.SetPassword(ctx, root, "ada", PasswordRequest{New: "x"}), model.ErrUnavailable)
-	wants(t, "delete", r.Delete(ctx, root, "ada"), model.ErrUnavailable)
-	_, err = r.List(root) // RT-5: reads are local
+	wants(t, "grants", errOf(r.SetGrants(ctx, root, "ada", grants(nil))), model.ErrUnavailable)
+	wants(t, "password", r.SetPassword(ctx, root, "ada", given(PasswordRequest{New: "x"})), model.ErrUnavailable)
+	wants(t, "delete", r.DeleteUser(ctx, root, "ada"), model.ErrUnavailable)
+	_, err = r.ListUsers(root) // RT-5: reads are local
 	must(t, err)
 }
 
@@ -268,49 +269,52 @@ func (leaderless) Writable() error { return model.ErrUnavailable }
 func TestAUTH13SecurityOffCountsAsRoot(t *testing.T) {
 	r := newRig(t)
 	r.add(t, "ada", admin)
-	off := access.SecurityOff()
-	m := NewManager(r.store, r.auth, NewAuthority(r.store, false, clock.Real()))
-	_, err := m.Create(ctx, off, CreateRequest{Username: "bob", Password: "pw", Grants: []model.Grant{admin}})
+	off := callerOf(access.SecurityOff())
+	m := serviceOver(r.store, r.auth, false, clock.Real())
+	_, err := m.CreateUser(ctx, off, given(CreateUserRequest{Username: "bob", Password: "pw", Grants: []model.Grant{admin}}))
 	must(t, err)
-	_, err = m.SetGrants(ctx, off, "ada", []model.Grant{admin, produce})
+	_, err = m.SetGrants(ctx, off, "ada", grants([]model.Grant{admin, produce}))
 	must(t, err)
-	must(t, m.SetPassword(ctx, off, "admin", PasswordRequest{New: "pw"}))
-	must(t, m.Delete(ctx, off, "bob"))
-	wants(t, "ESC-4", m.Delete(ctx, off, "admin"), access.DeniedRootDelete)
-	wants(t, "ESC-3", errOf(m.SetGrants(ctx, off, "admin", nil)), access.DeniedRootGrants)
+	must(t, m.SetPassword(ctx, off, "admin", given(PasswordRequest{New: "pw"})))
+	must(t, m.DeleteUser(ctx, off, "bob"))
+	wants(t, "ESC-4", m.DeleteUser(ctx, off, "admin"), access.DeniedRootDelete)
+	wants(t, "ESC-3", errOf(m.SetGrants(ctx, off, "admin", grants(nil))), access.DeniedRootGrants)
 }
 
-// TestLeaderChecksEverythingAgain talks to the authority as another node would: what
+// TestLeaderChecksEverythingAgain talks to the leader as another node would: what
 // that node let through, or made up, is refused.
 func TestLeaderChecksEverythingAgain(t *testing.T) {
 	r := newRig(t)
 	ada, nora := r.add(t, "ada", admin).Identity(), r.add(t, "nora", produce).Identity()
-	a := r.authority
 	hash, err := r.auth.Hash(ctx, "pw")
 	must(t, err)
-	create := func(caller access.Identity, n NewUser) error { return errOf(a.CreateUser(ctx, caller, n)) }
-	wants(t, "AZ-22 create", create(access.Identity{Username: "eve"}, NewUser{Username: "x", PasswordHash: hash}), model.CredentialsInvalid)
-	wants(t, "AZ-22 without a name", create(access.Identity{}, NewUser{Username: "x", PasswordHash: hash}), model.CredentialsInvalid)
-	wants(t, "AZ-22 delete", a.DeleteUser(ctx, access.Identity{Username: "eve"}, "nora"), model.CredentialsInvalid)
-	wants(t, "AZ-10", create(nora, NewUser{Username: "x", PasswordHash: hash}), access.DeniedAdmin)
-	wants(t, "ESC-1", create(ada, NewUser{Username: "x", PasswordHash: hash, Grants: []model.Grant{admin}}), access.DeniedEscalation)
-	wants(t, "username", create(ada, NewUser{Username: "..", PasswordHash: hash}), model.ErrInvalid)
-	wants(t, "grants", create(ada, NewUser{Username: "x", PasswordHash: hash, Grants: []model.Grant{{Action: "x"}}}), model.ErrInvalid)
+	create := func(caller access.Identity, n newUser) error {
+		return errOf(r.applyNewUser(ctx, peer.Change{Caller: caller}, n))
+	}
+	wants(t, "AZ-22 create", create(access.Identity{Username: "eve"}, newUser{Username: "x", PasswordHash: hash}), model.CredentialsInvalid)
+	wants(t, "AZ-22 without a name", create(access.Identity{}, newUser{Username: "x", PasswordHash: hash}), model.CredentialsInvalid)
+	wants(t, "AZ-22 delete", errOf(r.applyDeleteUser(ctx, peer.Change{Caller: access.Identity{Username: "eve"}}, userUpdate{Username: "nora"})), model.CredentialsInvalid)
+	wants(t, "AZ-10", create(nora, newUser{Username: "x", PasswordHash: hash}), access.DeniedAdmin)
+	wants(t, "ESC-1", create(ada, newUser{Username: "x", PasswordHash: hash, Grants: []model.Grant{admin}}), access.DeniedEscalation)
+	wants(t, "username", create(ada, newUser{Username: "..", PasswordHash: hash}), model.ErrInvalid)
+	wants(t, "grants", create(ada, newUser{Username: "x", PasswordHash: hash, Grants: []model.Grant{{Action: "x"}}}), model.ErrInvalid)
 	for _, bad := range []string{"", "password", hash[:59], hash + "x", strings.Replace(hash, "$04$", "$31$", 1)} {
-		wants(t, "hash "+bad, create(ada, NewUser{Username: "x", PasswordHash: bad}), model.ErrInvalid)
+		wants(t, "hash "+bad, create(ada, newUser{Username: "x", PasswordHash: bad}), model.ErrInvalid)
 		if bad != "" {
-			wants(t, "hash of an update "+bad, errOf(a.UpdateUser(ctx, ada, Update{Username: "nora", PasswordHash: bad})), model.ErrInvalid)
+			wants(t, "hash of an update "+bad, errOf(r.applyUserUpdate(ctx, peer.Change{Caller: ada}, userUpdate{Username: "nora", PasswordHash: bad})), model.ErrInvalid)
 		}
 	}
 	grants := []model.Grant{produce}
-	update := func(caller access.Identity, u Update) error { return errOf(a.UpdateUser(ctx, caller, u)) }
-	wants(t, "both fields", update(ada, Update{Username: "nora", PasswordHash: hash, Grants: &grants}), model.ErrInvalid)
-	wants(t, "no field", update(ada, Update{Username: "nora"}), model.ErrInvalid)
-	wants(t, "own grants as self", update(nora, Update{Username: "nora", Grants: &grants}), access.DeniedAdmin)
-	wants(t, "U-14", update(nora, Update{Username: "ada", PasswordHash: hash}), access.DeniedAdmin)
-	wants(t, "ESC-6", update(ada, Update{Username: "admin", PasswordHash: hash}), access.DeniedRootPassword)
-	must(t, update(nora, Update{Username: "nora", PasswordHash: hash}))
-	wants(t, "the password before", update(nora, Update{Username: "nora", PasswordHash: hash}), model.CredentialsInvalid)
+	update := func(caller access.Identity, u userUpdate) error {
+		return errOf(r.applyUserUpdate(ctx, peer.Change{Caller: caller}, u))
+	}
+	wants(t, "both fields", update(ada, userUpdate{Username: "nora", PasswordHash: hash, Grants: &grants}), model.ErrInvalid)
+	wants(t, "no field", update(ada, userUpdate{Username: "nora"}), model.ErrInvalid)
+	wants(t, "own grants as self", update(nora, userUpdate{Username: "nora", Grants: &grants}), access.DeniedAdmin)
+	wants(t, "U-14", update(nora, userUpdate{Username: "ada", PasswordHash: hash}), access.DeniedAdmin)
+	wants(t, "ESC-6", update(ada, userUpdate{Username: "admin", PasswordHash: hash}), access.DeniedRootPassword)
+	must(t, update(nora, userUpdate{Username: "nora", PasswordHash: hash}))
+	wants(t, "the password before", update(nora, userUpdate{Username: "nora", PasswordHash: hash}), model.CredentialsInvalid)
 }
 
 // TestConcurrentChangesOfDifferentFieldsKeepEachOther holds a change to its field: none
@@ -322,10 +326,10 @@ func TestConcurrentChangesOfDifferentFieldsKeepEachOther(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range 10 {
 		wg.Go(func() {
-			must(t, r.SetPassword(ctx, root, "nora", PasswordRequest{New: "final"}))
+			must(t, r.SetPassword(ctx, root, "nora", given(PasswordRequest{New: "final"})))
 		})
 		wg.Go(func() {
-			_, err := r.SetGrants(ctx, root, "nora", []model.Grant{{Action: model.ActionConsume, Patterns: []string{fmt.Sprint("t", i)}}})
+			_, err := r.SetGrants(ctx, root, "nora", grants([]model.Grant{{Action: model.ActionConsume, Patterns: []string{fmt.Sprint("t", i)}}}))
 			must(t, err)
 		})
 	}
@@ -348,11 +352,11 @@ func TestAnAdminThatLosesItsRightsDecidesNothingAfter(t *testing.T) {
 	r := newRig(t)
 	ada, bea := r.add(t, "ada", admin), r.add(t, "bea", admin)
 	slow := &slowStore{Store: r.store, arrived: make(chan struct{}, 2), gate: make(chan struct{})}
-	m := NewManager(r.store, r.auth, NewAuthority(slow, true, clock.Real()))
+	m := serviceOver(slow, r.auth, true, clock.Real())
 	first, second := make(chan error, 1), make(chan error, 1)
-	go func() { first <- errOf(m.SetGrants(ctx, ada, "bea", nil)) }()
+	go func() { first <- errOf(m.SetGrants(ctx, ada, "bea", grants(nil))) }()
 	<-slow.arrived
-	go func() { second <- errOf(m.SetGrants(ctx, bea, "ada", nil)) }()
+	go func() { second <- errOf(m.SetGrants(ctx, bea, "ada", grants(nil))) }()
 	select {
 	case <-slow.arrived:
 		t.Error("the second change was decided before the first one was applied")
@@ -378,11 +382,11 @@ func (s *slowStore) Propose(ctx context.Context, c catalog.Command) error {
 
 func TestWaitingForATurnEndsWithTheRequest(t *testing.T) {
 	r := newRig(t)
-	r.authority.turn <- struct{}{} // somebody's change
+	r.usersLock <- struct{}{} // somebody's change
 	gone, leave := context.WithCancel(ctx)
 	leave()
-	err := r.authority.DeleteUser(gone, r.root(t).Identity(), "x")
+	err := r.DeleteUser(gone, r.root(t), "x")
 	wants(t, "waiting", err, model.ErrUnavailable)
 	wants(t, "waiting", err, context.Canceled)
-	<-r.authority.turn
+	<-r.usersLock
 }

@@ -1,4 +1,4 @@
-package users
+package admin
 
 import (
 	"bytes"
@@ -20,6 +20,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
+	"github.com/narad-mq/narad/internal/service/request"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -68,14 +69,13 @@ func openStore(t testing.TB, edit ...func(*metastore.Options)) *metastore.Store 
 	return store
 }
 
-// rig is one secured node: the user manager over a real metastore and bcrypt.
+// rig is one secured node: the service over a real metastore and bcrypt.
 type rig struct {
-	*Manager
-	authority *Authority
-	auth      *access.Authenticator
-	store     *metastore.Store
-	clock     *clock.Fake
-	log       *logBuffer
+	*Service
+	auth  *access.Authenticator
+	store *metastore.Store
+	clock *clock.Fake
+	log   *logBuffer
 }
 
 func newRig(t testing.TB, edit ...func(*metastore.Options)) *rig {
@@ -85,8 +85,7 @@ func newRig(t testing.TB, edit ...func(*metastore.Options)) *rig {
 	r.store = openStore(t, append(edit, func(o *metastore.Options) { o.Logger = logger })...)
 	r.auth = access.New(access.Options{Users: r.store, Clock: r.clock, Logger: logger, Cost: bcrypt.MinCost})
 	t.Cleanup(func() { must(t, r.auth.Close()) })
-	r.authority = NewAuthority(r.store, true, r.clock)
-	r.Manager = NewManager(r.store, r.auth, r.authority)
+	r.Service = serviceOver(r.store, r.auth, true, r.clock)
 	hash, err := r.auth.Hash(ctx, "root")
 	must(t, err)
 	err = r.store.Propose(ctx, catalog.CreateUser{Username: "admin", PasswordHash: hash, Root: true, At: 1})
@@ -94,26 +93,50 @@ func newRig(t testing.TB, edit ...func(*metastore.Options)) *rig {
 	return r
 }
 
+// serviceOver returns the service of a Raft leader that has only users.
+func serviceOver(store UserStore, auth Passwords, secured bool, clk clock.Clock) *Service {
+	return New(Options{Users: store, Passwords: auth, Leader: alone{}, Secured: secured, Timeout: time.Minute, Clock: clk, Logger: telemetry.Discard()})
+}
+
+// alone is the leader of a cluster of one.
+type alone struct{ Leader }
+
+func (alone) LeaderIsHere() bool             { return true }
+func (alone) WaitUntilShown(context.Context) {}
+
+// session is credentials that stand for one caller for good.
+type session struct{ caller *access.Caller }
+
+func (s session) Reauthenticate() (*access.Caller, error) { return s.caller, nil }
+
+func callerOf(c *access.Caller) request.Caller {
+	return request.Caller{Caller: c, Credentials: session{c}}
+}
+
+func given[T any](req T) Input[T] { return func(into *T) error { *into = req; return nil } }
+
+func grants(list []model.Grant) Input[GrantsRequest] { return given(GrantsRequest{&list}) }
+
 func (r *rig) login(username, password string) (*access.Caller, error) {
 	return r.auth.Authenticate(ctx, "Basic "+base64.StdEncoding.EncodeToString([]byte(username+":"+password)))
 }
 
 // as is a caller that logged in.
-func (r *rig) as(t testing.TB, username, password string) *access.Caller {
+func (r *rig) as(t testing.TB, username, password string) request.Caller {
 	t.Helper()
 	c, err := r.login(username, password)
 	if err != nil {
 		t.Fatalf("log in as %s: %v", username, err)
 	}
-	return c
+	return callerOf(c)
 }
 
-func (r *rig) root(t testing.TB) *access.Caller { return r.as(t, "admin", "root") }
+func (r *rig) root(t testing.TB) request.Caller { return r.as(t, "admin", "root") }
 
 // add creates a user as root; its password is its name.
-func (r *rig) add(t testing.TB, name string, grants ...model.Grant) *access.Caller {
+func (r *rig) add(t testing.TB, name string, grants ...model.Grant) request.Caller {
 	t.Helper()
-	_, err := r.Create(ctx, r.root(t), CreateRequest{Username: name, Password: name, Grants: grants})
+	_, err := r.CreateUser(ctx, r.root(t), given(CreateUserRequest{Username: name, Password: name, Grants: grants}))
 	must(t, err)
 	return r.as(t, name, name)
 }

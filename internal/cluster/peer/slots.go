@@ -172,7 +172,7 @@ func (c *Client) SettleMany(ctx context.Context, addr, topic string, batch []mod
 		case t := <-w.wake:
 			return t.errs, t.err
 		default:
-			return nil, fmt.Errorf("settlement at %s, in a batch under way: %w", addr, ctx.Err())
+			return nil, fmt.Errorf("settlement at %s, in a batch that is in flight: %w", addr, ctx.Err())
 		}
 	}
 	return c.handleWakeup(ctx, addr, w, <-w.wake)

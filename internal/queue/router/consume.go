@@ -203,7 +203,7 @@ func (r *Router) ask(ctx context.Context, o Target, q peer.ConsumeRequest) (got 
 		if failed = !isErrorResponse(err); failed {
 			r.unreachable.Store(o.ID, r.Clock.Now().Add(skipUnreachableFor))
 		}
-		r.warn.Warn(r.Logger, o.ID, "owner did not serve a consume", "owner", o.ID, "topic", q.Topic, "err", err)
+		r.warn.Warn(r.Logger, o.ID, "consume failed at the partition leader", "owner", o.ID, "topic", q.Topic, "err", err)
 		return nil, 0, failed
 	}
 	return got, backlogged, false

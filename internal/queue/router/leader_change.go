@@ -21,7 +21,7 @@ const (
 )
 
 // errStopping accompanies ErrOwnerDown when the leader itself reported that it is stopping.
-var errStopping = errors.New("it says that it is stopping")
+var errStopping = errors.New("the leader is stopping")
 
 // leaderWait is one request's wait to learn of its partition's next leader.
 type leaderWait struct {

@@ -163,7 +163,7 @@ func (r *Router) Release(ctx context.Context, topic string, ds []model.Delivery)
 			err = r.Peers.Release(context.WithoutCancel(ctx), owner.Addr, topic, handles)
 		}
 		if err != nil {
-			r.warn.Warn(r.Logger, "release "+owner.ID, "messages not given back; they are delivered again when their leases are over",
+			r.warn.Warn(r.Logger, "release "+owner.ID, "cannot release undelivered messages; they are redelivered when their leases expire",
 				"topic", topic, "owner", owner.ID, "messages", len(handles), "err", err)
 		}
 	}

@@ -3,6 +3,8 @@ package ingress
 import (
 	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -42,6 +44,11 @@ func TestFMT28EveryProduceWithAttributesNeedsFormat3(t *testing.T) {
 			if e, ok := errors.AsType[*model.HeldBackError](produce(attributed)); !ok || e.Format != model.DataFormat3 || asked != 1 {
 				t.Errorf("%s: asked for the format %d times, %v", name, asked, e)
 			}
+		}
+		local := plain
+		local.Attrs = model.Attributes("\xf4\x00")
+		if err := in.CommitStream(bg, "t", stream, []Message{plain, local}); !strings.Contains(fmt.Sprint(err), "does not travel") {
+			t.Errorf("a local attribute from another cluster: %v", err)
 		}
 		mustAccept(t, in, "t", plain)
 		after(time.Second)

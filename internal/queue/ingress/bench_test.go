@@ -112,7 +112,7 @@ func benchOptions(b *testing.B, w *world) Options {
 func BenchmarkAccept(b *testing.B) {
 	w := newWorld()
 	view := w.create("t", idA, 3)
-	in := &Ingress{clock: clock.Real(), dir: fixed{view}, turns: newRotations(), metrics: newMetrics()}
+	in := &Ingress{clock: clock.Real(), dir: fixed{view}, turns: newRotations(), metrics: newMetrics(), dedupIDs: newDedupIDs()}
 	payload := make([]byte, 1024)
 	staged := make([]byte, 0, 4096)
 	b.ReportAllocs()
@@ -122,11 +122,11 @@ func BenchmarkAccept(b *testing.B) {
 		if err != nil {
 			b.Fatal(err)
 		}
-		r := &record{topic: view.Name}
-		if err := in.fill(r, view, Message{Content: model.Content{Payload: payload}, Partition: AnyPartition}, in.clock.Now().UnixMilli()); err != nil {
+		records, err := in.records(bg, view, []Message{{Content: model.Content{Payload: payload}, Partition: AnyPartition}})
+		if err != nil {
 			b.Fatal(err)
 		}
-		staged = wal.Entry(r).AppendTo(staged[:0])
+		staged = wal.Entry(&records[0]).AppendTo(staged[:0])
 	}
 }
 

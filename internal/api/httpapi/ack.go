@@ -13,7 +13,7 @@ import (
 
 var ackParams = [...]string{"receipt_handle", "extend"}
 
-var errBodyWithHandle = &refusal{Status: 400, Code: request.CodeInvalid, Text: "invalid argument: a request with receipt_handle in the query takes no body: the route (ack, nack or extend) says what to do, " +
+var errBodyWithHandle = &apiError{Status: 400, Code: request.CodeInvalid, Text: "invalid argument: a request with receipt_handle in the query takes no body: the route (ack, nack or extend) says what to do, " +
 	"and a list of receipt_handles goes in the body without that parameter"}
 
 // ack serves POST /v1/topics/{topic}/ack.

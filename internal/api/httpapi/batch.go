@@ -193,7 +193,7 @@ func (e *batchElement) message() (ingress.Message, error) {
 	}
 	switch e.payloadEncoding {
 	case encodingUnknown:
-		return m, &refusal{Status: 400, Code: "unknown_encoding", Text: "unknown payload_encoding: want base64 or json"}
+		return m, &apiError{Status: 400, Code: "unknown_encoding", Text: "unknown payload_encoding: want base64 or json"}
 	case encodingBase64:
 		s := rawjson.NewScanner(e.payload)
 		if s.Peek() != '"' {
@@ -231,9 +231,9 @@ func (e *batchElement) message() (ingress.Message, error) {
 func (e *batchElement) decodeKey(m *ingress.Message) (err error) {
 	switch {
 	case e.keyBad:
-		return &refusal{Status: 400, Code: "invalid_key", Text: "key is not valid UTF-8: send it with key_encoding base64"}
+		return &apiError{Status: 400, Code: "invalid_key", Text: "key is not valid UTF-8: send it with key_encoding base64"}
 	case e.keyEncoding == encodingUnknown:
-		return &refusal{Status: 400, Code: "unknown_encoding", Text: "unknown key_encoding: want base64"}
+		return &apiError{Status: 400, Code: "unknown_encoding", Text: "unknown key_encoding: want base64"}
 	case e.keyEncoding == encodingBase64:
 		if m.Key, err = decodeBase64(e.key); err != nil {
 			return errKeyBase64

@@ -33,7 +33,7 @@ const (
 
 // readBody reads a whole body of at most limit bytes; a longer one is rejected
 // with over. held may be nil. The caller owns the buffer.
-func readBody(r *http.Request, limit int, over *refusal, held *queue.BodyMemory) ([]byte, error) {
+func readBody(r *http.Request, limit int, over *apiError, held *queue.BodyMemory) ([]byte, error) {
 	n := r.ContentLength
 	switch {
 	case n > int64(limit):
@@ -56,7 +56,7 @@ func readBody(r *http.Request, limit int, over *refusal, held *queue.BodyMemory)
 
 // readGrowing reads src to its end. declared is its length if known (else
 // negative) and only bounds the last growth step.
-func readGrowing(src io.Reader, declared int64, limit int, over *refusal, held *queue.BodyMemory) ([]byte, error) {
+func readGrowing(src io.Reader, declared int64, limit int, over *apiError, held *queue.BodyMemory) ([]byte, error) {
 	size := exactMax
 	ceiling := limit + 1 // one more byte than allowed proves that there are more
 	if declared > 0 && declared <= int64(limit) {
@@ -97,7 +97,7 @@ func trim(buf []byte) []byte {
 // bodyError classifies a failed read. A stalled or malformed body is an error of
 // the request; a client that disconnected is not.
 func bodyError(r *http.Request, err error) error {
-	var ref *refusal
+	var ref *apiError
 	var timeout net.Error
 	switch {
 	case errors.As(err, &ref), errors.Is(err, model.ErrOverloaded):
@@ -154,7 +154,7 @@ func (w *wire) Read(p []byte) (int, error) {
 
 // readCompressed reads a body of at most limit bytes through its decoder. Both sides are bounded;
 // what is held in memory, and counted against held, is the decoded one.
-func (p *decoders) readCompressed(r *http.Request, enc coding, limit int, over *refusal, held *queue.BodyMemory) ([]byte, error) {
+func (p *decoders) readCompressed(r *http.Request, enc coding, limit int, over *apiError, held *queue.BodyMemory) ([]byte, error) {
 	if r.ContentLength > batchBodyMax {
 		return nil, over
 	}
@@ -164,7 +164,7 @@ func (p *decoders) readCompressed(r *http.Request, enc coding, limit int, over *
 	w := &wire{src: r.Body, left: batchBodyMax}
 	defer func() { w.src = nil }() // a pooled decoder may still hold w
 	buf, err := p.decode(w, enc, func(z io.Reader) ([]byte, error) { return readGrowing(z, -1, limit, over, held) })
-	var ref *refusal
+	var ref *apiError
 	switch {
 	case err == nil:
 		return buf, nil

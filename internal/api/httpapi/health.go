@@ -58,7 +58,7 @@ func (a *API) readyz(c *call, be *Backends) error {
 }
 
 func notReady(why error) error {
-	return &refusal{Status: 503, Code: request.CodeNotReady, Text: why.Error(), Cause: why}
+	return &apiError{Status: 503, Code: request.CodeNotReady, Text: why.Error(), Cause: why}
 }
 
 // scrapeMetrics serves /metrics through the handler of the Prometheus library.

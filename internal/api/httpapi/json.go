@@ -11,7 +11,7 @@ import (
 
 // readJSON reads a strict JSON body: unknown fields, wrong types and a second value are rejected
 // (BODY-1). A body that is too long is rejected with over.
-func (a *API) readJSON(c *call, over *refusal, into any) error {
+func (a *API) readJSON(c *call, over *apiError, into any) error {
 	body, err := readBody(c.req, bodyMax, over, nil)
 	if err != nil {
 		return err

@@ -221,7 +221,7 @@ func TestBodyErrors(t *testing.T) {
 	for _, tc := range []struct {
 		ctx  context.Context
 		err  error
-		want *refusal
+		want *apiError
 	}{
 		{t.Context(), io.ErrUnexpectedEOF, request.ErrClientGone},
 		{gone, errors.New("connection reset"), request.ErrClientGone},

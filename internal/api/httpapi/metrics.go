@@ -22,7 +22,7 @@ func methodIndex(method string) int {
 	return len(knownMethods) - 1
 }
 
-// knownStatuses are those whose series are cached: all this package answers.
+// knownStatuses are those whose series are cached: all that this package returns.
 var knownStatuses = [...]int{202, 200, 204, 201, 400, 401, 403, 404, 405, 409, 410, 413, 415, 421, 429, 499, 500, 503}
 
 func statusIndex(status int) int {
@@ -82,7 +82,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	return m
 }
 
-// observe records an answered request.
+// observe records a finished request.
 func (m *metrics) observe(c *call, took time.Duration) {
 	defer m.inFlight.Dec()
 	of := m.routes[c.route]

@@ -125,7 +125,7 @@ func TestServerErrorLog(t *testing.T) {
 // TestErrorTextIsJSON (BODY-3): a text that quotes raw bytes of the request is
 // still valid JSON.
 func TestErrorTextIsJSON(t *testing.T) {
-	r := &refusal{Status: 400, Code: "x", Text: "bad \xff\x00\"<name>"}
+	r := &apiError{Status: 400, Code: "x", Text: "bad \xff\x00\"<name>"}
 	if got, want := string(errorBody(r)), "{\"error\":\"bad \ufffd\\u0000\\\"\\u003cname\\u003e\",\"code\":\"x\"}\n"; got != want {
 		t.Fatalf("%q, want %q", got, want)
 	}
@@ -138,7 +138,7 @@ func TestDocumentedCodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	src := ""
-	for _, name := range []string{"../../service/request/errors.go", "refusal.go", "batch.go",
+	for _, name := range []string{"../../service/request/errors.go", "errors.go", "batch.go",
 		"../../service/queue/caps.go", "../../service/queue/produce.go", "../../service/queue/settle.go", "../../service/queue/body_memory.go"} {
 		b, err := os.ReadFile(name)
 		if err != nil {
@@ -300,7 +300,7 @@ func TestC21_ClientLeaves(t *testing.T) {
 	}, "a 499 in the metrics")
 }
 
-func errorBody(r *refusal) []byte {
+func errorBody(r *apiError) []byte {
 	_, body := request.ErrorBody(r)
 	return body
 }

@@ -139,12 +139,12 @@ func batchCommitted(query string) (committed bool, err error) {
 	return boolParam(produceParams[2], q[2])
 }
 
-var errBatchIdempotencyKey = &refusal{Status: 400, Code: queue.ErrIdempotencyKey.Code,
+var errBatchIdempotencyKey = &apiError{Status: 400, Code: queue.ErrIdempotencyKey.Code,
 	Text: `a batch as a whole takes no idempotency key: give each message an "idempotency_key" field`}
 
 // readProduce waits for memory, then reads and decompresses a body of at most limit bytes. A larger
 // one is rejected with over.
-func (a *API) readProduce(c *call, held *queue.BodyMemory, limit int, over *refusal) (body []byte, err error) {
+func (a *API) readProduce(c *call, held *queue.BodyMemory, limit int, over *apiError) (body []byte, err error) {
 	header := c.req.Header.Get("Content-Encoding")
 	enc, err := parseCoding(header)
 	// Some clients put a character set there, which a single produce has always accepted.

@@ -18,7 +18,7 @@ type route struct {
 	body   bodyKind
 	strict bool // no parameter is ignored: the route would destroy or skip more messages than was meant (BODY-9)
 	noHead bool // the handler rejects HEAD, after its other checks
-	ops    bool // of the process itself: served from its start, with nil Backends, and on the metrics listener too
+	ops    bool // about the process itself: served from its start, with nil Backends, and on the metrics listener too
 }
 
 const metricsPath = "/metrics"
@@ -93,8 +93,8 @@ func (r *route) takes(method string) bool {
 	return method == r.method || method == "HEAD" && r.method == "GET"
 }
 
-// match compares a raw path with the route's and returns what stands where the route has
-// names. Only exact, clean paths match: an empty, "." or ".." segment or a trailing slash
+// match compares a raw path with the route's and returns the values of its {name}
+// segments. Only exact, clean paths match: an empty, "." or ".." segment or a trailing slash
 // names nothing, and nothing is ever redirected. A name is percent-decoded after the path
 // was split, so that an encoded slash stays within it.
 func (r *route) match(path string) (names [2]string, ok bool) {
@@ -138,7 +138,7 @@ func resolve(method, path string) (found *route, names [2]string) {
 	return found, names
 }
 
-// allowed is the header Allow of a path.
+// allowed returns the Allow header of a path.
 func allowed(path string) string {
 	var methods []string
 	for i := range routes {

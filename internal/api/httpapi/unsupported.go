@@ -140,7 +140,7 @@ func hasWord(list, word string) bool {
 // strayWords reads a body that the request has no use for, and splits it into names and values,
 // whether it is JSON, a form or neither. What HTTP libraries send in place of no body has none.
 // A body that is too long is rejected with over.
-func (c *call) strayWords(over *refusal) ([]string, error) {
+func (c *call) strayWords(over *apiError) ([]string, error) {
 	body, err := readBody(c.req, strayBodyMax, over, nil)
 	words := strings.FieldsFunc(string(body), func(c rune) bool { return unicode.IsSpace(c) || strings.ContainsRune(`{}[]:,"'=&`, c) })
 	if len(words) == 1 && words[0] == "null" {
@@ -176,7 +176,7 @@ func (c *call) checkStrayBody() error {
 func rejectCompression(header string) error {
 	for name := range strings.SplitSeq(header, ",") {
 		if name = strings.ToLower(strings.TrimSpace(name)); hasWord("gzip x-gzip zstd deflate br compress x-compress snappy lz4", name) {
-			return &refusal{Status: 415, Code: errEncoding.Code, Text: "unsupported Content-Encoding " + name + ": only produce takes a compressed body"}
+			return &apiError{Status: 415, Code: errEncoding.Code, Text: "unsupported Content-Encoding " + name + ": only produce takes a compressed body"}
 		}
 	}
 	return nil

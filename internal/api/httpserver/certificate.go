@@ -18,15 +18,15 @@ import (
 )
 
 const (
-	reloadEvery = time.Second     // at most; and only when a client connects
-	warnEvery   = time.Minute     // of files that cannot be used, and of a certificate that has expired
+	reloadEvery = time.Second     // at most, and only when a client connects
+	warnEvery   = time.Minute     // between warnings about unusable files or an expired certificate
 	keyGrace    = 3 * time.Second // for the certificate to follow a new key, before the log warns
 )
 
 var errExpired = errors.New("its certificate has expired")
 
-// Certificate is the one that the API port shows. It follows its files (TLS-4) by their content,
-// which holds however they are replaced: written over, renamed, or behind a link that is turned.
+// Certificate is the certificate of the API port. It is reloaded when the content of its files changes
+// (TLS-4), whether they are overwritten, renamed, or behind a symlink that changes.
 type Certificate struct {
 	certFile, keyFile string
 	clock             clock.Clock
@@ -34,10 +34,10 @@ type Certificate struct {
 	warnings          *telemetry.Limiter
 	inUse             atomic.Pointer[tls.Certificate]
 
-	mu          sync.Mutex // is held by the one handshake that reads the files; guards below
+	mu          sync.Mutex // held by the handshake that reads the files; guards the fields below
 	readAt      time.Time
-	chain, key  []byte    // the files that inUse was made of
-	keyOffSince time.Time // since when the key alone is another, and of no use; zero = it is not
+	chain, key  []byte    // the content that inUse was parsed from
+	keyOffSince time.Time // since when only the key has changed, and is unusable; zero otherwise
 }
 
 // LoadCertificate reads the files that the settings name.
@@ -53,8 +53,8 @@ func LoadCertificate(cfg config.HTTP, clk clock.Clock, log *slog.Logger) (*Certi
 // NotAfter is when the certificate in use expires.
 func (c *Certificate) NotAfter() time.Time { return c.inUse.Load().Leaf.NotAfter }
 
-// Listener speaks TLS on the connections of l. It offers no HTTP/2: the bound on connections is
-// one on requests only while each carries one at a time.
+// Listener wraps l in TLS. It offers no HTTP/2, because the connection limit bounds requests only
+// if each connection carries one at a time.
 func (c *Certificate) Listener(l net.Listener) net.Listener {
 	return tls.NewListener(l, &tls.Config{
 		MinVersion: tls.VersionTLS12, NextProtos: []string{"http/1.1"},
@@ -65,7 +65,7 @@ func (c *Certificate) Listener(l net.Listener) net.Listener {
 	})
 }
 
-// reload reads the files if it is time to. A disk that hangs holds up one handshake, not all.
+// reload reads the files if a reload is due. A hung disk blocks only one handshake.
 func (c *Certificate) reload() {
 	if !c.mu.TryLock() {
 		return
@@ -82,7 +82,7 @@ func (c *Certificate) reload() {
 	}
 	if err != nil && (!keyAlone || c.readAt.Sub(c.keyOffSince) >= keyGrace) {
 		kind := "files"
-		if errors.Is(err, errExpired) { // the warning of half a pair, a moment before, must not hide it
+		if errors.Is(err, errExpired) { // a recent warning about a mismatched key must not suppress this one
 			kind = "expired files"
 		}
 		c.warnings.Warn(c.log, kind, "http TLS files cannot be used; the certificate in use stays", "err", err, "not_after", c.NotAfter())
@@ -90,7 +90,7 @@ func (c *Certificate) reload() {
 	c.warnIfExpired()
 }
 
-// read takes the files into use. keyAlone says of an error that the certificate's file is unchanged.
+// read loads the files. With an error, keyAlone reports that the certificate's file is unchanged.
 func (c *Certificate) read() (keyAlone bool, err error) {
 	c.readAt = c.clock.Now()
 	chain, err := userfile.ReadPEM(c.certFile)

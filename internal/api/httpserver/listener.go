@@ -12,17 +12,17 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 )
 
-// restMin is for how long a connection has to be without a request until another may take its
-// place: the first one of a new connection is on its way, and the next of a busy client.
-const restMin = 500 * time.Millisecond
+// idleMin is how long a connection must be idle before it may be evicted. Until then the first request
+// of a new connection, or a busy client's next one, may be on its way.
+const idleMin = 500 * time.Millisecond
 
-// restPoll is how often a surplus client looks for such a connection.
-const restPoll = 50 * time.Millisecond
+// idlePoll is how often a waiting Accept looks for an idle connection.
+const idlePoll = 50 * time.Millisecond
 
-// LimitListener bounds the connections that are open at once. A surplus client waits until one
-// is closed, or at rest: one without a request, of the address that has the most, is closed for
-// it. So nobody keeps the others out by connections alone. 0 = no bound. The server that accepts
-// from it owns it.
+// LimitListener bounds the connections that are open at once. At the limit, a new client waits until
+// a connection is closed or an idle one can be evicted, starting with the address that has the most.
+// So idle connections cannot lock other clients out. 0 = no limit. The server that accepts from the
+// listener closes it.
 func LimitListener(l net.Listener, n int, clk clock.Clock) net.Listener {
 	if n <= 0 {
 		return l
@@ -61,7 +61,7 @@ func (l *limitListener) Accept() (net.Conn, error) {
 	}
 	host, _, _ := net.SplitHostPort(conn.RemoteAddr().String()) // "" is as good a name as any
 	c := &limitConn{Conn: conn, in: l, host: host}
-	c.rests()
+	c.markIdle()
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.open[c] = struct{}{}
@@ -70,13 +70,13 @@ func (l *limitListener) Accept() (net.Conn, error) {
 
 // waitForRoom returns false once the listener is closed.
 func (l *limitListener) waitForRoom() bool {
-	if _, full := l.atRest(); !full {
+	if _, full := l.evictable(); !full {
 		return true
 	}
-	timer := l.clock.NewTimer(restPoll)
+	timer := l.clock.NewTimer(idlePoll)
 	defer timer.Stop()
 	for {
-		out, full := l.atRest()
+		out, full := l.evictable()
 		if !full {
 			return true
 		}
@@ -87,16 +87,16 @@ func (l *limitListener) waitForRoom() bool {
 		select {
 		case <-l.freed:
 		case <-timer.C():
-			timer.Reset(restPoll)
+			timer.Reset(idlePoll)
 		case <-l.closed:
 			return false
 		}
 	}
 }
 
-// atRest is the connection that makes room for another when all are taken: of those at rest the
-// one that has been for the longest, of the address that has the most connections.
-func (l *limitListener) atRest() (out *limitConn, full bool) {
+// evictable picks the connection to evict at the limit: an idle one of the address that has the most
+// connections, and of those the one that has been idle the longest.
+func (l *limitListener) evictable() (out *limitConn, full bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.open) < l.max {
@@ -106,7 +106,7 @@ func (l *limitListener) atRest() (out *limitConn, full bool) {
 	for c := range l.open {
 		open[c.host]++
 	}
-	latest, best := l.now()-int64(restMin), int64(0)
+	latest, best := l.now()-int64(idleMin), int64(0)
 	for c := range l.open {
 		since := c.since.Load()
 		if since == 0 || since > latest {
@@ -125,17 +125,17 @@ func (l *limitListener) Close() error {
 	return l.Listener.Close()
 }
 
-// limitConn gives its place back when it is closed.
+// limitConn frees its slot when it is closed.
 type limitConn struct {
 	net.Conn
 	in     *limitListener
-	host   string       // at the other end
-	since  atomic.Int64 // when it came to rest; 0 while a request is served
-	before int64        // since, as the request that is served found it; its handler owns it
+	host   string       // the client's
+	since  atomic.Int64 // when it became idle; 0 while a request is served
+	before int64        // the value of since before the current request; only its handler uses it
 }
 
-// rests begins the rest, unless it goes on.
-func (c *limitConn) rests() { c.since.CompareAndSwap(0, c.in.now()) }
+// markIdle marks the connection as idle, unless it already is.
+func (c *limitConn) markIdle() { c.since.CompareAndSwap(0, c.in.now()) }
 
 // Close closes the connection.
 func (c *limitConn) Close() error {
@@ -150,8 +150,8 @@ func (c *limitConn) Close() error {
 	return err
 }
 
-// CloseWrite is what net/http looks for to end an answer before the connection:
-// a client that still sends its body reads the refusal instead of a reset.
+// CloseWrite lets net/http end a response before it closes the connection, so that
+// a client that is still sending its body reads the error and not a reset.
 func (c *limitConn) CloseWrite() error {
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
@@ -172,20 +172,20 @@ func withConn(ctx context.Context, conn net.Conn) context.Context {
 	return ctx
 }
 
-// noted is a handler whose connection is not at rest. Headers that arrive slowly, and what is left of a
-// refused body, are no request.
-type noted struct{ http.Handler }
+// trackBusy marks the connection as busy while a handler runs. It counts as idle while headers arrive slowly,
+// and while the remainder of a rejected body does.
+type trackBusy struct{ http.Handler }
 
-func (n noted) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (n trackBusy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if c, ok := r.Context().Value(connKey{}).(*limitConn); ok {
 		c.before = c.since.Swap(0)
-		defer c.rests()
+		defer c.markIdle()
 	}
 	n.Handler.ServeHTTP(w, r)
 }
 
-// Stranger says that the request of ctx is nobody's: its connection has been at rest all along, and
-// may be closed for another even while the answer is written. The request's handler calls it.
+// Stranger marks the request of ctx as unauthenticated. Its connection counts as idle throughout, and
+// may be evicted even while the response is written. The request's handler calls it.
 func Stranger(ctx context.Context) {
 	if c, ok := ctx.Value(connKey{}).(*limitConn); ok {
 		c.since.Store(c.before)

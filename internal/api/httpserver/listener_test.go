@@ -57,20 +57,20 @@ func TestConnectionsAtRestKeepNobodyOut(t *testing.T) {
 			return !errors.Is(err, io.ErrClosedPipe)
 		}
 		other := accept("10.0.0.1")
-		busy, rests := accept("10.0.0.2"), accept("10.0.0.2")
+		busy, markIdle := accept("10.0.0.2"), accept("10.0.0.2")
 		busy.since.Store(0)
 		time.Sleep(time.Second)
 		last := accept("10.0.0.2")
 		began := time.Now()
 		third := accept("10.0.0.3")
-		if !open(other) || !open(busy) || open(rests) || !open(last) || time.Since(began) > 0 {
+		if !open(other) || !open(busy) || open(markIdle) || !open(last) || time.Since(began) > 0 {
 			t.Errorf("open: the only one of an address %v, a busy one %v, the longest at rest %v, a later one %v; after %s",
-				open(other), open(busy), open(rests), open(last), time.Since(began))
+				open(other), open(busy), open(markIdle), open(last), time.Since(began))
 		}
 		other.since.Store(0)
 		third.since.Store(0)
 		accept("10.0.0.3")
-		if took := time.Since(began); open(last) || took < restMin || took > restMin+restPoll {
+		if took := time.Since(began); open(last) || took < idleMin || took > idleMin+idlePoll {
 			t.Errorf("another is accepted after %s, and a connection that has just come to rest is open: %v", took, open(last))
 		}
 		from <- "10.0.0.4" // has to wait

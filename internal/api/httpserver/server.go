@@ -1,5 +1,5 @@
-// Package httpserver holds the connections of the API port: how many there may be, how long
-// they may take, and their TLS. What is asked over them is the business of httpapi.
+// Package httpserver manages the connections of the API port: their limit, their timeouts
+// and TLS. Package httpapi serves the requests.
 package httpserver
 
 import (
@@ -12,13 +12,13 @@ import (
 	"github.com/narad-mq/narad/internal/base/config"
 )
 
-// headerTimeout is how long a client may take over the headers of a request.
+// headerTimeout is how long a client may take to send the headers of a request.
 const headerTimeout = 5 * time.Second
 
-// headerSlop is what net/http reads past MaxHeaderBytes before it refuses.
+// headerSlop is what net/http reads past MaxHeaderBytes before it rejects a request.
 const headerSlop = 4096
 
-// Handler answers requests, and may keep something for each connection.
+// Handler serves requests, and may keep something for each connection.
 type Handler interface {
 	http.Handler
 	// Connected returns the context of all requests of a new connection from addr.
@@ -33,14 +33,14 @@ func New(h Handler, cfg config.HTTP, log *slog.Logger) *http.Server {
 		return h.Connected(withConn(ctx, conn), conn.RemoteAddr().String())
 	}
 	return &http.Server{
-		Handler:                      noted{h},
+		Handler:                      trackBusy{h},
 		ConnContext:                  connected,
 		ReadHeaderTimeout:            headerTimeout,
 		ReadTimeout:                  cfg.ReadTimeout,
 		WriteTimeout:                 cfg.WriteTimeout,
 		IdleTimeout:                  cfg.IdleTimeout,
 		MaxHeaderBytes:               max(cfg.MaxHeaderBytes-headerSlop, 1),
-		DisableGeneralOptionsHandler: true, // OPTIONS * is a route nobody has
+		DisableGeneralOptionsHandler: true, // OPTIONS * is not a route
 		ErrorLog:                     slog.NewLogLogger(log.Handler(), slog.LevelDebug),
 	}
 }

@@ -180,7 +180,7 @@ func killAndStartAsTheBannerSays(t *testing.T, p *playground) {
 	}
 	for range 2 { // the second time it runs already
 		out, _ := must(t, "", strings.Fields(shown[1])...)
-		want(t, "start", out, "n3 runs at "+urls[2]+";.*\n")
+		want(t, "start", out, "n3 is running at "+urls[2]+";.*\n")
 	}
 	must(t, "", "cluster", "wait", "--timeout", "1m", "-s", urls[2])
 	testutil.Eventually(t, time.Minute, func() bool { return strings.Contains(p.err.String(), "is back") }, "a report of the start")

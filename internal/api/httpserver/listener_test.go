@@ -57,15 +57,15 @@ func TestConnectionsAtRestKeepNobodyOut(t *testing.T) {
 			return !errors.Is(err, io.ErrClosedPipe)
 		}
 		other := accept("10.0.0.1")
-		busy, markIdle := accept("10.0.0.2"), accept("10.0.0.2")
+		busy, idle := accept("10.0.0.2"), accept("10.0.0.2")
 		busy.since.Store(0)
 		time.Sleep(time.Second)
 		last := accept("10.0.0.2")
 		began := time.Now()
 		third := accept("10.0.0.3")
-		if !open(other) || !open(busy) || open(markIdle) || !open(last) || time.Since(began) > 0 {
+		if !open(other) || !open(busy) || open(idle) || !open(last) || time.Since(began) > 0 {
 			t.Errorf("open: the only one of an address %v, a busy one %v, the longest at rest %v, a later one %v; after %s",
-				open(other), open(busy), open(markIdle), open(last), time.Since(began))
+				open(other), open(busy), open(idle), open(last), time.Since(began))
 		}
 		other.since.Store(0)
 		third.since.Store(0)

@@ -74,6 +74,7 @@ type node struct {
 	// with every such change, so that a call can tell whether one came between.
 	up       atomic.Int64
 	accepted atomic.Int64 // messages that it answered with 202
+	released atomic.Bool  // it runs the binary of the last release
 }
 
 func (n *node) setUp(up bool) {

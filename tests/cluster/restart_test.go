@@ -96,6 +96,10 @@ func (r request) mayRefuseAck() []string {
 			return append([]string{"owner_down", "ack_not_delivered"}, ownRefusals...)
 		}
 	}
+	// A bb7354d node does not wait out its dial backoff towards a leader that has just come back.
+	if r.c.initial[r.at].released.Load() {
+		return []string{"ack_not_delivered"}
+	}
 	return nil
 }
 

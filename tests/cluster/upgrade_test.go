@@ -40,14 +40,15 @@ type probe struct {
 }
 
 // A cluster of the released commit is upgraded node by node under load. Then one node is rolled
-// back and upgraded again. No message is lost, stored twice or delivered after its ack, and a node
-// that is not restarting rejects no request.
+// back and upgraded again. No message is lost, stored twice or delivered after its ack, and an upgraded
+// node that is not restarting rejects no request.
 func TestUPG3RollingUpgradeAndRollback(t *testing.T) {
 	c := newCluster(t, 3, "NARAD_TOPIC_DEFAULT_REPLICAS=3")
 	c.copied = true
 	released, current := testutil.ReleaseBinary(t, testutil.ReleaseFormat2), testutil.Binary(t)
 	for _, n := range c.initial {
 		n.Binary = released
+		n.released.Store(true)
 	}
 	c.start(c.initial...)
 	r, finish := startRollout(c)
@@ -112,6 +113,7 @@ func (r *rollout) replace(n *node, binary, what string) {
 	r.c.stop(n)
 	r.serves(n.ID + " down to be " + what)
 	n.Binary = binary
+	n.released.Store(binary != testutil.Binary(r.t))
 	r.c.start(n)
 	want, _ := os.Stat(binary)
 	if got, err := os.Stat(fmt.Sprintf("/proc/%d/exe", n.Pid())); err != nil || !os.SameFile(got, want) {

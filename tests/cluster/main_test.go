@@ -10,7 +10,7 @@ import (
 
 // sideBySide is how many clusters run at a time unless -parallel says otherwise: nodes wait
 // for elections, leases and each other most of the time.
-const sideBySide = "3"
+const sideBySide = "6"
 
 func TestMain(m *testing.M) {
 	if !testutil.LongRun() { // every test is left out

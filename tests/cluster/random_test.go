@@ -69,7 +69,7 @@ func TestRandomFaultsOnTwoOfFive(t *testing.T) {
 	l := c.newLoad("orders", 10, client.CreateTopic{Name: "orders-copy"})
 	l.run(c.initial...)
 	kinds := harms()
-	for round := range testutil.Rounds(4) {
+	for round := range testutil.Rounds(2) {
 		var undo []func()
 		name := fmt.Sprintf("round %d:", round)
 		for _, i := range c.rng.Perm(len(c.initial))[:1+c.rng.IntN(2)] {

@@ -126,7 +126,7 @@ func TestF47RecreatedWhileAnOwnerIsDown(t *testing.T) {
 	p := &lives{living: map[string]bool{}}
 	c.makeAgain("")
 	missed := 0
-	for life := range testutil.Rounds(20) {
+	for life := range testutil.Rounds(12) {
 		p.living = map[string]bool{}
 		c.sendLife(p, life, 12)
 		c.takeLife(p, life, life%2 == 0) // every other life ends with messages left

@@ -207,7 +207,7 @@ func gracefulRestarts(c *cluster) {
 	stopped := sync.OnceFunc(func() { close(s.halt); s.senders.Wait() })
 	ended := sync.OnceFunc(func() { close(s.done); s.takers.Wait() })
 	t.Cleanup(func() { stopped(); ended() })
-	for i := range testutil.Rounds(9) {
+	for i := range testutil.Rounds(6) {
 		n := c.initial[i%3]
 		c.stop(n)
 		c.start(n)

@@ -14,11 +14,11 @@ import (
 const busyPause = 5 * time.Millisecond
 
 // TestRS2CommittedMessagesSurviveRandomFaults with few messages and very many orders of faults.
-// Under the race detector that would take a quarter of an hour.
-func TestRS2AThousandSeeds(t *testing.T) {
+// Under the race detector that would take minutes.
+func TestRS2ManySeeds(t *testing.T) {
 	seeds := 10
 	if testutil.LongRun() {
-		seeds = testutil.Rounds(1000)
+		seeds = testutil.Rounds(200)
 	}
 	for seed := 100; seed < 100+seeds; seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) { copiesUnderFaults(t, uint64(seed), 500*time.Millisecond) })

@@ -179,7 +179,7 @@ func TestRS7bAnyReadThatHangsCounts(t *testing.T) {
 			_, _ = n.running().Consume(context.Background(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
 		},
 		"for repeats": func(n *node) {
-			_, _ = n.running().Find(context.Background(), "t", 0, []model.Source{{Origin: 1, Seq: 1}}, 0)
+			_, _ = n.running().Find(context.Background(), "t", 0, []model.DedupID{{Origin: 1, Seq: 1}}, 0)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -16,8 +16,8 @@ import (
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
-// ReadCopy implements replica.Sender.
-func (l wire) ReadCopy(ctx context.Context, to string, r peer.CopyRead) (c commitlog.Chunk, err error) {
+// ReadReplica implements replica.Sender.
+func (l wire) ReadReplica(ctx context.Context, to string, r peer.ReplicaRead) (c commitlog.Chunk, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	err = l.send(ctx, to, func(n *node) (err error) {
@@ -25,7 +25,7 @@ func (l wire) ReadCopy(ctx context.Context, to string, r peer.CopyRead) (c commi
 		if b == nil {
 			return peer.ErrUnreached
 		}
-		c, err = b.ReadCopy(ctx, r)
+		c, err = b.ReadReplica(ctx, r)
 		return err
 	})
 	return c, err

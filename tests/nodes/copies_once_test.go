@@ -44,13 +44,13 @@ func TestDSP9SearchDoesNotOvertakeACommitThatWaits(t *testing.T) {
 		must(t, w.nodes[0].store(1))
 		pass(5 * time.Second)
 		w.link("n0", "n1", fault{delay: 600 * time.Millisecond})
-		var last model.Source
+		var last model.DedupID
 		for i := range 2 {
-			last = model.Source{Origin: 7, Seq: uint64(i + 1)}
-			go b.Commit(t.Context(), "t", 0, []model.Record{{Content: model.Content{Payload: []byte("m")}, Source: last}})
+			last = model.DedupID{Origin: 7, Seq: uint64(i + 1)}
+			go b.Commit(t.Context(), "t", 0, []model.Record{{Content: model.Content{Payload: []byte("m")}, DedupID: last}})
 			pass(50 * time.Millisecond)
 		}
-		if at, err := b.Find(t.Context(), "t", 0, []model.Source{last}, 0); err != nil || at[0] != 2 {
+		if at, err := b.Find(t.Context(), "t", 0, []model.DedupID{last}, 0); err != nil || at[0] != 2 {
 			t.Errorf("found at %v, want 2: %v", at, err)
 		}
 		pass(5 * time.Second)

@@ -183,7 +183,7 @@ func (w *world) watch(ctx context.Context, silent func(*node) bool) {
 }
 
 // Copy implements replica.Sender.
-func (l wire) Copy(ctx context.Context, to string, steps []peer.CopyStep) (answers []peer.CopyAnswer, err error) {
+func (l wire) Replicate(ctx context.Context, to string, steps []peer.AppendRequest) (answers []peer.AppendResponse, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
 	err = l.send(ctx, to, func(n *node) error {
@@ -191,13 +191,13 @@ func (l wire) Copy(ctx context.Context, to string, steps []peer.CopyStep) (answe
 		if b == nil {
 			return peer.ErrUnreached
 		}
-		if answers = b.Copy(ctx, steps); ctx.Err() != nil { // its sender has given up
+		if answers = b.Replicate(ctx, steps); ctx.Err() != nil { // its sender has given up
 			return ctx.Err()
 		}
 		if f := l.from.w.linkOf(l.from.id, to); f.twice {
 			time.AfterFunc(f.delay, func() {
 				if b := n.running(); b != nil {
-					b.Copy(context.Background(), steps)
+					b.Replicate(context.Background(), steps)
 				}
 			})
 		}

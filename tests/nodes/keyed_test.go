@@ -18,7 +18,7 @@ import (
 // where it is, and then once more.
 func insist(ctx context.Context, w *world, r *rand.Rand, key string) {
 	m := ingress.Message{Content: model.Content{Payload: []byte(key)}, Partition: ingress.AnyPartition, IdempotencyKey: key}
-	var at []ingress.Place
+	var at []ingress.Position
 	for len(at) < 2 && ctx.Err() == nil {
 		n := w.nodes[r.IntN(len(w.nodes))]
 		w.mu.Lock()

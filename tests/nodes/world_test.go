@@ -141,7 +141,7 @@ func (n *node) start() {
 	in, err = ingress.Open(ingress.Options{
 		FS: n.fs, Dir: dataDir + "/ingress/produce", Node: n.id, Clock: clock.Real(), Logger: w.log,
 		Directory: w, Schemas: w, Placement: placement{n}, Confirmer: w, ReserveBytes: reserve,
-		Draining: n.draining.Load, HandOn: wire{n}.handOn,
+		Draining: n.draining.Load, Forward: wire{n}.handOn,
 		RequireFormat: func(context.Context, model.DataFormat) error { return nil },
 	})
 	must(w.t, err)
@@ -344,7 +344,7 @@ func (l local) Commit(ctx context.Context, topic string, partition int, recs []m
 	return b.Commit(ctx, topic, partition, recs)
 }
 
-func (l local) Find(ctx context.Context, topic string, partition int, sources []model.Source, since int64) ([]int64, error) {
+func (l local) Find(ctx context.Context, topic string, partition int, sources []model.DedupID, since int64) ([]int64, error) {
 	b := l.n.running()
 	if b == nil {
 		return nil, model.ErrShuttingDown
@@ -420,7 +420,7 @@ func (l wire) handOn(ctx context.Context, records [][]byte) error {
 			if in == nil {
 				return peer.ErrUnreached
 			}
-			return in.TakeOn(ctx, records)
+			return in.AcceptForwarded(ctx, records)
 		}); err == nil {
 			return nil
 		}

@@ -149,7 +149,7 @@ func markAsOriginal(t *testing.T, path string) {
 	store, err := raftboltdb.NewBoltStore(path)
 	check(t, err)
 	const noCreationTime = 1 // what a node records on a file system that has none
-	check(t, store.SetUint64([]byte("NaradVotes"), max(uint64(disk.OS{}.Born(path)), noCreationTime)))
+	check(t, store.SetUint64([]byte("NaradVotes"), max(uint64(disk.OS{}.CreatedAt(path)), noCreationTime)))
 	check(t, store.Close())
 }
 

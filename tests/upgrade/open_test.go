@@ -217,17 +217,17 @@ func verifyIdempotencyKeys(t *testing.T, dataDir string, topic client.Topic, key
 	}
 	for _, m := range keyed {
 		got := findKeys(t, dataDir, model.Incarnation(topic.ID), m,
-			model.KeySource(m.IdempotencyKey, &model.Content{Key: m.Key, Payload: m.Payload}),
-			model.KeySource(m.IdempotencyKey, &model.Content{Key: m.Key, Payload: []byte("another payload")}),
-			model.KeySource("an unused key", &model.Content{Key: m.Key, Payload: m.Payload}))
-		if want := []int64{m.Offset, model.OtherStored, model.NotStored}; !slices.Equal(got, want) {
+			model.KeyDedupID(m.IdempotencyKey, &model.Content{Key: m.Key, Payload: m.Payload}),
+			model.KeyDedupID(m.IdempotencyKey, &model.Content{Key: m.Key, Payload: []byte("another payload")}),
+			model.KeyDedupID("an unused key", &model.Content{Key: m.Key, Payload: m.Payload}))
+		if want := []int64{m.Offset, model.KeyConflict, model.NotStored}; !slices.Equal(got, want) {
 			t.Fatalf("idempotency key %s of %s on %s: a retry, a reuse and a new key found %v, want %v", m.IdempotencyKey, m.Topic, filepath.Base(dataDir), got, want)
 		}
 	}
 }
 
 // findKeys opens the partition of m at the time of m and looks the sources up.
-func findKeys(t *testing.T, dataDir string, id model.Incarnation, m message, sources ...model.Source) []int64 {
+func findKeys(t *testing.T, dataDir string, id model.Incarnation, m message, sources ...model.DedupID) []int64 {
 	clk, log := clock.NewFake(time.Unix(m.Time+1, 0)), slog.New(slog.DiscardHandler)
 	positions := position.NewCommitter(position.Options{FS: disk.OS{}, Clock: clk, Logger: log})
 	defer positions.Close()

@@ -77,14 +77,14 @@ func encodePage(page *router.Page) []byte {
 }
 
 // cursorParam reads a page cursor, which is the field next of an earlier page.
-func cursorParam(p param) (router.Place, error) {
+func cursorParam(p param) (router.PageCursor, error) {
 	before, after, _ := strings.Cut(cmp.Or(p.value, "0:0"), ":")
 	partition, badPartition := strconv.ParseUint(before, 10, 31)
 	offset, badOffset := strconv.ParseUint(after, 10, 63)
 	if badPartition != nil || badOffset != nil {
-		return router.Place{}, request.Invalid("after must be the next of an earlier response")
+		return router.PageCursor{}, request.Invalid("after must be the next of an earlier response")
 	}
-	return router.Place{Partition: int(partition), Offset: int64(offset)}, nil
+	return router.PageCursor{Partition: int(partition), Offset: int64(offset)}, nil
 }
 
 // parseTime reads a time that names a position in a log.
@@ -147,7 +147,7 @@ func (a *API) replayBatch(c *call, be *Backends) error {
 	if err := cmp.Or(err, badOffset, badLimit); err != nil {
 		return err
 	}
-	messages, err := browser.Replay(c.req.Context(), router.Place{Partition: partition, Offset: offset}, limit)
+	messages, err := browser.Replay(c.req.Context(), router.PageCursor{Partition: partition, Offset: offset}, limit)
 	if err != nil {
 		return err
 	}

@@ -34,7 +34,7 @@ func (f failingOwner) Commit(context.Context, string, int, []model.Record) (int6
 	return 0, f.err
 }
 
-func (f failingOwner) Find(context.Context, string, int, []model.Source, int64) ([]int64, error) {
+func (f failingOwner) Find(context.Context, string, int, []model.DedupID, int64) ([]int64, error) {
 	return nil, f.err
 }
 

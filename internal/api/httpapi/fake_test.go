@@ -147,12 +147,12 @@ func (f *fake) AcceptMany(ctx context.Context, _ string, ms []ingress.Message) e
 	return f.err
 }
 
-func (f *fake) Commit(ctx context.Context, topic string, m ingress.Message) (ingress.Place, error) {
-	return ingress.Place{}, f.Accept(ctx, topic, m)
+func (f *fake) Commit(ctx context.Context, topic string, m ingress.Message) (ingress.Position, error) {
+	return ingress.Position{}, f.Accept(ctx, topic, m)
 }
 
-func (f *fake) CommitMany(ctx context.Context, topic string, ms []ingress.Message) ([]ingress.Place, error) {
-	return make([]ingress.Place, len(ms)), f.AcceptMany(ctx, topic, ms)
+func (f *fake) CommitMany(ctx context.Context, topic string, ms []ingress.Message) ([]ingress.Position, error) {
+	return make([]ingress.Position, len(ms)), f.AcceptMany(ctx, topic, ms)
 }
 
 func (f *fake) Ready() error { return f.err }

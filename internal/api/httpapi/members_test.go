@@ -246,7 +246,7 @@ func TestCPT5NodeStatusListsTheMovesToTheMember(t *testing.T) {
 // The transport's words for it say nothing to an operator.
 func TestListMembersDetailOfOneThatTakesNoRequests(t *testing.T) {
 	busy := func(context.Context) (peer.NodeStatus, error) {
-		return peer.NodeStatus{}, fmt.Errorf("%w: Application error 0x2 (remote)", peer.ErrTakesNone)
+		return peer.NodeStatus{}, fmt.Errorf("%w: Application error 0x2 (remote)", peer.ErrNotAccepting)
 	}
 	s := serveRoster(t, &nodes{status: map[string]func(context.Context) (peer.NodeStatus, error){"h1:7942": busy, "h2:7942": busy, "h3:7942": busy}})
 	s.do(t, "GET", "/v1/cluster/members?detail=true", "").expect(t, 200, `"status_error":"the member takes no requests now: it is stopping or busy"`)

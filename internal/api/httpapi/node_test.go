@@ -232,10 +232,10 @@ type alone struct{ *metastore.Store }
 
 func (alone) ChangeReplicas(context.Context, []catalog.ReplicaChange) error { return peer.ErrUnreached }
 
-func (alone) Copy(context.Context, string, []peer.CopyStep) ([]peer.CopyAnswer, error) {
+func (alone) Replicate(context.Context, string, []peer.AppendRequest) ([]peer.AppendResponse, error) {
 	return nil, peer.ErrUnreached
 }
 
-func (alone) ReadCopy(context.Context, string, peer.CopyRead) (commitlog.Chunk, error) {
+func (alone) ReadReplica(context.Context, string, peer.ReplicaRead) (commitlog.Chunk, error) {
 	return commitlog.Chunk{}, peer.ErrUnreached
 }

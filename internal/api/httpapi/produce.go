@@ -74,7 +74,7 @@ func idempotencyKey(values []string) (string, error) {
 // placeBytes is the usual encoded size of a position.
 const placeBytes = 40
 
-func appendPlace(dst []byte, p ingress.Place) []byte {
+func appendPlace(dst []byte, p ingress.Position) []byte {
 	dst = strconv.AppendInt(append(dst, `{"partition":`...), int64(p.Partition), 10)
 	dst = strconv.AppendInt(append(dst, `,"offset":`...), p.Offset, 10)
 	return append(dst, '}')

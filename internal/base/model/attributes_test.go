@@ -100,7 +100,7 @@ func TestOnlyLocalAttributesStayBehind(t *testing.T) {
 }
 
 func TestAnIdempotencyKeyCoversUserAttributes(t *testing.T) {
-	source := func(a Attributes) Source { return KeySource("k", &Content{Payload: []byte("p"), Attrs: a}) }
+	source := func(a Attributes) DedupID { return KeyDedupID("k", &Content{Payload: []byte("p"), Attrs: a}) }
 	if a, b := source(attrs(TagTest, 1)), source(attrs(TagTest, 2)); a == b || a == source(nil) || a.Name() != b.Name() {
 		t.Errorf("%+v, %+v", a, b)
 	}

@@ -88,8 +88,8 @@ var (
 	ErrTooLarge = errors.New("message too large")
 	// ErrNotEnoughReplicas: too few replicas are in sync to commit (RS-6); nothing was stored.
 	ErrNotEnoughReplicas = errors.New("not enough copies are in sync; retry")
-	// ErrRepeated: some of the records are duplicates, by idempotency key or by source; the partition stored none.
-	ErrRepeated = errors.New("some of these records are duplicates of stored records")
+	// ErrDuplicate: some of the records are duplicates, by idempotency key or by source; the partition stored none.
+	ErrDuplicate = errors.New("some of these records are duplicates of stored records")
 	// ErrKeyReused: an idempotency key was used before with a different message.
 	ErrKeyReused = errors.New("idempotency key was already used for a different message")
 	// ErrKeyBusy: a partition has reached its limit of remembered idempotency keys.

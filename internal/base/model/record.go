@@ -42,7 +42,7 @@ type Record struct {
 	Content
 	AcceptedAt  int64       // Unix milliseconds; 0 for a fan-out copy
 	Incarnation Incarnation // of the topic that it was accepted for; "" = commit by topic name
-	Source      Source
+	DedupID     DedupID
 }
 
 // Message is a record as stored in a partition.

@@ -95,7 +95,7 @@ var refusals = [...]refusalRow{
 	{is: ErrAckUnanswered, status: 502, code: "ack_unanswered", plain: true},
 	{is: ErrNotLeader, status: 421, code: "not_leader", text: "not the metastore leader", nodes: true},
 	{is: ErrIncarnation, status: 412, code: "incarnation", nodes: true},
-	{is: ErrRepeated, status: 409, code: "repeated", nodes: true},
+	{is: ErrDuplicate, status: 409, code: "repeated", nodes: true},
 	{is: ErrHeldBack, status: 412, code: "old_release", own: true},
 	{is: ErrPurgeDeferred, status: 503, code: "purge_deferred", nodes: true},
 	{is: ErrTrailingData, status: 400, code: "trailing_data", nodes: true},

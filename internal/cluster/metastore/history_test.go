@@ -151,6 +151,6 @@ func TestAnotherHistoryRefusesTheStart(t *testing.T) {
 		mustPropose(t, s, create(name))
 	}
 	must(t, s.Close())
-	must(t, testutil.CopyFile(filepath.Join(other, raftName), filepath.Join(dir, raftName)))
+	must(t, testutil.Sidecar(filepath.Join(other, raftName), filepath.Join(dir, raftName)))
 	refuses(t, dir, errAnotherHistory.Error())
 }

@@ -145,12 +145,12 @@ func TestStagedDirectories(t *testing.T) {
 	from := func(moment, name string) func(*testing.T, string) {
 		return func(t *testing.T, dir string) {
 			must(t, os.RemoveAll(filepath.Join(dir, name)))
-			must(t, narad.CopyFile(filepath.Join(st.old[moment], name), filepath.Join(dir, name)))
+			must(t, narad.Sidecar(filepath.Join(st.old[moment], name), filepath.Join(dir, name)))
 		}
 	}
 	leave := func(name string, part float64) func(*testing.T, string) {
 		return func(t *testing.T, dir string) {
-			must(t, narad.CopyFile(filepath.Join(st.old["b"], catalog.File), filepath.Join(dir, name)))
+			must(t, narad.Sidecar(filepath.Join(st.old["b"], catalog.File), filepath.Join(dir, name)))
 			tear(t, filepath.Join(dir, name), part)
 		}
 	}

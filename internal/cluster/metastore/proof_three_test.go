@@ -111,7 +111,7 @@ func TestF26F28OneOfThreeWithDamagedFiles(t *testing.T) {
 			path := filepath.Join(c.nodes[i].dir, tc.file)
 			old := filepath.Join(t.TempDir(), tc.file)
 			if tc.harm == nil {
-				must(t, narad.CopyFile(path, old))
+				must(t, narad.Sidecar(path, old))
 			}
 			c.start(i)
 			more("between")
@@ -119,7 +119,7 @@ func TestF26F28OneOfThreeWithDamagedFiles(t *testing.T) {
 			c.kill(i)
 			if tc.harm == nil {
 				must(t, os.RemoveAll(path))
-				must(t, narad.CopyFile(old, path))
+				must(t, narad.Sidecar(old, path))
 			} else {
 				tc.harm(t, path)
 			}

@@ -37,7 +37,7 @@ const (
 
 // mark returns the vote mark that allows this volume's node to vote.
 func (o Options) mark() uint64 {
-	return max(uint64(volume.Born(filepath.Join(o.Dir, raftName))), markYes)
+	return max(uint64(volume.CreatedAt(filepath.Join(o.Dir, raftName))), markYes)
 }
 
 // initVote makes sure that the volume has a vote mark. An empty volume may not vote, and a volume that was in use

@@ -97,7 +97,7 @@ func TestEmptyVolumeElectsNobody(t *testing.T) {
 // back on an operator's word.
 func TestCopiedVolumeElectsNobody(t *testing.T) {
 	testutil.Long(t)
-	if volume.Born(t.TempDir()) == 0 {
+	if volume.CreatedAt(t.TempDir()) == 0 {
 		t.Skip("the file system does not say when a file was created")
 	}
 	c := newCluster(t, 3, nil)

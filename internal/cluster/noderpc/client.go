@@ -27,9 +27,9 @@ const (
 // other error from Call, the outcome is unknown.
 var ErrUnreached = errors.New("node not reached")
 
-// ErrTakesNone means that the node said it accepts no requests, because it is stopping or at
+// ErrNotAccepting means that the node said it accepts no requests, because it is stopping or at
 // capacity. The error also matches ErrUnreached.
-var ErrTakesNone = errors.New("the node is not accepting requests")
+var ErrNotAccepting = errors.New("the node is not accepting requests")
 
 // Errors of a call. The first two are wrapped with ErrUnreached.
 var (

@@ -162,7 +162,7 @@ func (st *clientStream) read() {
 	for _, w := range waiters {
 		w.answer <- answer{err: end}
 	}
-	if errors.Is(err, ErrTakesNone) {
+	if errors.Is(err, ErrNotAccepting) {
 		st.writer.close() // close gracefully, so that the peer still gets the queued cancels
 		return
 	}
@@ -172,13 +172,13 @@ func (st *clientStream) read() {
 
 // ranNone reports whether end proves that the peer ran none of the requests that got no response.
 func (st *clientStream) ranNone(end error) bool {
-	return errors.Is(end, ErrTakesNone) || closedBy(end, closeRejected) && !st.proven
+	return errors.Is(end, ErrNotAccepting) || closedBy(end, closeRejected) && !st.proven
 }
 
 func (st *clientStream) readFrame(r *bufio.Reader) error {
 	head, err := readHead(r, &st.scratch, frameMax)
 	if errors.Is(err, io.EOF) {
-		return ErrTakesNone
+		return ErrNotAccepting
 	}
 	if err == nil {
 		err = st.readRest(r, head)
@@ -242,7 +242,7 @@ func decodeAnswer(kind frameType, body []byte) answer {
 		}
 		return answer{err: &ProtocolError{Text: text}}
 	case frameRefused:
-		return answer{err: fmt.Errorf("%w: %w", ErrUnreached, ErrTakesNone)}
+		return answer{err: fmt.Errorf("%w: %w", ErrUnreached, ErrNotAccepting)}
 	}
 	return answer{} // a pong
 }

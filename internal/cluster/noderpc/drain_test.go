@@ -217,7 +217,7 @@ func TestStreamLearnsOfTheEndFirst(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := p.link.Load().openFailed(&quic.ApplicationError{Remote: true, ErrorCode: closeBusy}); !errors.Is(err, ErrTakesNone) {
+	if err := p.link.Load().openFailed(&quic.ApplicationError{Remote: true, ErrorCode: closeBusy}); !errors.Is(err, ErrNotAccepting) {
 		t.Errorf("got %v", err)
 	}
 }

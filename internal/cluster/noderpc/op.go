@@ -44,7 +44,7 @@ const (
 	OpRebalance           Op = 40
 	OpDecommission        Op = 41
 	OpFind                Op = 42
-	OpTakeOn              Op = 43
+	OpAcceptForwarded     Op = 43
 	OpChangePartition     Op = 44
 	OpPeek                Op = 46
 	OpOffsetAt            Op = 47
@@ -83,7 +83,7 @@ var opNames = [opCount]string{
 	OpRemoteWrite: "remote_write", OpRemoteCheck: "remote_check",
 	OpPeek: "peek", OpOffsetAt: "offset_at", OpPurgeQueue: "purge_queue", OpSeek: "seek",
 	OpRelease: "release", OpCopy: "copy", OpChangeReplicas: "change_replicas",
-	OpRebalance: "rebalance", OpDecommission: "decommission", OpFind: "find", OpTakeOn: "take_on",
+	OpRebalance: "rebalance", OpDecommission: "decommission", OpFind: "find", OpAcceptForwarded: "take_on",
 	OpChangePartition: "change_partition", OpUnreachable: "unreachable", OpPending: "pending", OpRaiseFormat: "raise_format",
 	OpReadBacklog: "read_backlog", OpReadExtent: "read_extent", OpReadFrames: "read_frames", OpReadCopy: "read_copy",
 }

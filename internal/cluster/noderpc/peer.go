@@ -175,12 +175,12 @@ func closedAsRejecting(cause error) bool {
 	return closedBy(cause, closeRejected) || closedBy(cause, closeBusy)
 }
 
-// explainClose adds ErrTakesNone or ErrProof to cause if the peer closed the connection as busy or
+// explainClose adds ErrNotAccepting or ErrProof to cause if the peer closed the connection as busy or
 // rejected.
 func explainClose(cause error) error {
 	switch {
 	case closedBy(cause, closeBusy):
-		return fmt.Errorf("%w: %w", ErrTakesNone, cause)
+		return fmt.Errorf("%w: %w", ErrNotAccepting, cause)
 	case closedBy(cause, closeRejected):
 		return fmt.Errorf("%w: %w", ErrProof, cause)
 	}

@@ -56,7 +56,7 @@ type History struct {
 // before the range was read.
 type Extent struct {
 	Oldest, End int64
-	Files       []CopyFile
+	Files       []Sidecar
 	History     History
 }
 
@@ -149,7 +149,7 @@ func DecodeExtent(d *noderpc.Decoder) (x Extent, err error) {
 	return x, d.Done()
 }
 
-// Encode returns the frames in the form that archives store and ReadCopy returns. Partition leaders
+// Encode returns the frames in the form that archives store and ReadReplica returns. Partition leaders
 // send it after the History.
 func (f Frames) Encode() (e noderpc.Encoder) {
 	e.AppendBool(f.Expired)

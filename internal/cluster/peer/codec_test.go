@@ -124,7 +124,7 @@ func dataMessages() []message {
 
 // sourceMessages are about where records come from.
 func sourceMessages() []message {
-	sourced := []model.Record{{Content: model.Content{Payload: []byte("p")}, Source: model.Source{Origin: 1 << 63, Seq: 2}}, {Content: model.Content{Payload: []byte{}}}}
+	sourced := []model.Record{{Content: model.Content{Payload: []byte("p")}, DedupID: model.DedupID{Origin: 1 << 63, Seq: 2}}, {Content: model.Content{Payload: []byte{}}}}
 	return []message{
 		commitMessage("commit with sources", commitRequest{topic: "orders", partition: 7, recs: sourced},
 			str("orders")+"00000007"+"00000002"+"00"+"0000000000000000"+str("p")+"00"+"0000000000000000"+"00000000"+
@@ -140,10 +140,10 @@ func sourceMessages() []message {
 		{
 			name: "find",
 			encode: func(e *noderpc.Encoder) error {
-				return (&findRequest{"t", 3, 1_700_000_000_001, []model.Source{{Origin: 1, Seq: 2}}}).encode(e)
+				return (&findRequest{"t", 3, 1_700_000_000_001, []model.DedupID{{Origin: 1, Seq: 2}}}).encode(e)
 			},
 			decode: func(d *noderpc.Decoder) (any, error) { return decodeFind(d) },
-			want:   findRequest{"t", 3, 1_700_000_000_001, []model.Source{{Origin: 1, Seq: 2}}},
+			want:   findRequest{"t", 3, 1_700_000_000_001, []model.DedupID{{Origin: 1, Seq: 2}}},
 			golden: str("t") + "00000003" + "0000018bcfe56801" + "00000001" + "0000000000000001" + "0000000000000002",
 		},
 		{

@@ -13,7 +13,7 @@ import (
 // retains the keys and payloads, because the log caches what it wrote.
 type Committer interface {
 	Commit(ctx context.Context, topic string, partition int, recs []model.Record) (first int64, err error)
-	Find(ctx context.Context, topic string, partition int, sources []model.Source, since int64) (offsets []int64, err error)
+	Find(ctx context.Context, topic string, partition int, sources []model.DedupID, since int64) (offsets []int64, err error)
 }
 
 // recordBytesMin is the encoded size of a record without key and payload: the key's presence byte,
@@ -67,8 +67,8 @@ func (r *commitRequest) encode(e *noderpc.Encoder) (fits []shape, err error) {
 		e.AppendI64(rec.AcceptedAt)
 		e.AppendBytes(rec.Payload)
 		named = named || rec.Incarnation != ""
-		sourced = sourced || rec.Source != model.Source{}
-		keyed = keyed || rec.Source.HasKey()
+		sourced = sourced || rec.DedupID != model.DedupID{}
+		keyed = keyed || rec.DedupID.HasKey()
 		attributed = attributed || len(rec.Attrs) > 0
 	}
 	fits = append(fits, shape{0, len(*e)})
@@ -78,7 +78,7 @@ func (r *commitRequest) encode(e *noderpc.Encoder) (fits []shape, err error) {
 	}
 	if sourced || attributed {
 		for i := range r.recs {
-			appendSource(e, r.recs[i].Source)
+			appendSource(e, r.recs[i].DedupID)
 		}
 		fits = append(fits, shape{featureSources, len(*e)})
 	}
@@ -132,7 +132,7 @@ func decodeCommit(d *noderpc.Decoder, level model.ReleaseLevel) (r commitRequest
 	}
 	if supports(level, featureSources) && d.More() {
 		for i := range r.recs {
-			r.recs[i].Source = readSource(d)
+			r.recs[i].DedupID = readSource(d)
 		}
 		for i, attributed := 0, d.More(); attributed && bad == nil && i < len(r.recs); i++ {
 			if r.recs[i].Attrs, err = model.ParseAttributes(d.Bytes()); err != nil {

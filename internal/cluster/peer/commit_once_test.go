@@ -10,7 +10,7 @@ import (
 )
 
 var retried = model.Batch{PartitionKey: model.PartitionKey{Topic: "t", Partition: 3}, Since: 1_700_000_000_001,
-	Records: []model.Record{{Content: model.Content{Payload: []byte("p")}, Source: model.NumberSource(1, 2)}}}
+	Records: []model.Record{{Content: model.Content{Payload: []byte("p")}, DedupID: model.SequenceDedupID(1, 2)}}}
 
 // commitOnceMessages are the golden vectors of op 63.
 func commitOnceMessages() []message {

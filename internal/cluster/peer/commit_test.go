@@ -31,12 +31,12 @@ func (s *stored) Commit(_ context.Context, topic string, partition int, recs []m
 }
 
 // Find has what was committed; since is taken for the offset to begin at.
-func (s *stored) Find(_ context.Context, topic string, partition int, sources []model.Source, since int64) ([]int64, error) {
+func (s *stored) Find(_ context.Context, topic string, partition int, sources []model.DedupID, since int64) ([]int64, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	offsets := slices.Repeat([]int64{-1}, len(sources))
 	for i := range offsets {
-		at := slices.IndexFunc(s.recs[since:], func(r model.Record) bool { return r.Source == sources[i] })
+		at := slices.IndexFunc(s.recs[since:], func(r model.Record) bool { return r.DedupID == sources[i] })
 		if at >= 0 && topic == s.topic && partition == s.part {
 			offsets[i] = since + int64(at)
 		}

@@ -16,7 +16,7 @@ const compressMin = 4 << 10 // bytes; below this, the cost is per packet
 
 // compress compresses the frames of a step if that is worthwhile, appending the result to buf. It
 // returns buf.
-func (s *CopyStep) compress(buf []byte) []byte {
+func (s *AppendRequest) compress(buf []byte) []byte {
 	if len(s.Chunk.Frames) < compressMin {
 		return buf
 	}
@@ -30,13 +30,13 @@ func (s *CopyStep) compress(buf []byte) []byte {
 }
 
 // decompress reverses compress. It always copies the frames, because the request buffer is reused.
-func (s *CopyStep) decompress() error {
+func (s *AppendRequest) decompress() error {
 	if !s.Packed {
 		s.Chunk.Frames = bytes.Clone(s.Chunk.Frames)
 		return nil
 	}
-	if n, err := s2.DecodedLen(s.Chunk.Frames); err != nil || n > CopyBytesMax {
-		return fmt.Errorf("%w: compressed frames of %d bytes, at most %d: %w", model.ErrInvalid, n, CopyBytesMax, err)
+	if n, err := s2.DecodedLen(s.Chunk.Frames); err != nil || n > AppendBytesMax {
+		return fmt.Errorf("%w: compressed frames of %d bytes, at most %d: %w", model.ErrInvalid, n, AppendBytesMax, err)
 	}
 	frames, err := s2.Decode(nil, s.Chunk.Frames)
 	if err != nil {

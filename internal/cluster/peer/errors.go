@@ -16,9 +16,9 @@ import (
 // *StatusError, the outcome of the call is unknown.
 var ErrUnreached = noderpc.ErrUnreached
 
-// ErrTakesNone means that the node said it accepts no requests now. The error also matches
+// ErrNotAccepting means that the node said it accepts no requests now. The error also matches
 // ErrUnreached.
-var ErrTakesNone = noderpc.ErrTakesNone
+var ErrNotAccepting = noderpc.ErrNotAccepting
 
 // StatusError is a peer's error response. errors.Is matches the corresponding sentinel of package
 // model, and errors.As extracts a *model.AgedOutError or a model.Forbidden.

@@ -19,7 +19,7 @@ func (f commits) Commit(ctx context.Context, topic string, partition int, recs [
 	return f(ctx, topic, partition, recs)
 }
 
-func (f commits) Find(ctx context.Context, topic string, partition int, sources []model.Source, _ int64) ([]int64, error) {
+func (f commits) Find(ctx context.Context, topic string, partition int, sources []model.DedupID, _ int64) ([]int64, error) {
 	_, err := f(ctx, topic, partition, nil)
 	return make([]int64, len(sources)), err
 }

@@ -15,7 +15,7 @@ type findRequest struct {
 	topic     string
 	partition int
 	since     int64 // Unix milliseconds
-	sources   []model.Source
+	sources   []model.DedupID
 }
 
 func (r *findRequest) encode(e *noderpc.Encoder) error {
@@ -37,7 +37,7 @@ func decodeFind(d *noderpc.Decoder) (r findRequest, err error) {
 	if n > CommitRecordsMax {
 		return r, fmt.Errorf("%w: search for %d records, at most %d", model.ErrInvalid, n, CommitRecordsMax)
 	}
-	r.sources = make([]model.Source, n)
+	r.sources = make([]model.DedupID, n)
 	for i := range r.sources {
 		r.sources[i] = readSource(d)
 	}
@@ -50,13 +50,13 @@ func decodeFind(d *noderpc.Decoder) (r findRequest, err error) {
 	return r, topicName(r.topic)
 }
 
-func appendSource(e *noderpc.Encoder, s model.Source) {
+func appendSource(e *noderpc.Encoder, s model.DedupID) {
 	e.AppendU64(s.Origin)
 	e.AppendU64(s.Seq)
 }
 
-func readSource(d *noderpc.Decoder) model.Source {
-	return model.Source{Origin: d.U64(), Seq: d.U64()}
+func readSource(d *noderpc.Decoder) model.DedupID {
+	return model.DedupID{Origin: d.U64(), Seq: d.U64()}
 }
 
 func encodeOffsets(offsets []int64) noderpc.Encoder {
@@ -83,7 +83,7 @@ func decodeOffsets(d *noderpc.Decoder, want int) ([]int64, error) {
 // Find asks a partition's leader for the offsets of the records with the given sources (dedup ids).
 // The offset is -1 for a record that the leader does not have, and for every record if the leader's
 // release does not support Find.
-func (c *Client) Find(ctx context.Context, addr, topic string, partition int, sources []model.Source, since int64) ([]int64, error) {
+func (c *Client) Find(ctx context.Context, addr, topic string, partition int, sources []model.DedupID, since int64) ([]int64, error) {
 	r := findRequest{topic: topic, partition: partition, since: since, sources: sources}
 	e := c.encoder()
 	defer c.recycle(e)

@@ -33,7 +33,7 @@ func TestALeaderRejectsAFormatThatItDoesNotKnow(t *testing.T) {
 // A new field of model.Record fails this test until every shape of a commit carries it. For a
 // record that has the field set, commitRequest.encode has to leave out the shapes that end before it.
 func TestFMT26NoFallbackCutsOffUserData(t *testing.T) {
-	full := model.Record{Content: model.Content{Key: []byte("k"), Payload: []byte("v")}, AcceptedAt: 5, Incarnation: life1, Source: model.KeySource("once", &model.Content{})}
+	full := model.Record{Content: model.Content{Key: []byte("k"), Payload: []byte("v")}, AcceptedAt: 5, Incarnation: life1, DedupID: model.KeyDedupID("once", &model.Content{})}
 	attributed := full
 	attributed.Attrs = attributed.Attrs.With(model.TagTest, []byte("a"))
 	for _, field := range reflect.VisibleFields(reflect.TypeOf(attributed)) {
@@ -43,11 +43,11 @@ func TestFMT26NoFallbackCutsOffUserData(t *testing.T) {
 	}
 	onlyAttributed := model.Record{Content: attributed.Content}
 	numbered := full
-	numbered.Source = model.NumberSource(1, 2)
+	numbered.DedupID = model.SequenceDedupID(1, 2)
 	// The nodes add these themselves, so an older peer may do without them.
 	sentByUser := func(r model.Record) model.Record {
-		if r.Incarnation = ""; !r.Source.HasKey() {
-			r.Source = model.Source{}
+		if r.Incarnation = ""; !r.DedupID.HasKey() {
+			r.DedupID = model.DedupID{}
 		}
 		return r
 	}

@@ -102,11 +102,11 @@ func TestLevelsSources(t *testing.T) {
 		n, c := newNode(t), newCaller(t, client)
 		var s stored
 		Server{RPC: n, Level: server}.ServeCommits(&s)
-		recs := []model.Record{{Content: model.Content{Payload: []byte("p")}, Source: model.Source{Origin: 1, Seq: 2}}, {Content: model.Content{Payload: []byte("q")}, Source: model.Source{Origin: 1, Seq: 3}}}
+		recs := []model.Record{{Content: model.Content{Payload: []byte("p")}, DedupID: model.DedupID{Origin: 1, Seq: 2}}, {Content: model.Content{Payload: []byte("q")}, DedupID: model.DedupID{Origin: 1, Seq: 3}}}
 		if _, err := c.Commit(t.Context(), n.Addr(), "t", 0, recs); err != nil {
 			t.Fatal(err)
 		}
-		got, err := c.Find(t.Context(), n.Addr(), "t", 0, []model.Source{{Origin: 1, Seq: 3}, {Origin: 2, Seq: 3}}, 0)
+		got, err := c.Find(t.Context(), n.Addr(), "t", 0, []model.DedupID{{Origin: 1, Seq: 3}, {Origin: 2, Seq: 3}}, 0)
 		want := []int64{-1, -1}
 		if both(client, server, featureSources) {
 			want[0] = 1

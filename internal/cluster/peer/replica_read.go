@@ -8,29 +8,29 @@ import (
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
-// CopyRead asks a follower for committed records that the partition's leader cannot read from its
+// ReplicaRead asks a follower for committed records that the partition's leader cannot read from its
 // own disk.
-type CopyRead struct {
-	Epoch, Recovered uint64 // as in a CopyStep
+type ReplicaRead struct {
+	Epoch, Recovered uint64 // as in a AppendRequest
 	Volume           model.ID
 	LogRange
 }
 
-func (r CopyRead) encode() (e noderpc.Encoder) {
+func (r ReplicaRead) encode() (e noderpc.Encoder) {
 	e.AppendU64(r.Epoch)
 	e.AppendU64(r.Recovered)
 	e.AppendID(r.Volume)
 	return append(e, r.LogRange.encode()...)
 }
 
-func decodeCopyRead(d *noderpc.Decoder) (r CopyRead, err error) {
+func decodeCopyRead(d *noderpc.Decoder) (r ReplicaRead, err error) {
 	r.Epoch, r.Recovered, r.Volume = d.U64(), d.U64(), d.ID()
 	r.LogRange, err = decodeLogRange(d)
 	return r, err
 }
 
-// ReadCopy calls commitlog.Log.Lend on the replica that the node at addr holds.
-func (c *Client) ReadCopy(ctx context.Context, addr string, r CopyRead) (commitlog.Chunk, error) {
+// ReadReplica calls commitlog.Log.Lend on the replica that the node at addr holds.
+func (c *Client) ReadReplica(ctx context.Context, addr string, r ReplicaRead) (commitlog.Chunk, error) {
 	res, err := c.call(ctx, addr, noderpc.OpReadCopy, copyBudget, r.encode())
 	if err != nil {
 		return commitlog.Chunk{}, err

@@ -15,20 +15,20 @@ import (
 
 // Limits of one replication request.
 const (
-	CopyStepsMax = 256     // partitions
-	CopyBytesMax = 8 << 20 // of frames and files, unless a single step has more
-	copyFilesMax = 256     // sidecar files per step: the consumer position and a cursor for each child
-	copySegsMax  = 64      // segments listed in one result
-	copyBudget   = 2 * time.Second
+	AppendRequestsMax = 256     // partitions
+	AppendBytesMax    = 8 << 20 // of frames and files, unless a single step has more
+	copyFilesMax      = 256     // sidecar files per step: the consumer position and a cursor for each child
+	copySegsMax       = 64      // segments listed in one result
+	copyBudget        = 2 * time.Second
 )
 
-// CopyStep is a replication request from a partition's leader to one follower. It is conditional:
+// AppendRequest is a replication request from a partition's leader to one follower. It is conditional:
 // unless the follower's log ends at At, nothing changes. Writing sidecar files does not move the
 // log end, and a follower can reach the same position twice, so Seq orders the steps. A late or
 // duplicated step is therefore harmless.
 //
 // A position with End -1 is "nowhere": no log ends there.
-type CopyStep struct {
+type AppendRequest struct {
 	Topic       string
 	Incarnation model.Incarnation
 	Partition   int
@@ -37,54 +37,54 @@ type CopyStep struct {
 	Recovered   uint64   // epoch of that set's last recovery; a replica from before it starts over
 	Volume      model.ID // the data directory that the step is meant for
 
-	At    commitlog.Place
-	Cut   bool            // truncate after To, or if To is nowhere, drop uncommitted records; if At is nowhere, only report whether there are any
-	To    commitlog.Place // the target of Cut; without Cut and if At is nowhere, report whether anything after To is committed
-	Chunk commitlog.Chunk // the frames to append, if any
+	At    commitlog.LogEnd
+	Cut   bool             // truncate after To, or if To is nowhere, drop uncommitted records; if At is nowhere, only report whether there are any
+	To    commitlog.LogEnd // the target of Cut; without Cut and if At is nowhere, report whether anything after To is committed
+	Chunk commitlog.Chunk  // the frames to append, if any
 
 	Packed bool // the frames are compressed (in transit only)
 
 	Committed int64 // the leader's high watermark
 	Oldest    int64 // the leader's oldest offset
-	Files     []CopyFile
+	Files     []Sidecar
 }
 
-// CopyFile is a sidecar file of the log: a consumer position, a fan-out cursor, or state left by a
+// Sidecar is a sidecar file of the log: a consumer position, a fan-out cursor, or state left by a
 // leadership transfer.
-type CopyFile struct {
+type Sidecar struct {
 	Name string
 	Data []byte
 }
 
-// CopyStatus is the outcome of a step.
-type CopyStatus uint8
+// AppendStatus is the outcome of a step.
+type AppendStatus uint8
 
 // The statuses.
 const (
-	CopyDone      CopyStatus = iota + 1
-	CopyElsewhere            // the follower's log does not end at At; Segments lists what it has
-	CopyDeposed              // the follower knows a newer epoch
-	CopyUnable               // the follower's disk failed, it has a different data directory, or it does not know the topic yet
-	CopyLeaving              // the follower's node is about to stop
-	CopyAlone                // the follower's node does not hear from the Raft leader, so it cannot become partition leader
-	CopyAhead                // the follower has committed records after To
+	AppendDone          AppendStatus = iota + 1
+	AppendEndMismatch                // the follower's log does not end at At; Segments lists what it has
+	AppendStaleEpoch                 // the follower knows a newer epoch
+	AppendUnable                     // the follower's disk failed, it has a different data directory, or it does not know the topic yet
+	AppendStopping                   // the follower's node is about to stop
+	AppendIsolated                   // the follower's node does not hear from the Raft leader, so it cannot become partition leader
+	AppendFollowerAhead              // the follower has committed records after To
 )
 
-// CopyAnswer is the result of one step.
-type CopyAnswer struct {
-	Status   CopyStatus
-	Place    commitlog.Place // the follower's current log end
+// AppendResponse is the result of one step.
+type AppendResponse struct {
+	Status   AppendStatus
+	LogEnd   commitlog.LogEnd // the follower's current log end
 	Segments []commitlog.SegmentID
 }
 
-// Copier serves the requests that partition leaders on other nodes send to this node's replicas.
-// Copy returns one result per step and may retain the frames.
-type Copier interface {
-	Copy(ctx context.Context, steps []CopyStep) []CopyAnswer
-	ReadCopy(ctx context.Context, r CopyRead) (commitlog.Chunk, error)
+// Replicator serves the requests that partition leaders on other nodes send to this node's replicas.
+// Replicate returns one result per step and may retain the frames.
+type Replicator interface {
+	Replicate(ctx context.Context, steps []AppendRequest) []AppendResponse
+	ReadReplica(ctx context.Context, r ReplicaRead) (commitlog.Chunk, error)
 }
 
-func encodeCopySteps(e *noderpc.Encoder, steps []CopyStep) []shape {
+func encodeCopySteps(e *noderpc.Encoder, steps []AppendRequest) []shape {
 	e.AppendU32(uint32(len(steps)))
 	for i := range steps {
 		steps[i].encode(e)
@@ -96,7 +96,7 @@ func encodeCopySteps(e *noderpc.Encoder, steps []CopyStep) []shape {
 	return []shape{{featureStepOrder, len(*e)}, {0, unordered}}
 }
 
-func (s *CopyStep) encode(e *noderpc.Encoder) {
+func (s *AppendRequest) encode(e *noderpc.Encoder) {
 	e.AppendStr(s.Topic)
 	e.AppendStr(string(s.Incarnation))
 	e.AppendI32(int32(s.Partition))
@@ -115,7 +115,7 @@ func (s *CopyStep) encode(e *noderpc.Encoder) {
 	appendFiles(e, s.Files)
 }
 
-func appendFiles(e *noderpc.Encoder, files []CopyFile) {
+func appendFiles(e *noderpc.Encoder, files []Sidecar) {
 	e.AppendU32(uint32(len(files)))
 	for _, f := range files {
 		e.AppendStr(f.Name)
@@ -123,10 +123,10 @@ func appendFiles(e *noderpc.Encoder, files []CopyFile) {
 	}
 }
 
-func readFiles(d *noderpc.Decoder) (files []CopyFile, err error) {
+func readFiles(d *noderpc.Decoder) (files []Sidecar, err error) {
 	n := d.Count(4 + 4)
 	for range n {
-		if f := (CopyFile{Name: d.Str(), Data: d.Bytes()}); len(files) < copyFilesMax {
+		if f := (Sidecar{Name: d.Str(), Data: d.Bytes()}); len(files) < copyFilesMax {
 			files = append(files, f)
 		}
 	}
@@ -139,12 +139,12 @@ func readFiles(d *noderpc.Decoder) (files []CopyFile, err error) {
 // copyStepMin is the minimum encoded size of a step.
 const copyStepMin = 4 + 4 + 4 + 8 + 16 + 16 + 1 + 16 + len(commitlog.Chunk{}.Header) + 8 + 1 + 4 + 8 + 8 + 8 + 4
 
-func decodeCopySteps(d *noderpc.Decoder) ([]CopyStep, error) {
+func decodeCopySteps(d *noderpc.Decoder) ([]AppendRequest, error) {
 	n := d.Count(copyStepMin)
-	if n > CopyStepsMax {
-		return nil, fmt.Errorf("%w: %d replication requests, at most %d", model.ErrInvalid, n, CopyStepsMax)
+	if n > AppendRequestsMax {
+		return nil, fmt.Errorf("%w: %d replication requests, at most %d", model.ErrInvalid, n, AppendRequestsMax)
 	}
-	steps := make([]CopyStep, n)
+	steps := make([]AppendRequest, n)
 	var bad error
 	for i := range steps {
 		if err := steps[i].decode(d); err != nil && bad == nil {
@@ -162,7 +162,7 @@ func decodeCopySteps(d *noderpc.Decoder) ([]CopyStep, error) {
 	return steps, bad
 }
 
-func (s *CopyStep) decode(d *noderpc.Decoder) error {
+func (s *AppendRequest) decode(d *noderpc.Decoder) error {
 	s.Topic = d.Str()
 	life, err := parseIncarnation(d.Str())
 	s.Incarnation, s.Partition, s.Epoch, s.Volume = life, int(d.I32()), d.U64(), d.ID()
@@ -183,23 +183,23 @@ func (s *CopyStep) decode(d *noderpc.Decoder) error {
 	return err
 }
 
-func appendPlace(e *noderpc.Encoder, p commitlog.Place) {
+func appendPlace(e *noderpc.Encoder, p commitlog.LogEnd) {
 	e.AppendU64(p.Salt)
 	e.AppendI64(p.End)
 }
 
-func readPlace(d *noderpc.Decoder) commitlog.Place {
-	return commitlog.Place{Salt: d.U64(), End: d.I64()}
+func readPlace(d *noderpc.Decoder) commitlog.LogEnd {
+	return commitlog.LogEnd{Salt: d.U64(), End: d.I64()}
 }
 
-func encodeCopyAnswers(answers []CopyAnswer) noderpc.Encoder {
+func encodeCopyAnswers(answers []AppendResponse) noderpc.Encoder {
 	var e noderpc.Encoder
 	e.AppendU32(uint32(len(answers)))
 	for i := range answers {
 		a := &answers[i]
 		a.Segments = a.Segments[:min(len(a.Segments), copySegsMax)]
 		e.AppendU8(uint8(a.Status))
-		appendPlace(&e, a.Place)
+		appendPlace(&e, a.LogEnd)
 		e.AppendU32(uint32(len(a.Segments)))
 		for _, s := range a.Segments {
 			e.AppendI64(s.Base)
@@ -210,15 +210,15 @@ func encodeCopyAnswers(answers []CopyAnswer) noderpc.Encoder {
 	return e
 }
 
-func decodeCopyAnswers(d *noderpc.Decoder, want int) ([]CopyAnswer, error) {
+func decodeCopyAnswers(d *noderpc.Decoder, want int) ([]AppendResponse, error) {
 	n := d.Count(1 + 16 + 4)
 	if d.Err() == nil && n != want {
 		return nil, fmt.Errorf("%w: %d responses to %d replication requests", model.ErrInvalid, n, want)
 	}
-	answers := make([]CopyAnswer, n)
+	answers := make([]AppendResponse, n)
 	for i := range answers {
 		a := &answers[i]
-		a.Status, a.Place = CopyStatus(d.U8()), readPlace(d)
+		a.Status, a.LogEnd = AppendStatus(d.U8()), readPlace(d)
 		a.Segments = make([]commitlog.SegmentID, d.Count(8+8+8))
 		for j := range a.Segments {
 			a.Segments[j] = commitlog.SegmentID{Base: d.I64(), Salt: d.U64(), End: d.I64()}
@@ -227,8 +227,8 @@ func decodeCopyAnswers(d *noderpc.Decoder, want int) ([]CopyAnswer, error) {
 	return answers, d.Err()
 }
 
-// Copy sends steps to the replicas on a node. After an error, any of them may have been applied.
-func (c *Client) Copy(ctx context.Context, addr string, steps []CopyStep) ([]CopyAnswer, error) {
+// Replicate sends steps to the replicas on a node. After an error, any of them may have been applied.
+func (c *Client) Replicate(ctx context.Context, addr string, steps []AppendRequest) ([]AppendResponse, error) {
 	e, frames := c.encoder(), c.encoder()
 	defer c.recycle(e)
 	defer c.recycle(frames)
@@ -251,17 +251,17 @@ func (c *Client) Copy(ctx context.Context, addr string, steps []CopyStep) ([]Cop
 }
 
 // ServeCopies serves ops 38 and 55.
-func (s Server) ServeCopies(c Copier) {
-	handle(s, noderpc.OpCopy, always(noderpc.GateCopy), decodeCopySteps, func(ctx context.Context, steps []CopyStep) (any, error) {
+func (s Server) ServeCopies(c Replicator) {
+	handle(s, noderpc.OpCopy, always(noderpc.GateCopy), decodeCopySteps, func(ctx context.Context, steps []AppendRequest) (any, error) {
 		for i := range steps {
 			if err := steps[i].decompress(); err != nil {
 				return nil, err
 			}
 		}
-		return encodeCopyAnswers(c.Copy(ctx, steps)), nil
+		return encodeCopyAnswers(c.Replicate(ctx, steps)), nil
 	})
-	handle(s, noderpc.OpReadCopy, nil, decodeCopyRead, func(ctx context.Context, r CopyRead) (any, error) {
-		chunk, err := c.ReadCopy(ctx, r)
+	handle(s, noderpc.OpReadCopy, nil, decodeCopyRead, func(ctx context.Context, r ReplicaRead) (any, error) {
+		chunk, err := c.ReadReplica(ctx, r)
 		return Frames{Chunk: chunk}.Encode(), err
 	})
 }

@@ -17,17 +17,17 @@ import (
 )
 
 func copyMessages() []message {
-	steps := []CopyStep{{
+	steps := []AppendRequest{{
 		Topic: "t", Incarnation: life1, Partition: 2, Epoch: 3, Seq: 11, Volume: model.ID{4},
-		At: commitlog.Place{Salt: 5, End: 6}, Cut: true, To: commitlog.Place{Salt: 7, End: 1},
+		At: commitlog.LogEnd{Salt: 5, End: 6}, Cut: true, To: commitlog.LogEnd{Salt: 7, End: 1},
 		Chunk: commitlog.Chunk{Header: [36]byte{0xab}, Frames: []byte("ff"), Next: 8}, Committed: 9, Oldest: 10, Recovered: 2,
-		Files: []CopyFile{{Name: "a.offset", Data: []byte("x")}},
+		Files: []Sidecar{{Name: "a.offset", Data: []byte("x")}},
 	}}
-	answers := []CopyAnswer{
-		{Status: CopyDone, Place: commitlog.Place{Salt: 1, End: 2}, Segments: []commitlog.SegmentID{}},
-		{Status: CopyElsewhere, Segments: []commitlog.SegmentID{{Base: 3, Salt: 4, End: 5}}},
+	answers := []AppendResponse{
+		{Status: AppendDone, LogEnd: commitlog.LogEnd{Salt: 1, End: 2}, Segments: []commitlog.SegmentID{}},
+		{Status: AppendEndMismatch, Segments: []commitlog.SegmentID{{Base: 3, Salt: 4, End: 5}}},
 	}
-	read := CopyRead{Epoch: 3, Recovered: 2, Volume: model.ID{4}, LogRange: LogRange{Topic: "t", Incarnation: life1, Partition: 1, From: 5, Until: 6}}
+	read := ReplicaRead{Epoch: 3, Recovered: 2, Volume: model.ID{4}, LogRange: LogRange{Topic: "t", Incarnation: life1, Partition: 1, From: 5, Until: 6}}
 	return []message{
 		{
 			name:   "read copy",
@@ -60,10 +60,10 @@ func copyMessages() []message {
 
 // Steps and files are counted before anything is made for them, and answers belong to steps.
 func TestCopyMessagesAreBounded(t *testing.T) {
-	one := CopyStep{Topic: "t"}
-	for name, steps := range map[string][]CopyStep{
-		"too many steps": make([]CopyStep, CopyStepsMax+1),
-		"too many files": {{Topic: "t", Files: make([]CopyFile, copyFilesMax+1)}},
+	one := AppendRequest{Topic: "t"}
+	for name, steps := range map[string][]AppendRequest{
+		"too many steps": make([]AppendRequest, AppendRequestsMax+1),
+		"too many files": {{Topic: "t", Files: make([]Sidecar, copyFilesMax+1)}},
 		"no topic":       {{}},
 		"a negative one": {{Topic: "t", Partition: -1}},
 		"no life":        {{Topic: "t", Incarnation: "x"}},
@@ -75,11 +75,11 @@ func TestCopyMessagesAreBounded(t *testing.T) {
 		}
 	}
 	var e noderpc.Encoder
-	encodeCopySteps(&e, []CopyStep{one})
+	encodeCopySteps(&e, []AppendRequest{one})
 	if _, err := decodeCopySteps(noderpc.NewDecoder(append(e, 0))); !errors.Is(err, noderpc.ErrTrailing) {
 		t.Errorf("bytes behind the last step: %v", err)
 	}
-	if _, err := decodeCopyAnswers(noderpc.NewDecoder(encodeCopyAnswers([]CopyAnswer{{}})), 2); !errors.Is(err, model.ErrInvalid) {
+	if _, err := decodeCopyAnswers(noderpc.NewDecoder(encodeCopyAnswers([]AppendResponse{{}})), 2); !errors.Is(err, model.ErrInvalid) {
 		t.Errorf("one answer to two steps: %v", err)
 	}
 }
@@ -91,7 +91,7 @@ func TestFramesArePacked(t *testing.T) {
 	for name, frames := range map[string][]byte{
 		"few": []byte("ff"), "alike": bytes.Repeat([]byte("frame "), 10_000), "noise": noise(100_000),
 	} {
-		s := CopyStep{Chunk: commitlog.Chunk{Frames: frames}}
+		s := AppendRequest{Chunk: commitlog.Chunk{Frames: frames}}
 		buf = s.compress(buf)
 		if s.Packed != (name == "alike") {
 			t.Errorf("%s: packed %v", name, s.Packed)
@@ -100,8 +100,8 @@ func TestFramesArePacked(t *testing.T) {
 			t.Errorf("%s: %d bytes, %v", name, len(s.Chunk.Frames), err)
 		}
 	}
-	for _, frames := range [][]byte{nil, {5, 0xff}, binary.AppendUvarint(nil, CopyBytesMax+1), s2.Encode(nil, make([]byte, CopyBytesMax+1))} {
-		if err := (&CopyStep{Packed: true, Chunk: commitlog.Chunk{Frames: frames}}).decompress(); !errors.Is(err, model.ErrInvalid) {
+	for _, frames := range [][]byte{nil, {5, 0xff}, binary.AppendUvarint(nil, AppendBytesMax+1), s2.Encode(nil, make([]byte, AppendBytesMax+1))} {
+		if err := (&AppendRequest{Packed: true, Chunk: commitlog.Chunk{Frames: frames}}).decompress(); !errors.Is(err, model.ErrInvalid) {
 			t.Errorf("%.20x: %v", frames, err)
 		}
 	}
@@ -110,8 +110,8 @@ func TestFramesArePacked(t *testing.T) {
 func FuzzUnpack(f *testing.F) {
 	f.Add(s2.Encode(nil, bytes.Repeat([]byte("frame "), 1000)))
 	f.Fuzz(func(t *testing.T, frames []byte) {
-		s := CopyStep{Packed: true, Chunk: commitlog.Chunk{Frames: frames}}
-		if err := s.decompress(); err == nil && len(s.Chunk.Frames) > CopyBytesMax {
+		s := AppendRequest{Packed: true, Chunk: commitlog.Chunk{Frames: frames}}
+		if err := s.decompress(); err == nil && len(s.Chunk.Frames) > AppendBytesMax {
 			t.Errorf("%d bytes", len(s.Chunk.Frames))
 		}
 	})
@@ -128,11 +128,11 @@ func noise(n int) []byte {
 // echoCopier answers with numbers of the request.
 type echoCopier struct{}
 
-func (echoCopier) Copy(_ context.Context, steps []CopyStep) []CopyAnswer {
-	return []CopyAnswer{{Place: commitlog.Place{Salt: steps[0].Seq}}}
+func (echoCopier) Replicate(_ context.Context, steps []AppendRequest) []AppendResponse {
+	return []AppendResponse{{LogEnd: commitlog.LogEnd{Salt: steps[0].Seq}}}
 }
 
-func (echoCopier) ReadCopy(_ context.Context, r CopyRead) (commitlog.Chunk, error) {
+func (echoCopier) ReadReplica(_ context.Context, r ReplicaRead) (commitlog.Chunk, error) {
 	return commitlog.Chunk{Frames: []byte("ff"), Next: r.Until}, nil
 }
 
@@ -140,11 +140,11 @@ func TestCopiesOverTheWire(t *testing.T) {
 	n := newNode(t)
 	Server{RPC: n}.ServeCopies(echoCopier{})
 	for level, seq := range map[model.ReleaseLevel]uint64{model.LevelNewest: 7, model.Level32: 0} {
-		if a, err := newCaller(t, level).Copy(t.Context(), n.Addr(), []CopyStep{{Topic: "t", Seq: 7}}); err != nil || a[0].Place.Salt != seq {
+		if a, err := newCaller(t, level).Replicate(t.Context(), n.Addr(), []AppendRequest{{Topic: "t", Seq: 7}}); err != nil || a[0].LogEnd.Salt != seq {
 			t.Errorf("a step of level %d: %+v, %v", level, a, err)
 		}
 	}
-	c, err := newCaller(t, model.LevelNewest).ReadCopy(t.Context(), n.Addr(), CopyRead{LogRange: LogRange{Topic: "t", Until: 9}})
+	c, err := newCaller(t, model.LevelNewest).ReadReplica(t.Context(), n.Addr(), ReplicaRead{LogRange: LogRange{Topic: "t", Until: 9}})
 	if err != nil || c.Next != 9 || string(c.Frames) != "ff" {
 		t.Errorf("a read: %+v, %v", c, err)
 	}

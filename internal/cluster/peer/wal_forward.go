@@ -8,9 +8,9 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 )
 
-// DrainTarget stores records that another node accepted and cannot deliver; see ingress.Ingress.TakeOn.
+// DrainTarget stores records that another node accepted and cannot deliver; see ingress.Ingress.AcceptForwarded.
 type DrainTarget interface {
-	TakeOn(ctx context.Context, records [][]byte) error
+	AcceptForwarded(ctx context.Context, records [][]byte) error
 }
 
 func encodeRecords(e *noderpc.Encoder, records [][]byte) {
@@ -32,9 +32,9 @@ func decodeRecords(d *noderpc.Decoder) ([][]byte, error) {
 	return records, d.Done()
 }
 
-// TakeOn asks a node to store records from this node's WAL in its own WAL. After an error, some
+// AcceptForwarded asks a node to store records from this node's WAL in its own WAL. After an error, some
 // records may have been stored; their sources (dedup ids) identify the duplicates.
-func (c *Client) TakeOn(ctx context.Context, addr string, records [][]byte) error {
+func (c *Client) AcceptForwarded(ctx context.Context, addr string, records [][]byte) error {
 	for len(records) > 0 {
 		n, size := 0, 0
 		for n < len(records) && n < CommitRecordsMax && (n == 0 || size+len(records[n]) <= CommitBytesMax) {
@@ -43,7 +43,7 @@ func (c *Client) TakeOn(ctx context.Context, addr string, records [][]byte) erro
 		}
 		var e noderpc.Encoder
 		encodeRecords(&e, records[:n])
-		if _, err := c.call(ctx, addr, noderpc.OpTakeOn, commitBudget, e); err != nil {
+		if _, err := c.call(ctx, addr, noderpc.OpAcceptForwarded, commitBudget, e); err != nil {
 			return err
 		}
 		records = records[n:]
@@ -53,7 +53,7 @@ func (c *Client) TakeOn(ctx context.Context, addr string, records [][]byte) erro
 
 // ServeDrainTarget serves op 43.
 func (s Server) ServeDrainTarget(h DrainTarget) {
-	handle(s, noderpc.OpTakeOn, always(noderpc.GateCommit), decodeRecords, func(ctx context.Context, records [][]byte) (any, error) {
-		return nil, h.TakeOn(ctx, records)
+	handle(s, noderpc.OpAcceptForwarded, always(noderpc.GateCommit), decodeRecords, func(ctx context.Context, records [][]byte) (any, error) {
+		return nil, h.AcceptForwarded(ctx, records)
 	})
 }

@@ -40,7 +40,7 @@ var (
 	quiet  = slog.New(slog.DiscardHandler)
 )
 
-func extent(oldest, end int64, files ...peer.CopyFile) string {
+func extent(oldest, end int64, files ...peer.Sidecar) string {
 	return "P" + string(peer.Extent{Oldest: oldest, End: end, Files: files}.Encode())
 }
 
@@ -55,7 +55,7 @@ func golden() []string {
 		5: extent(0, 0), extent(9, 9),
 		7:  extent(2, 7),
 		8:  "F" + string(peer.Frames{Chunk: commitlog.Chunk{Next: 7}, Expired: true}.Encode()),
-		9:  extent(0, 3, peer.CopyFile{Name: "consumer.position", Data: []byte("acked")}),
+		9:  extent(0, 3, peer.Sidecar{Name: "consumer.position", Data: []byte("acked")}),
 		10: "F" + unhex("00 0000000000000001") + segment[:36] + unhex("00000046") + segment[36:],
 		11: "F" + string(peer.Frames{Chunk: commitlog.Chunk{Next: 3}}.Encode()),
 		12: `T{"name":"u","id":"00112233aabbccee","partitions":3}`, "D", "E",
@@ -138,8 +138,8 @@ func TestBAK5HostileArchivesAreRefused(t *testing.T) {
 		{4, "ccdd", "ccde", "incarnation"},
 		{5, "", extent(-1, 0), "offsets"},
 		{7, "", extent(2, 6), "want some of"},
-		{9, "", extent(0, 3, peer.CopyFile{Name: "../../../../x.offset"}), "not a sidecar file"},
-		{9, "", extent(0, 3, peer.CopyFile{Name: "hwm"}), "not a sidecar file"},
+		{9, "", extent(0, 3, peer.Sidecar{Name: "../../../../x.offset"}), "not a sidecar file"},
+		{9, "", extent(0, 3, peer.Sidecar{Name: "hwm"}), "not a sidecar file"},
 		{10, `{"n":1}`, `{"n":2}`, "damaged"},
 		{11, "", golden()[10], "after offset"},
 		{14, "", "Xno\x1b[2J", `failed: "no\x1b[2J"`},
@@ -268,7 +268,7 @@ func TestBAK2ArchiveSaysWhatAChildCannotGetFromItsParent(t *testing.T) {
 		g := golden()
 		s, err := verify(t, seal([]string{
 			g[0], g[3], `T{"name":"a","id":"00112233aabbccdd","partitions":1,"children":["b"]}`,
-			extent(2, 7, peer.CopyFile{Name: "fanout-b.offset", Data: []byte(cursor)}), g[8],
+			extent(2, 7, peer.Sidecar{Name: "fanout-b.offset", Data: []byte(cursor)}), g[8],
 			`T{"name":"b","id":"00112233aabbccee","partitions":1,"parent":"a","attach_epoch":"e","attach_offsets":[1]}`, extent(0, 0), "E",
 		}))
 		if said, _ := json.Marshal(s); err != nil || !strings.Contains(string(said), want) {
@@ -281,7 +281,7 @@ func TestBAK2WhatWasAckedIsNotMissed(t *testing.T) {
 	// The worked example of package position: all up to 41 is acked, and 44, 45 and 48.
 	slot := make([]byte, 4096)
 	copy(slot, unhex("4e504f31 5521ebdd 0000000000000007 0000000000000029 00112233aabbccdd 00000002 00000004 02020201"))
-	x := peer.Extent{Oldest: 10, End: 60, Files: []peer.CopyFile{{Name: "consumer.position", Data: slot}}}
+	x := peer.Extent{Oldest: 10, End: 60, Files: []peer.Sidecar{{Name: "consumer.position", Data: slot}}}
 	for until, want := range map[int64]int64{10: 0, 42: 0, 43: 1, 45: 2, 50: 5} {
 		if got := unacked(x, "00112233aabbccdd", until); got != want {
 			t.Errorf("before %d: %d, want %d", until, got, want)

@@ -272,7 +272,7 @@ func checkExtent(x peer.Extent) error {
 		return fmt.Errorf("partition with the offsets %d to %d", x.Oldest, x.End)
 	}
 	for _, f := range x.Files {
-		if !replica.IsBeside(f.Name) {
+		if !replica.IsSidecar(f.Name) {
 			return fmt.Errorf("file %.300q is not a sidecar file of a log", f.Name)
 		}
 		if err := cmp.Or(position.CheckFile(f.Name, f.Data), fanout.CheckFile(f.Name, f.Data)); err != nil {

@@ -125,7 +125,7 @@ func (s *restorer) frames(f peer.Frames) error {
 	case f.Expired:
 		return s.log.DropBefore(f.Chunk.Next)
 	}
-	at, err := s.log.Take(s.log.Place(), f.Chunk)
+	at, err := s.log.Take(s.log.LogEnd(), f.Chunk)
 	s.log.Advance(at.End)
 	return err
 }

@@ -92,10 +92,10 @@ func (m member) Backlog(_ context.Context, from uint64) (peer.Backlog, error) {
 
 func (m member) Extent(_ context.Context, r peer.LogRange) (peer.Extent, error) {
 	m.mu.Lock()
-	position := peer.CopyFile{Name: "consumer.position", Data: fmt.Appendf(nil, "%s at read %d.", r.Topic, len(m.reads))}
+	position := peer.Sidecar{Name: "consumer.position", Data: fmt.Appendf(nil, "%s at read %d.", r.Topic, len(m.reads))}
 	m.mu.Unlock()
-	cursor := peer.CopyFile{Name: "fanout-b.offset", Data: fmt.Appendf(nil, `{"epoch":"e","next_offset":%d}`, m.cursor)}
-	x := peer.Extent{Oldest: m.oldest, End: m.end, Files: []peer.CopyFile{position, cursor}, History: m.history}
+	cursor := peer.Sidecar{Name: "fanout-b.offset", Data: fmt.Appendf(nil, `{"epoch":"e","next_offset":%d}`, m.cursor)}
+	x := peer.Extent{Oldest: m.oldest, End: m.end, Files: []peer.Sidecar{position, cursor}, History: m.history}
 	return x, m.read("extent " + r.Topic)
 }
 

@@ -22,8 +22,8 @@ func TestFMT7NewerContentOfAnArchiveIsNotCorrupt(t *testing.T) {
 	}{
 		{1, "A\x63 and anything", "WAL record version 99"},
 		{2, `U{"username":"admin","colour":1}`, "colour"},
-		{9, extent(0, 3, peer.CopyFile{Name: "consumer.position", Data: []byte("NPO2")}), "position version 2"},
-		{9, extent(0, 3, peer.CopyFile{Name: "fanout-u.offset", Data: []byte(`{"version":2}`)}), "cursor version 2"},
+		{9, extent(0, 3, peer.Sidecar{Name: "consumer.position", Data: []byte("NPO2")}), "position version 2"},
+		{9, extent(0, 3, peer.Sidecar{Name: "fanout-u.offset", Data: []byte(`{"version":2}`)}), "cursor version 2"},
 		{10, strings.Replace(golden()[10], "NSG1\x00", "NSG2\x01", 1), "segment version 2"},
 		{10, strings.Replace(golden()[10], segment[36:], string(frame), 1), "record version 99"},
 	} {

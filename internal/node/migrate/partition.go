@@ -84,7 +84,7 @@ func (m *migration) checkPartition(ctx context.Context, p *partition) (err error
 	if tail > 0 && x.End == end {
 		m.warn("%s: the last %d bytes are left out: they are no whole frame, as after a crash during a write", p.dir, tail)
 	}
-	x.Files = []peer.CopyFile{{Name: position.FileName, Data: position.Encode(acks, p.topic.ID)}}
+	x.Files = []peer.Sidecar{{Name: position.FileName, Data: position.Encode(acks, p.topic.ID)}}
 	return m.readCursors(p)
 }
 
@@ -112,7 +112,7 @@ func (m *migration) readCursors(p *partition) error {
 		case err != nil:
 			return err
 		case fanout.Positions{}.Add(name, b):
-			p.extent.Files = append(p.extent.Files, peer.CopyFile{Name: name, Data: b})
+			p.extent.Files = append(p.extent.Files, peer.Sidecar{Name: name, Data: b})
 		case len(b) > 0:
 			m.warn("%s is damaged: the child gets this partition's messages again, from where it was attached", path.Join(p.dir, name))
 		}

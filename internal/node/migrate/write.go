@@ -65,7 +65,7 @@ func (m *migration) writeWALs(ctx context.Context, out *backup.Builder, origin u
 				m.report.AlreadyCommitted++
 			default:
 				seq++
-				r.Source = model.NumberSource(origin, seq)
+				r.DedupID = model.SequenceDedupID(origin, seq)
 				return out.Accepted(ingress.EncodeRecord(r.topic, r.partition, r.Record))
 			}
 			return nil

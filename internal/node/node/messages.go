@@ -154,7 +154,7 @@ func (n *Node) openIngress(context.Context) (err error) {
 		FS: disk.OS{}, Dir: path.Join(n.dataDir(), datadir.WAL), Node: n.cfg.Cluster.NodeID,
 		Clock: n.clk, Logger: n.log, Registry: n.reg, Directory: n.store, Schemas: schemas,
 		Placement: n.router, Confirmer: n.store, Growing: !s.IngressWALPrealloc, ReserveBytes: reserve,
-		Draining: n.members.Draining, HandOn: n.forwardToMember, Memory: n.memory.Dispatch,
+		Draining: n.members.Draining, Forward: n.forwardToMember, Memory: n.memory.Dispatch,
 	})
 	return err
 }
@@ -164,7 +164,7 @@ func (n *Node) forwardToMember(ctx context.Context, records [][]byte) error {
 	stay := slices.DeleteFunc(slices.Clone(n.store.Members()), func(m model.Member) bool {
 		return m.ID == n.cfg.Cluster.NodeID || !m.Receives()
 	})
-	return tryMembers(ctx, &n.nextDrainTarget, stay, func(m model.Member) error { return n.peers.TakeOn(ctx, m.Addr, records) })
+	return tryMembers(ctx, &n.nextDrainTarget, stay, func(m model.Member) error { return n.peers.AcceptForwarded(ctx, m.Addr, records) })
 }
 
 // tryMembers tries members until one succeeds. The rotation advances on each failure and persists across calls;

@@ -38,7 +38,7 @@ func (b *Broker) Extent(ctx context.Context, r peer.LogRange) (x peer.Extent, er
 	ctx, cancel := context.WithTimeout(ctx, extentWait)
 	defer cancel()
 	if l := pt.Leader(); l != nil {
-		if err := l.AwaitWitness(ctx); err != nil { // the local files may be missing or restored from a backup
+		if err := l.AwaitEndConfirmed(ctx); err != nil { // the local files may be missing or restored from a backup
 			return x, err
 		}
 		for !l.Leads() { // another leader may have acknowledged a seek since the files were written

@@ -42,7 +42,7 @@ func (b *Broker) Commit(ctx context.Context, name string, p int, recs []model.Re
 		defer written()
 	}
 	if b.opts.Replicas != nil {
-		b.opts.Replicas.Working()
+		b.opts.Replicas.NoteCommit()
 	}
 	err = b.withOpenPartition(name, p, func(_ *topic, pt *partition.Partition) error {
 		first, err = pt.Commit(ctx, recs)
@@ -54,7 +54,7 @@ func (b *Broker) Commit(ctx context.Context, name string, p int, recs []model.Re
 // Find returns the offset of the record with each given source (dedup id), or -1 if
 // the partition does not have it. It searches the records committed since the given
 // time (Unix ms); see partition.Partition.Find.
-func (b *Broker) Find(ctx context.Context, name string, p int, sources []model.Source, since int64) (offsets []int64, err error) {
+func (b *Broker) Find(ctx context.Context, name string, p int, sources []model.DedupID, since int64) (offsets []int64, err error) {
 	err = b.withOpenPartition(name, p, func(_ *topic, pt *partition.Partition) error { // even an empty partition must remember the lookup
 		offsets, err = pt.Find(ctx, sources, since)
 		return err

@@ -354,11 +354,11 @@ func TestPumpTopsUpABatch(t *testing.T) {
 func TestDSP9PartitionWithoutRecordsRemembersASearch(t *testing.T) {
 	r := newRig(t)
 	r.create(view("orders", 1))
-	m := []model.Record{{Content: model.Content{Payload: []byte("m")}, Source: model.NumberSource(7, 1)}}
-	if at, err := r.b.Find(t.Context(), "orders", 0, []model.Source{m[0].Source}, 1); err != nil || at[0] != model.NotStored {
+	m := []model.Record{{Content: model.Content{Payload: []byte("m")}, DedupID: model.SequenceDedupID(7, 1)}}
+	if at, err := r.b.Find(t.Context(), "orders", 0, []model.DedupID{m[0].DedupID}, 1); err != nil || at[0] != model.NotStored {
 		t.Fatal(at, err)
 	}
-	for _, want := range []error{nil, model.ErrRepeated} {
+	for _, want := range []error{nil, model.ErrDuplicate} {
 		if _, err := r.b.Commit(t.Context(), "orders", 0, m); !errors.Is(err, want) {
 			t.Errorf("got %v, want %v", err, want)
 		}

@@ -26,14 +26,14 @@ const copyStepMax = time.Second
 // its own. It is just below the leader's timeout.
 const transferStepMax = 1800 * time.Millisecond
 
-// Copy applies append requests (steps) from leaders on other nodes to this node's
-// follower replicas, concurrently across partitions. It implements peer.Copier. A
+// Replicate applies append requests (steps) from leaders on other nodes to this node's
+// follower replicas, concurrently across partitions. It implements peer.Replicator. A
 // step that times out continues in the background, and keeps the parts of the
 // request that it needs.
-func (b *Broker) Copy(_ context.Context, steps []peer.CopyStep) []peer.CopyAnswer {
+func (b *Broker) Replicate(_ context.Context, steps []peer.AppendRequest) []peer.AppendResponse {
 	type answer struct {
 		to int
-		peer.CopyAnswer
+		peer.AppendResponse
 	}
 	made := make(chan answer, len(steps))
 	for i := range steps {
@@ -43,7 +43,7 @@ func (b *Broker) Copy(_ context.Context, steps []peer.CopyStep) []peer.CopyAnswe
 			s.Files[j].Data = bytes.Clone(s.Files[j].Data)
 		}
 		if !b.visits.Go(func() { made <- answer{i, b.applyCopyStep(&s)} }) {
-			made <- answer{i, peer.CopyAnswer{Status: peer.CopyLeaving}}
+			made <- answer{i, peer.AppendResponse{Status: peer.AppendStopping}}
 		}
 	}
 	limit := copyStepMax
@@ -52,11 +52,11 @@ func (b *Broker) Copy(_ context.Context, steps []peer.CopyStep) []peer.CopyAnswe
 	}
 	timer := b.opts.Clock.NewTimer(limit)
 	defer timer.Stop()
-	answers := slices.Repeat([]peer.CopyAnswer{{Status: peer.CopyUnable}}, len(steps))
+	answers := slices.Repeat([]peer.AppendResponse{{Status: peer.AppendUnable}}, len(steps))
 	for range steps {
 		select {
 		case a := <-made:
-			answers[a.to] = a.CopyAnswer
+			answers[a.to] = a.AppendResponse
 		case <-timer.C():
 			return answers
 		}
@@ -64,14 +64,14 @@ func (b *Broker) Copy(_ context.Context, steps []peer.CopyStep) []peer.CopyAnswe
 	return answers
 }
 
-func (b *Broker) applyCopyStep(s *peer.CopyStep) peer.CopyAnswer {
+func (b *Broker) applyCopyStep(s *peer.AppendRequest) peer.AppendResponse {
 	c, status, err := b.followerFor(s)
 	if err != nil {
 		b.pump.warn.Warn(b.logger, fmt.Sprint("copy ", s.Topic, s.Partition), "cannot open or write a follower replica on this node",
 			"topic", s.Topic, "partition", s.Partition, "err", err)
 	}
 	if c == nil {
-		return peer.CopyAnswer{Status: status}
+		return peer.AppendResponse{Status: status}
 	}
 	if b.opts.TakeSpace != nil && len(s.Chunk.Frames) > 0 && !b.inSync(s.Topic, s.Partition) {
 		// Only out-of-sync followers check for space. Commits wait for in-sync
@@ -81,31 +81,31 @@ func (b *Broker) applyCopyStep(s *peer.CopyStep) peer.CopyAnswer {
 			b.pump.warn.Warn(b.logger, "replica space", "no disk space for follower replicas; replication to this node is paused", "topic", s.Topic, "partition", s.Partition, "err", err)
 			s.Chunk, s.Files = commitlog.Chunk{}, nil
 			c.Take(s) // still deletes what the leader has deleted, which frees space
-			return peer.CopyAnswer{Status: peer.CopyUnable}
+			return peer.AppendResponse{Status: peer.AppendUnable}
 		}
 		defer written()
 	}
 	if replica.TransfersQueue(s) && !b.opts.Replicas.InTouch() {
-		return peer.CopyAnswer{Status: peer.CopyAlone}
+		return peer.AppendResponse{Status: peer.AppendIsolated}
 	}
 	if replica.TransfersQueue(s) && b.opts.Replicas.DiskFailing(model.PartitionKey{Topic: s.Topic, Partition: s.Partition}) {
-		return peer.CopyAnswer{Status: peer.CopyUnable}
+		return peer.AppendResponse{Status: peer.AppendUnable}
 	}
 	a := c.Take(s)
-	if a.Status == peer.CopyDone && !s.Cut && a.Place.End >= s.Committed {
+	if a.Status == peer.AppendDone && !s.Cut && a.LogEnd.End >= s.Committed {
 		b.markVerified(s)
 	}
 	return a
 }
 
-// ReadCopy reads records from this node's follower replica for a leader that has
-// lost them. It implements peer.Copier.
-func (b *Broker) ReadCopy(_ context.Context, r peer.CopyRead) (commitlog.Chunk, error) {
-	c, _, err := b.followerFor(&peer.CopyStep{
+// ReadReplica reads records from this node's follower replica for a leader that has
+// lost them. It implements peer.Replicator.
+func (b *Broker) ReadReplica(_ context.Context, r peer.ReplicaRead) (commitlog.Chunk, error) {
+	c, _, err := b.followerFor(&peer.AppendRequest{
 		Topic: r.Topic, Incarnation: r.Incarnation, Partition: r.Partition, Epoch: r.Epoch, Recovered: r.Recovered, Volume: r.Volume,
 	})
 	if c != nil {
-		return c.Lend(r.From, r.Until)
+		return c.ReadForRepair(r.From, r.Until)
 	}
 	if err == nil {
 		err = fmt.Errorf("%w: no replica of %s/%d is open here for epoch %d", model.ErrUnavailable, r.Topic, r.Partition, r.Epoch)
@@ -125,26 +125,26 @@ func (b *Broker) inSync(topic string, p int) bool {
 
 // followerFor returns the follower replica that a step addresses, opening it if
 // necessary. If c is nil, status is the response for the leader.
-func (b *Broker) followerFor(s *peer.CopyStep) (c *replica.Copy, status peer.CopyStatus, err error) {
+func (b *Broker) followerFor(s *peer.AppendRequest) (c *replica.Follower, status peer.AppendStatus, err error) {
 	if b.draining.Load() {
-		return nil, peer.CopyLeaving, nil
+		return nil, peer.AppendStopping, nil
 	}
 	if s.Volume != b.opts.Volume || b.opts.CaughtUp != nil && !b.opts.CaughtUp() {
-		return nil, peer.CopyUnable, nil
+		return nil, peer.AppendUnable, nil
 	}
 	t, v, err := b.lookupIncarnation(s.Topic, s.Incarnation)
 	if err != nil {
-		return nil, peer.CopyUnable, err
+		return nil, peer.AppendUnable, err
 	}
 	at := t.slot(s.Partition)
 	set := v.SetOf(s.Partition)
 	switch {
 	case at == nil:
-		return nil, peer.CopyUnable, errPartitionRange
+		return nil, peer.AppendUnable, errPartitionRange
 	case set != nil && set.Epoch > s.Epoch:
-		return nil, peer.CopyDeposed, nil
+		return nil, peer.AppendStaleEpoch, nil
 	case v.OwnerOf(s.Partition) == b.opts.Node:
-		return nil, peer.CopyUnable, nil // this node's metadata is behind the leader's
+		return nil, peer.AppendUnable, nil // this node's metadata is behind the leader's
 	}
 	at.touch(b.now())
 	for was := at.leaderEpoch.Load(); was < s.Epoch && !at.leaderEpoch.CompareAndSwap(was, s.Epoch); was = at.leaderEpoch.Load() {
@@ -153,12 +153,12 @@ func (b *Broker) followerFor(s *peer.CopyStep) (c *replica.Copy, status peer.Cop
 		return c, 0, nil
 	}
 	c, err = b.openFollower(t, at, s)
-	return c, peer.CopyUnable, err
+	return c, peer.AppendUnable, err
 }
 
 // openFollower opens a partition's log as a follower. If the slot is being opened
 // or closed, it returns nil without waiting, and the leader retries.
-func (b *Broker) openFollower(t *topic, s *slot, step *peer.CopyStep) (*replica.Copy, error) {
+func (b *Broker) openFollower(t *topic, s *slot, step *peer.AppendRequest) (*replica.Follower, error) {
 	p := step.Partition
 	unlock, ok := t.tryLock(s)
 	if !ok {
@@ -200,7 +200,7 @@ func (b *Broker) openFollower(t *topic, s *slot, step *peer.CopyStep) (*replica.
 	o := b.logOptions(t, p, dir)
 	o.Copied, o.Reached, o.Changed = true, func() int64 { return 0 }, func() {}
 	o.Retention = func() time.Duration { return 0 } // the leader decides what expires
-	c, err := replica.OpenCopy(o, step.Recovered)
+	c, err := replica.OpenFollower(o, step.Recovered)
 	if err == nil {
 		s.copy.Store(c)
 		s.forget()

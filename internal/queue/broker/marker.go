@@ -45,7 +45,7 @@ func (b *Broker) incarnationOf(dir string) (model.Incarnation, error) {
 		if _, ok := datadir.ParsePartition(i.Name); !ok || !i.IsDir {
 			continue
 		}
-		id, err := commitlog.LifeOf(b.opts.FS, path.Join(dir, i.Name))
+		id, err := commitlog.IncarnationOf(b.opts.FS, path.Join(dir, i.Name))
 		if id != "" {
 			return id, nil
 		}

@@ -151,7 +151,7 @@ func TestStepsThatArriveDuringCloseAreRefused(t *testing.T) {
 		go func() { closed <- b.Close() }()
 		for open := true; open; {
 			open = len(closed) == 0
-			if a := b.Copy(t.Context(), []peer.CopyStep{{Topic: "t"}}); a[0].Status == peer.CopyDone {
+			if a := b.Replicate(t.Context(), []peer.AppendRequest{{Topic: "t"}}); a[0].Status == peer.AppendDone {
 				t.Fatalf("a step is answered with %+v", a[0])
 			}
 		}

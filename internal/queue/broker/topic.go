@@ -42,7 +42,7 @@ type topic struct {
 type slot struct {
 	opening       sync.Mutex                          // held while the log is opened or closed; see the package comment
 	part          atomic.Pointer[partition.Partition] // nil = closed; changed under opening or the guard's write lock
-	copy          atomic.Pointer[replica.Copy]        // the open follower replica, or nil; changed under the same locks
+	copy          atomic.Pointer[replica.Follower]    // the open follower replica, or nil; changed under the same locks
 	leaderEpoch   atomic.Uint64                       // newest epoch with which a leader replicated to this node
 	seen          atomic.Uint64                       // epoch of the replica set when this process first saw it; 0 = not seen yet
 	ledAt         uint64                              // epoch at which roles last saw this node lead, 0 = it did not; used only by roles.run

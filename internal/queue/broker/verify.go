@@ -88,7 +88,7 @@ func (b *Broker) mayBeOlder(s *slot) bool {
 
 // markVerified marks a follower as verified after a step has left it with all
 // committed records.
-func (b *Broker) markVerified(step *peer.CopyStep) {
+func (b *Broker) markVerified(step *peer.AppendRequest) {
 	if t := b.entry(step.Topic); t != nil && t.id == step.Incarnation && t.slot(step.Partition) != nil {
 		t.slot(step.Partition).verified.Store(true)
 	}

@@ -24,7 +24,7 @@ func TestFMT4FollowerKeepsSidecarFilesOfAnotherVersion(t *testing.T) {
 		}
 		topic, _, err := r.b.lookup(v.Name)
 		if err == nil {
-			_, err = r.b.openFollower(topic, topic.slot(0), &peer.CopyStep{Topic: v.Name, Epoch: 1})
+			_, err = r.b.openFollower(topic, topic.slot(0), &peer.AppendRequest{Topic: v.Name, Epoch: 1})
 		}
 		return err
 	}

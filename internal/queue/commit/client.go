@@ -1,6 +1,6 @@
 // Package commit stores records in a partition exactly once, on whichever node leads it.
 //
-// Every record carries a dedup id (model.Source) that is the same on every attempt. To commit records that
+// Every record carries a dedup id (model.DedupID) that is the same on every attempt. To commit records that
 // an earlier process or a previous leader may have committed already, derive the ids from where the records
 // come from, and say from when on that may have happened:
 //

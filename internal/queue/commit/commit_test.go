@@ -38,10 +38,10 @@ func (l *log) Leader(string, int) (Leader, string, bool, error) {
 	return Local(l), "n1", !l.dead, nil
 }
 
-func (l *log) offset(s model.Source) int64 {
-	at := slices.IndexFunc(l.recs, func(r model.Record) bool { return r.Source == s || s.HasKey() && r.Source.Name() == s.Name() })
-	if at >= 0 && l.recs[at].Source != s {
-		return model.OtherStored
+func (l *log) offset(s model.DedupID) int64 {
+	at := slices.IndexFunc(l.recs, func(r model.Record) bool { return r.DedupID == s || s.HasKey() && r.DedupID.Name() == s.Name() })
+	if at >= 0 && l.recs[at].DedupID != s {
+		return model.KeyConflict
 	}
 	return int64(at)
 }
@@ -54,8 +54,8 @@ func (l *log) Commit(_ context.Context, _ string, _ int, recs []model.Record) (f
 			return 0, err
 		}
 	}
-	if slices.ContainsFunc(recs, func(r model.Record) bool { return r.Source.HasKey() && l.offset(r.Source) != model.NotStored }) {
-		return 0, model.ErrRepeated
+	if slices.ContainsFunc(recs, func(r model.Record) bool { return r.DedupID.HasKey() && l.offset(r.DedupID) != model.NotStored }) {
+		return 0, model.ErrDuplicate
 	}
 	first, l.recs = int64(len(l.recs)), append(l.recs, recs...)
 	if l.after != nil {
@@ -64,7 +64,7 @@ func (l *log) Commit(_ context.Context, _ string, _ int, recs []model.Record) (f
 	return first, err
 }
 
-func (l *log) Find(_ context.Context, _ string, _ int, sources []model.Source, since int64) (offsets []int64, err error) {
+func (l *log) Find(_ context.Context, _ string, _ int, sources []model.DedupID, since int64) (offsets []int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.searches = append(l.searches, since)
@@ -76,7 +76,7 @@ func (l *log) Find(_ context.Context, _ string, _ int, sources []model.Source, s
 
 func numbered(seqs ...uint64) (recs []model.Record) {
 	for _, seq := range seqs {
-		recs = append(recs, model.Record{Source: model.NumberSource(7, seq)})
+		recs = append(recs, model.Record{DedupID: model.SequenceDedupID(7, seq)})
 	}
 	return recs
 }
@@ -84,7 +84,7 @@ func numbered(seqs ...uint64) (recs []model.Record) {
 // keyed returns one record for each pair of letters: an idempotency key and a payload.
 func keyed(pairs ...string) (recs []model.Record) {
 	for _, p := range pairs {
-		recs = append(recs, model.Record{Source: model.KeySource(p[:1], &model.Content{Payload: []byte(p[1:])})})
+		recs = append(recs, model.Record{DedupID: model.KeyDedupID(p[:1], &model.Content{Payload: []byte(p[1:])})})
 	}
 	return recs
 }
@@ -92,7 +92,7 @@ func keyed(pairs ...string) (recs []model.Record) {
 func sized(n, bytes int) []model.Record {
 	recs, payload := make([]model.Record, n), make([]byte, bytes)
 	for i := range recs {
-		recs[i].Payload, recs[i].Source = payload, model.NumberSource(7, uint64(i))
+		recs[i].Payload, recs[i].DedupID = payload, model.SequenceDedupID(7, uint64(i))
 	}
 	return recs
 }
@@ -160,7 +160,7 @@ func remote(t *testing.T, l *log, commitOnce bool) (Leader, *counting) {
 // The results are the same from this node, another node, and a node of a release without CommitOnce.
 func TestDSP9ResultForEachRecord(t *testing.T) {
 	conflict, skipped := model.Result{Outcome: model.Conflict}, model.Result{Outcome: model.Skipped}
-	stream := []model.Record{{Source: model.StreamSource(1, 0, 0)}}
+	stream := []model.Record{{DedupID: model.StreamDedupID(1, 0, 0)}}
 	for _, where := range []string{"local", "remote", "older release"} {
 		t.Run(where, func(t *testing.T) {
 			l := &log{}
@@ -207,14 +207,14 @@ func TestRecordsWithoutAnIDAreNotDuplicatesOfEachOther(t *testing.T) {
 
 // An abandoned attempt is stored between a search and the commit that follows it.
 func TestDSP9SearchIsRepeatedWithinItsBound(t *testing.T) {
-	for late, want := range map[int]error{searchesMax - 1: nil, searchesMax: model.ErrRepeated} {
+	for late, want := range map[int]error{searchesMax - 1: nil, searchesMax: model.ErrDuplicate} {
 		l := &log{}
 		l.before = func(n int) error {
 			if n > late {
 				return nil
 			}
 			l.recs = append(l.recs, numbered(uint64(n))...)
-			return model.ErrRepeated
+			return model.ErrDuplicate
 		}
 		_, err := Local(l)(t.Context(), batch(1, numbered(1, 2, 3)))
 		if !errors.Is(err, want) || len(l.searches) != searchesMax || err == nil && !reflect.DeepEqual(l.recs, numbered(1, 2, 3)) {

@@ -49,30 +49,30 @@ func (n node) Commit(ctx context.Context, topic string, partition int, recs []mo
 	return n.peers.Commit(ctx, n.addr, topic, partition, recs)
 }
 
-func (n node) Find(ctx context.Context, topic string, partition int, sources []model.Source, since int64) ([]int64, error) {
+func (n node) Find(ctx context.Context, topic string, partition int, sources []model.DedupID, since int64) ([]int64, error) {
 	return n.peers.Find(ctx, n.addr, topic, partition, sources, since)
 }
 
-func hasKeys(b model.Batch) bool { return b.Records[0].Source.HasKey() }
+func hasKeys(b model.Batch) bool { return b.Records[0].DedupID.HasKey() }
 
 // isRetry reports whether the log has to be searched before the commit. A partition checks idempotency keys
 // and streams by itself.
 func isRetry(b model.Batch) bool {
-	return b.Since != 0 && !hasKeys(b) && !b.Records[0].Source.InStream()
+	return b.Since != 0 && !hasKeys(b) && !b.Records[0].DedupID.InStream()
 }
 
 // commitOnce commits the records that the partition does not have.
 func commitOnce(ctx context.Context, to peer.Committer, b model.Batch) (model.Receipt, error) {
 	if !isRetry(b) {
 		first, err := to.Commit(ctx, b.Topic, b.Partition, b.Records)
-		if !hasKeys(b) || !errors.Is(err, model.ErrRepeated) {
+		if !hasKeys(b) || !errors.Is(err, model.ErrDuplicate) {
 			return model.Receipt{Count: len(b.Records), First: first}, err
 		}
 	}
 	r := model.Receipt{Count: len(b.Records), Results: slices.Repeat([]model.Result{{Outcome: model.Skipped}}, len(b.Records))}
-	err := model.ErrRepeated
+	err := model.ErrDuplicate
 	// The search is repeated here because a caller that sees a failure may reroute to a second partition.
-	for n := 0; n < searchesMax && errors.Is(err, model.ErrRepeated); n++ {
+	for n := 0; n < searchesMax && errors.Is(err, model.ErrDuplicate); n++ {
 		if err = search(ctx, to, b, r.Results); err == nil && r.Conflict() < 0 {
 			err = commitSkipped(ctx, to, b, r.Results)
 		}
@@ -82,10 +82,10 @@ func commitOnce(ctx context.Context, to peer.Committer, b model.Batch) (model.Re
 
 // search looks for the records that are still Skipped, and marks the duplicates and conflicts.
 func search(ctx context.Context, to peer.Committer, b model.Batch, results []model.Result) error {
-	sources := make([]model.Source, 0, len(results))
+	sources := make([]model.DedupID, 0, len(results))
 	for i := range results {
 		if results[i].Outcome == model.Skipped {
-			sources = append(sources, b.Records[i].Source)
+			sources = append(sources, b.Records[i].DedupID)
 		}
 	}
 	offsets, err := to.Find(ctx, b.Topic, b.Partition, sources, b.Since)
@@ -98,7 +98,7 @@ func search(ctx context.Context, to peer.Committer, b model.Batch, results []mod
 		}
 		if offsets[0] >= 0 {
 			results[i] = model.Result{Outcome: model.Duplicate, Offset: offsets[0]}
-		} else if offsets[0] == model.OtherStored {
+		} else if offsets[0] == model.KeyConflict {
 			results[i].Outcome = model.Conflict
 		}
 		offsets = offsets[1:]
@@ -111,15 +111,15 @@ func search(ctx context.Context, to peer.Committer, b model.Batch, results []mod
 func commitSkipped(ctx context.Context, to peer.Committer, b model.Batch, results []model.Result) error {
 	recs := make([]model.Record, 0, len(results))
 	at := make([]int64, len(results)) // each record's index in recs
-	seen := map[model.Source]int64{}
+	seen := map[model.DedupID]int64{}
 	for i, r := range b.Records {
 		if results[i].Outcome != model.Skipped {
 			continue
 		}
-		if _, again := seen[r.Source]; !again || r.Source == (model.Source{}) {
-			seen[r.Source], recs = int64(len(recs)), append(recs, r)
+		if _, again := seen[r.DedupID]; !again || r.DedupID == (model.DedupID{}) {
+			seen[r.DedupID], recs = int64(len(recs)), append(recs, r)
 		}
-		at[i] = seen[r.Source]
+		at[i] = seen[r.DedupID]
 	}
 	if len(recs) == 0 {
 		return nil

@@ -1,4 +1,4 @@
-// Package dedup decides whether a partition already has a record. The record's dedup id (model.Source)
+// Package dedup decides whether a partition already has a record. The record's dedup id (model.DedupID)
 // selects one of three searches:
 //
 //	idempotency key  a table of the keys of the last 10 minutes; checked on every commit (keys.go)
@@ -68,9 +68,9 @@ type Cycle struct {
 	now           int64
 	streams       *streams
 	recentLookups *recentLookups
-	keys          map[model.Source]bool // the admitted idempotency keys, as Source.Name; nil = none
-	count         int64                 // admitted records
-	watched       []admitted            // the batches whose offsets End has to record
+	keys          map[model.DedupID]bool // the admitted idempotency keys, as Source.Name; nil = none
+	count         int64                  // admitted records
+	watched       []admitted             // the batches whose offsets End has to record
 }
 
 type admitted struct {
@@ -88,10 +88,10 @@ func (x *Index) Begin(now time.Time) Cycle {
 // Admit returns the records of a batch that the caller must append, after those admitted before. That is all
 // of them, except that the stored records of a stream are dropped; a stream's batch must contain no other
 // records. The whole batch is rejected with ErrNotLoaded, with model.ErrKeyBusy if there is no room for its
-// keys, or with model.ErrRepeated if a key is known or a record has been stored since Find looked for it.
+// keys, or with model.ErrDuplicate if a key is known or a record has been stored since Find looked for it.
 func (c *Cycle) Admit(recs []model.Record) ([]model.Record, error) {
 	keyed, err := c.x.keys.check(recs, c.keys, c.now)
-	if err == nil && recs[0].Source.InStream() {
+	if err == nil && recs[0].DedupID.InStream() {
 		recs, err = c.streams.admit(recs)
 	}
 	if err == nil && c.recentLookups != nil {
@@ -116,7 +116,7 @@ func (c *Cycle) End(first int64, committed bool) {
 	x := c.x
 	for _, b := range c.watched {
 		for i := range b.recs {
-			source, offset := b.recs[i].Source, first+b.at+int64(i)
+			source, offset := b.recs[i].DedupID, first+b.at+int64(i)
 			if committed && source.HasKey() {
 				x.keys.add(source, offset, c.now)
 			}
@@ -135,11 +135,11 @@ func (c *Cycle) End(first int64, committed bool) {
 // Load reads what Admit needs to check recs from the log, while commits continue. If it times out, the next
 // call continues where it stopped.
 func (x *Index) Load(ctx context.Context, recs []model.Record) (err error) {
-	if slices.ContainsFunc(recs, func(r model.Record) bool { return r.Source.HasKey() }) {
+	if slices.ContainsFunc(recs, func(r model.Record) bool { return r.DedupID.HasKey() }) {
 		err = x.readKeys(ctx)
 	}
-	if err == nil && recs[0].Source.InStream() {
-		err = x.readStream(ctx, recs[0].Source.Origin)
+	if err == nil && recs[0].DedupID.InStream() {
+		err = x.readStream(ctx, recs[0].DedupID.Origin)
 	}
 	return err
 }
@@ -148,8 +148,8 @@ func (x *Index) Load(ctx context.Context, recs []model.Record) (err error) {
 // committed since the given time (Unix ms); see commitlog.Log.Find.
 //
 // Idempotency keys must not be mixed with other ids in one call. They are found for keyWindow, whatever
-// since is, and the result is model.OtherStored if a key was used for a different message.
-func (x *Index) Find(ctx context.Context, sources []model.Source, since int64) ([]int64, error) {
+// since is, and the result is model.KeyConflict if a key was used for a different message.
+func (x *Index) Find(ctx context.Context, sources []model.DedupID, since int64) ([]int64, error) {
 	if len(sources) > 0 && sources[0].HasKey() {
 		return x.findKeys(ctx, sources)
 	}
@@ -160,7 +160,7 @@ func (x *Index) Find(ctx context.Context, sources []model.Source, since int64) (
 // otherwise keep. It does not wait for a disk or a commit.
 func (x *Index) FreeExpired() {
 	now := x.clk.Now()
-	x.log.Rest()
+	x.log.ReleaseIdleIndex()
 	x.keys.expire(now.Add(-keyWindow).UnixMilli())
 	x.p.BetweenCommits(func() {
 		if x.recentLookups = x.recentLookups.unlessExpired(now); x.recentLookups == nil {

@@ -83,7 +83,7 @@ func (r *rig) Commit(ctx context.Context, recs []model.Record) (first int64, err
 		}
 		var stored []commitlog.Record
 		for _, a := range admitted {
-			stored = append(stored, commitlog.Record{Content: a.Content, CommittedAt: c.now, Source: a.Source})
+			stored = append(stored, commitlog.Record{Content: a.Content, CommittedAt: c.now, DedupID: a.DedupID})
 		}
 		first, err = r.log.Commit(stored)
 		c.End(first, err == nil)
@@ -115,19 +115,19 @@ func wantErr(t *testing.T, err, want error) {
 }
 
 func keyed(key, payload string) []model.Record {
-	return []model.Record{{Content: model.Content{Payload: []byte(payload)}, Source: model.KeySource(key, &model.Content{Payload: []byte(payload)})}}
+	return []model.Record{{Content: model.Content{Payload: []byte(payload)}, DedupID: model.KeyDedupID(key, &model.Content{Payload: []byte(payload)})}}
 }
 
 func numbered(seq int) []model.Record {
-	return []model.Record{{Content: model.Content{Payload: []byte("m")}, Source: model.NumberSource(7, uint64(seq))}}
+	return []model.Record{{Content: model.Content{Payload: []byte("m")}, DedupID: model.SequenceDedupID(7, uint64(seq))}}
 }
 
 // search asks for the records with the numbers from first up to end, as of a time that the log does not reach.
 func (r *rig) search(first, end int) []int64 {
 	r.t.Helper()
-	var sources []model.Source
+	var sources []model.DedupID
 	for seq := first; seq < end; seq++ {
-		sources = append(sources, numbered(seq)[0].Source)
+		sources = append(sources, numbered(seq)[0].DedupID)
 	}
 	offsets, err := r.Find(r.t.Context(), sources, r.clk.Now().Add(time.Hour).UnixMilli())
 	wantErr(r.t, err, nil)
@@ -138,7 +138,7 @@ func (r *rig) search(first, end int) []int64 {
 func (r *rig) send(origin uint64, offset, end int64) error {
 	var recs []model.Record
 	for ; offset < end; offset++ {
-		recs = append(recs, model.Record{Content: model.Content{Payload: strconv.AppendInt(nil, offset, 10)}, Source: model.StreamSource(origin, 0, offset)})
+		recs = append(recs, model.Record{Content: model.Content{Payload: strconv.AppendInt(nil, offset, 10)}, DedupID: model.StreamDedupID(origin, 0, offset)})
 	}
 	_, err := r.Commit(context.Background(), recs)
 	return err
@@ -148,7 +148,7 @@ func (r *rig) send(origin uint64, offset, end int64) error {
 func (r *rig) hasStream(origin uint64, offset, end int64) {
 	r.t.Helper()
 	err := r.Log().Walk(context.Background(), 0, r.Log().HighWatermark(), func(s *commitlog.Stored) bool {
-		if s.Source.Origin == origin {
+		if s.DedupID.Origin == origin {
 			if string(s.Payload) != strconv.FormatInt(offset, 10) {
 				r.t.Fatalf("origin %d has %s, want %d", origin, s.Payload, offset)
 			}
@@ -169,7 +169,7 @@ func TestP26KeysAreBounded(t *testing.T) {
 	}
 	now := r.clk.Now().UnixMilli()
 	for i := range keysMax - 1 {
-		r.keys.add(model.KeySource(strconv.Itoa(i), &model.Content{}), int64(i), now)
+		r.keys.add(model.KeyDedupID(strconv.Itoa(i), &model.Content{}), int64(i), now)
 	}
 	if _, err := r.Commit(context.Background(), keyed("last", "m")); !errors.Is(err, model.ErrKeyBusy) {
 		t.Errorf("one more: %v", err)
@@ -188,7 +188,7 @@ func TestKeyTableAgainstAMap(t *testing.T) {
 		pool := memory.NewPool("dedup", math.MaxInt64)
 		table, want := newKeys(NewBudget(pool)), map[int]stored{}
 		table.first = rapid.SampledFrom([]uint32{0, 1<<31 - keyChunkEntries, 1<<32 - keyChunkEntries}).Draw(t, "first")
-		source := func(key int) model.Source { return model.KeySource(strconv.Itoa(key), &model.Content{}) }
+		source := func(key int) model.DedupID { return model.KeyDedupID(strconv.Itoa(key), &model.Content{}) }
 		const keys = 600
 		now := stored{1<<32 - 300, 1<<40 - 300}
 		for range rapid.IntRange(1, 12).Draw(t, "rounds") {
@@ -258,7 +258,7 @@ func TestDSP9SearchesAreRememberedWithinBounds(t *testing.T) {
 		later int // records that are searched for after it
 		after time.Duration
 		want  error
-	}{{lookupsMax - 1, lookupsKeep, model.ErrRepeated}, {2 * lookupsMax, 0, nil}, {0, lookupsKeep + 1, nil}} {
+	}{{lookupsMax - 1, lookupsKeep, model.ErrDuplicate}, {2 * lookupsMax, 0, nil}, {0, lookupsKeep + 1, nil}} {
 		r := newRig(t, nil)
 		r.search(-2*lookupsMax, -lookupsMax)
 		r.search(-lookupsMax, -lookupsMax/2)
@@ -279,7 +279,7 @@ func TestORG4StreamsAreBounded(t *testing.T) {
 	wantErr(t, r.send(1, 0, 1), nil)
 	r.commit(slices.Repeat([]string{"of no stream"}, 3*streamSearchStep)...)
 	for origin := range uint64(streamsMax) {
-		r.streams.last[origin+3] = model.Source{}
+		r.streams.last[origin+3] = model.DedupID{}
 	}
 	wantErr(t, r.send(2, 0, 1), nil)
 	wantErr(t, r.send(2, 0, 2), nil)
@@ -373,14 +373,14 @@ func TestCycleOfSeveralBatches(t *testing.T) {
 		recs []model.Record
 		want error
 	}{
-		{make([]model.Record, 2), nil}, {keyed("a", "m"), nil}, {keyed("a", "n"), model.ErrRepeated},
-		{numbered(1), nil}, {numbered(1), model.ErrRepeated}, {keyed("b", "m"), nil},
+		{make([]model.Record, 2), nil}, {keyed("a", "m"), nil}, {keyed("a", "n"), model.ErrDuplicate},
+		{numbered(1), nil}, {numbered(1), model.ErrDuplicate}, {keyed("b", "m"), nil},
 	} {
 		_, err := c.Admit(b.recs)
 		wantErr(t, err, b.want)
 	}
 	c.End(100, true)
-	got, err := r.Find(t.Context(), []model.Source{keyed("a", "m")[0].Source, keyed("b", "m")[0].Source}, 0)
+	got, err := r.Find(t.Context(), []model.DedupID{keyed("a", "m")[0].DedupID, keyed("b", "m")[0].DedupID}, 0)
 	if got = append(got, r.search(1, 2)...); err != nil || !slices.Equal(got, []int64{102, 104, 103}) {
 		t.Errorf("found at %v, %v", got, err)
 	}

@@ -34,10 +34,10 @@ func newKeys(budget *Budget) *keys {
 // check reports whether a batch has idempotency keys. It rejects the batch
 // if a key is known or is used by an earlier batch of the same cycle, or else if
 // there is no room for its keys. The caller holds the produce lock.
-func (k *keys) check(recs []model.Record, earlier map[model.Source]bool, now int64) (keyed bool, err error) {
+func (k *keys) check(recs []model.Record, earlier map[model.DedupID]bool, now int64) (keyed bool, err error) {
 	n := 0
 	for i := range recs {
-		s := recs[i].Source
+		s := recs[i].DedupID
 		if !s.HasKey() {
 			continue
 		}
@@ -48,7 +48,7 @@ func (k *keys) check(recs []model.Record, earlier map[model.Source]bool, now int
 			k.expire(now - keyWindow.Milliseconds())
 		}
 		if k.find(s) != model.NotStored || earlier[s.Name()] {
-			return false, model.ErrRepeated
+			return false, model.ErrDuplicate
 		}
 		n++
 	}
@@ -59,12 +59,12 @@ func (k *keys) check(recs []model.Record, earlier map[model.Source]bool, now int
 }
 
 // addNames adds the idempotency keys of recs to names, in the form of Source.Name.
-func addNames(names map[model.Source]bool, recs []model.Record) map[model.Source]bool {
+func addNames(names map[model.DedupID]bool, recs []model.Record) map[model.DedupID]bool {
 	if names == nil {
-		names = map[model.Source]bool{}
+		names = map[model.DedupID]bool{}
 	}
 	for i := range recs {
-		if s := recs[i].Source; s.HasKey() {
+		if s := recs[i].DedupID; s.HasKey() {
 			names[s.Name()] = true
 		}
 	}
@@ -87,11 +87,11 @@ func (x *Index) readKeys(ctx context.Context) error {
 	read := func(end int64) error {
 		full := false
 		err := x.log.Walk(ctx, k.next, end, func(r *commitlog.Stored) bool {
-			if r.Source.HasKey() && r.CommittedAt >= since {
+			if r.DedupID.HasKey() && r.CommittedAt >= since {
 				if full = !k.budget.mayLoadKeys(); full {
 					return false
 				}
-				k.add(r.Source, r.Offset, r.CommittedAt)
+				k.add(r.DedupID, r.Offset, r.CommittedAt)
 			}
 			k.next = r.Offset + 1
 			return true
@@ -117,7 +117,7 @@ func (x *Index) readKeys(ctx context.Context) error {
 }
 
 // findKeys implements Find for idempotency keys.
-func (x *Index) findKeys(ctx context.Context, sources []model.Source) (offsets []int64, err error) {
+func (x *Index) findKeys(ctx context.Context, sources []model.DedupID) (offsets []int64, err error) {
 	offsets = make([]int64, len(sources))
 	look := func() error {
 		if !x.keys.complete {

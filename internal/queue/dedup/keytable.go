@@ -19,7 +19,7 @@ const (
 // keyEntry is one idempotency key in 24 bytes, without pointers. It has the low 32 bits of the offset and of
 // the commit time; the table's newest entry supplies the rest.
 type keyEntry struct {
-	source     model.Source
+	source     model.DedupID
 	offset, at uint32
 }
 
@@ -57,7 +57,7 @@ func (t *keyTable) entryIn(slot uint32) *keyEntry {
 
 // home returns the slot where probing for a key starts. The hash is seeded because
 // producers choose the keys.
-func (t *keyTable) home(s model.Source) int {
+func (t *keyTable) home(s model.DedupID) int {
 	return int(maphash.Comparable(t.seed, s.Name()) >> 32 * uint64(len(t.slots)) >> 32)
 }
 
@@ -69,7 +69,7 @@ func (t *keyTable) after(i int) int {
 }
 
 // probe returns the index of the slot that has the key of s, or of the empty slot where it belongs.
-func (t *keyTable) probe(s model.Source) int {
+func (t *keyTable) probe(s model.DedupID) int {
 	i := t.home(s)
 	for t.slots[i] != 0 && t.entryIn(t.slots[i]).source.Name() != s.Name() {
 		i = t.after(i)
@@ -77,8 +77,8 @@ func (t *keyTable) probe(s model.Source) int {
 	return i
 }
 
-// find returns the offset of the message with the key of s, model.NotStored or model.OtherStored.
-func (t *keyTable) find(s model.Source) int64 {
+// find returns the offset of the message with the key of s, model.NotStored or model.KeyConflict.
+func (t *keyTable) find(s model.DedupID) int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.count == 0 {
@@ -90,7 +90,7 @@ func (t *keyTable) find(s model.Source) int64 {
 	}
 	e := t.entryIn(slot)
 	if e.source != s {
-		return model.OtherStored
+		return model.KeyConflict
 	}
 	return t.offset - int64(uint32(t.offset)-e.offset)
 }
@@ -116,7 +116,7 @@ func keyTableBytes(chunks, slots int) int64 {
 }
 
 // add appends a committed key, even if the budget is used up. Offsets must ascend.
-func (t *keyTable) add(s model.Source, offset, at int64) {
+func (t *keyTable) add(s model.DedupID, offset, at int64) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.count == 0 || at > t.at { // a clock that was set back keeps keys longer

@@ -33,7 +33,7 @@ const inCycle = model.NotStored - 1
 // only the first commit of such a record is stored, and later ones are rejected
 // (DSP-9). It is guarded by the produce lock; nil means no lookups.
 type recentLookups struct {
-	records map[model.Source]lookupRecord
+	records map[model.DedupID]lookupRecord
 	asked   int // number of records looked up so far
 	peak    int // largest size of records, because a map does not shrink
 	expires time.Time
@@ -45,7 +45,7 @@ type lookupRecord struct {
 }
 
 // findSources implements Find for sources that are not idempotency keys.
-func (x *Index) findSources(ctx context.Context, sources []model.Source, since int64) ([]int64, error) {
+func (x *Index) findSources(ctx context.Context, sources []model.DedupID, since int64) ([]int64, error) {
 	known := map[int]int64{}                    // offsets by index in sources
 	err := x.p.AfterCommits(ctx, func() error { // before the log is read, so that no commit is missed
 		now := x.clk.Now()
@@ -79,7 +79,7 @@ func (s *recentLookups) unlessExpired(now time.Time) *recentLookups {
 	return s
 }
 
-func (s *recentLookups) offset(source model.Source) int64 {
+func (s *recentLookups) offset(source model.DedupID) int64 {
 	if s != nil {
 		if r, ok := s.records[source]; ok {
 			return r.offset
@@ -89,26 +89,26 @@ func (s *recentLookups) offset(source model.Source) int64 {
 }
 
 // move sets the offset of a record if it was recently looked up.
-func (s *recentLookups) move(source model.Source, offset int64) {
+func (s *recentLookups) move(source model.DedupID, offset int64) {
 	if r, ok := s.records[source]; ok {
 		s.records[source] = lookupRecord{offset, r.asked}
 	}
 }
 
 // with adds the sources of a lookup, evicting the oldest entries if necessary.
-func (s *recentLookups) with(sources []model.Source, now time.Time) *recentLookups {
+func (s *recentLookups) with(sources []model.DedupID, now time.Time) *recentLookups {
 	if s == nil {
-		s = &recentLookups{records: map[model.Source]lookupRecord{}}
+		s = &recentLookups{records: map[model.DedupID]lookupRecord{}}
 	}
 	for _, source := range sources[:min(len(sources), lookupsMax)] {
-		if source != (model.Source{}) {
+		if source != (model.DedupID{}) {
 			s.asked++
 			s.records[source] = lookupRecord{s.offset(source), s.asked}
 		}
 	}
 	s.peak = max(s.peak, len(s.records))
 	if len(s.records) > 2*lookupsMax { // done rarely, because it scans the whole map
-		maps.DeleteFunc(s.records, func(_ model.Source, r lookupRecord) bool { return r.asked <= s.asked-lookupsMax })
+		maps.DeleteFunc(s.records, func(_ model.DedupID, r lookupRecord) bool { return r.asked <= s.asked-lookupsMax })
 	}
 	s.expires = now.Add(lookupsKeep)
 	return s
@@ -118,12 +118,12 @@ func (s *recentLookups) with(sources []model.Source, now time.Time) *recentLooku
 // already stored or already in the cycle.
 func (s *recentLookups) admit(recs []model.Record) error {
 	for i := range recs {
-		if s.offset(recs[i].Source) != model.NotStored {
-			return model.ErrRepeated
+		if s.offset(recs[i].DedupID) != model.NotStored {
+			return model.ErrDuplicate
 		}
 	}
 	for i := range recs {
-		s.move(recs[i].Source, inCycle)
+		s.move(recs[i].DedupID, inCycle)
 	}
 	return nil
 }
@@ -131,7 +131,7 @@ func (s *recentLookups) admit(recs []model.Record) error {
 // resolve records the outcome of a record that admit accepted. After a failure it counts as not stored. That
 // is safe: if the failed cycle may have stored something, the log accepts no commit until the outcome is known
 // or the log is reopened.
-func (s *recentLookups) resolve(source model.Source, offset int64, committed bool) {
+func (s *recentLookups) resolve(source model.DedupID, offset int64, committed bool) {
 	if !committed {
 		offset = model.NotStored
 	}

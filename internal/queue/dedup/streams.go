@@ -25,13 +25,13 @@ const (
 // If they never do, commits wait for at most one search per interval.
 const streamGapKeep = time.Minute
 
-// streams holds the last record of each stream (model.StreamSource) that has a
+// streams holds the last record of each stream (model.StreamDedupID) that has a
 // record at or after the offset from. The log is the source of truth: after the
 // partition is opened, a commit fails or Budget evicts this state, the log is read
 // backwards as far as an incoming stream requires. Failover and restarts therefore
 // need nothing but the log. It is guarded by the produce lock.
 type streams struct {
-	last     map[uint64]model.Source // by origin
+	last     map[uint64]model.DedupID // by origin
 	from     int64
 	searched int64 // bytes
 	complete bool  // the search has ended, so an unknown stream is new
@@ -43,7 +43,7 @@ type streams struct {
 }
 
 func streamsFrom(offset int64) *streams {
-	return &streams{last: map[uint64]model.Source{}, from: offset}
+	return &streams{last: map[uint64]model.DedupID{}, from: offset}
 }
 
 // streamSearch holds what has been read of the log before streams.from but not
@@ -90,16 +90,16 @@ func (s *streams) unlessExpired(now time.Time) *streams {
 // admit returns the records that follow the last stored record of their stream, and
 // notes them as stored. All of recs belong to one stream.
 func (s *streams) admit(recs []model.Record) ([]model.Record, error) {
-	origin := recs[0].Source.Origin
+	origin := recs[0].DedupID.Origin
 	if !s.knows(origin) {
 		return recs, ErrNotLoaded
 	}
 	last, known := s.last[origin]
-	for known && len(recs) > 0 && !recs[0].Source.Follows(last) {
+	for known && len(recs) > 0 && !recs[0].DedupID.Follows(last) {
 		recs = recs[1:]
 	}
 	if len(recs) > 0 {
-		s.last[origin] = recs[len(recs)-1].Source
+		s.last[origin] = recs[len(recs)-1].DedupID
 	}
 	return recs, nil
 }
@@ -158,8 +158,8 @@ func (x *Index) searchBefore(ctx context.Context, s *streams, origin uint64) err
 	for h := s.search; !h.read.knows(origin) && h.read.searched < streamSearchMax/32; h.stepBack() {
 		err := x.log.Walk(ctx, h.next, h.read.from, func(r *commitlog.Stored) bool {
 			x.noteGap(h, r.Offset)
-			if r.Source.InStream() {
-				h.step.last[r.Source.Origin] = r.Source
+			if r.DedupID.InStream() {
+				h.step.last[r.DedupID.Origin] = r.DedupID
 			}
 			h.step.searched += int64(streamSearchCharge + r.Size())
 			h.next = r.Offset + 1

@@ -22,7 +22,7 @@ func (p hungPlacement) Leader(string, int) (commit.Leader, string, bool, error) 
 	return commit.Local(p.h), node, true, nil
 }
 
-func (hungChild) Find(_ context.Context, _ string, _ int, sources []model.Source, _ int64) ([]int64, error) {
+func (hungChild) Find(_ context.Context, _ string, _ int, sources []model.DedupID, _ int64) ([]int64, error) {
 	return slices.Repeat([]int64{-1}, len(sources)), nil
 }
 

@@ -48,8 +48,8 @@ func linkOf(parent, child *model.TopicView) (*link, bool) {
 
 // source returns the dedup id for the copy of a parent record, which is the same on every node. It includes the commit
 // time, because a partition that lost all its replicas reuses offsets.
-func (l *link) source(partition int, offset, committedAt int64) model.Source {
-	return model.NumberSource(l.origin+uint64(committedAt)<<16+uint64(partition), uint64(offset))
+func (l *link) source(partition int, offset, committedAt int64) model.DedupID {
+	return model.SequenceDedupID(l.origin+uint64(committedAt)<<16+uint64(partition), uint64(offset))
 }
 
 // same reports whether the views still describe this link.

@@ -174,7 +174,7 @@ func (o *owners) Commit(ctx context.Context, topic string, p int, recs []model.R
 	return b.Commit(ctx, topic, p, recs)
 }
 
-func (o *owners) Find(ctx context.Context, topic string, p int, sources []model.Source, since int64) ([]int64, error) {
+func (o *owners) Find(ctx context.Context, topic string, p int, sources []model.DedupID, since int64) ([]int64, error) {
 	o.mu.Lock()
 	b := o.b
 	o.mu.Unlock()
@@ -378,7 +378,7 @@ var accepted atomic.Uint64
 func (r *rig) tryCommit(topic string, p int, payloads ...string) error {
 	recs := make([]model.Record, len(payloads))
 	for i, s := range payloads {
-		recs[i] = model.Record{Content: model.Content{Key: []byte(s), Payload: []byte("payload of " + s)}, Source: model.Source{Origin: 1, Seq: accepted.Add(1)}}
+		recs[i] = model.Record{Content: model.Content{Key: []byte(s), Payload: []byte("payload of " + s)}, DedupID: model.DedupID{Origin: 1, Seq: accepted.Add(1)}}
 	}
 	_, err := r.b.Commit(context.Background(), topic, p, recs)
 	return err

@@ -71,7 +71,7 @@ func remoteStatus(parent, stub *model.TopicView, reports []*peer.CursorLag) *Rem
 		}
 		s.Partitions = append(s.Partitions, part)
 	}
-	s.NeedsAttention, s.Advice, s.HeadroomSeconds = s.State.NeedsPerson(), s.State.Advice(), headroom(parent, s.LagSeconds)
+	s.NeedsAttention, s.Advice, s.HeadroomSeconds = s.State.NeedsOperator(), s.State.Advice(), headroom(parent, s.LagSeconds)
 	s.TargetVerifiedAt = shownTime(slices.MinFunc(verified, time.Time.Compare))
 	s.LastSuccessAt = shownTime(slices.MaxFunc(accepted, time.Time.Compare))
 	return s

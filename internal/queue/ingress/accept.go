@@ -209,9 +209,9 @@ func (in *Ingress) fill(r *record, view *model.TopicView, m Message, now int64) 
 		return err
 	}
 	r.partition = int32(p)
-	r.Content, r.AcceptedAt, r.Incarnation, r.Source = m.Content, now, view.ID, in.dedupIDs.next()
+	r.Content, r.AcceptedAt, r.Incarnation, r.DedupID = m.Content, now, view.ID, in.dedupIDs.next()
 	if m.IdempotencyKey != "" {
-		r.Source = model.KeySource(m.IdempotencyKey, &m.Content)
+		r.DedupID = model.KeyDedupID(m.IdempotencyKey, &m.Content)
 	}
 	if n := r.Size(); n > wal.BodyMax {
 		return fmt.Errorf("%w: record of %d bytes, at most %d", model.ErrTooLarge, n, wal.BodyMax)

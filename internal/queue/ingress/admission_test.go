@@ -236,7 +236,7 @@ func (w withoutFind) Leader(topic string, partition int) (commit.Leader, string,
 	return commit.Local(findsNothing{o}), node, alive, err
 }
 
-func (findsNothing) Find(_ context.Context, _ string, _ int, sources []model.Source, _ int64) ([]int64, error) {
+func (findsNothing) Find(_ context.Context, _ string, _ int, sources []model.DedupID, _ int64) ([]int64, error) {
 	offsets := make([]int64, len(sources))
 	for i := range offsets {
 		offsets[i] = model.NotStored

@@ -52,7 +52,7 @@ func (o *fileOwner) file(partition int) (*partitionFile, error) {
 	return p, nil
 }
 
-func (o *fileOwner) Find(_ context.Context, _ string, _ int, sources []model.Source, _ int64) ([]int64, error) {
+func (o *fileOwner) Find(_ context.Context, _ string, _ int, sources []model.DedupID, _ int64) ([]int64, error) {
 	return slices.Repeat([]int64{-1}, len(sources)), nil
 }
 

@@ -10,15 +10,15 @@ import (
 	"github.com/narad-mq/narad/internal/storage/wal"
 )
 
-// Place is the partition and offset at which a message was committed.
-type Place struct {
+// Position is the partition and offset at which a message was committed.
+type Position struct {
 	Partition int
 	Offset    int64
 }
 
 // waiter is a produce that waits for the commits of its messages.
 type waiter struct {
-	places []Place // by message
+	places []Position // by message
 	seqs   []uint64
 	left   int           // messages not committed yet; 0 once the wait has ended
 	done   chan struct{} // closed when the wait ends; err and places do not change afterwards
@@ -26,7 +26,7 @@ type waiter struct {
 }
 
 func newWaiter(messages int) *waiter {
-	return &waiter{places: make([]Place, messages), seqs: make([]uint64, messages), left: messages, done: make(chan struct{})}
+	return &waiter{places: make([]Position, messages), seqs: make([]uint64, messages), left: messages, done: make(chan struct{})}
 }
 
 // awaited wraps a record that is being appended to the WAL while a producer waits for its commit. Once the
@@ -102,7 +102,7 @@ func (w *commitWaiters) committed(items []item, partition int32, receipt model.R
 			continue
 		}
 		delete(w.claims, items[i].seq)
-		c.by.places[c.i] = Place{Partition: int(partition), Offset: receipt.At(i).Offset}
+		c.by.places[c.i] = Position{Partition: int(partition), Offset: receipt.At(i).Offset}
 		if c.by.left--; c.by.left == 0 {
 			close(c.by.done)
 		}
@@ -166,12 +166,12 @@ var (
 // which is returned when commitWaitMax passes or the node stops. For a message with an idempotency key,
 // that timeout is ErrKeyUnsettled. ErrTopicNotFound and ErrTopicChanged may also mean that the topic was
 // deleted meanwhile, together with the message.
-func (in *Ingress) Commit(ctx context.Context, topic string, m Message) (Place, error) {
+func (in *Ingress) Commit(ctx context.Context, topic string, m Message) (Position, error) {
 	in.accepting.Add(1)
 	defer in.accepting.Add(-1)
 	view, err := in.open(topic)
 	if err != nil {
-		return Place{}, err
+		return Position{}, err
 	}
 	return in.commitOne(ctx, view, m)
 }
@@ -179,7 +179,7 @@ func (in *Ingress) Commit(ctx context.Context, topic string, m Message) (Place, 
 // CommitMany is like AcceptMany, but returns only when consumers can get all messages, and reports their
 // positions in order. Errors are as for AcceptMany and Commit. After an error, part of the batch may be
 // stored.
-func (in *Ingress) CommitMany(ctx context.Context, topic string, ms []Message) ([]Place, error) {
+func (in *Ingress) CommitMany(ctx context.Context, topic string, ms []Message) ([]Position, error) {
 	in.accepting.Add(1)
 	defer in.accepting.Add(-1)
 	view, err := in.open(topic)
@@ -189,16 +189,16 @@ func (in *Ingress) CommitMany(ctx context.Context, topic string, ms []Message) (
 	return in.commit(ctx, view, ms)
 }
 
-func (in *Ingress) commitOne(ctx context.Context, view *model.TopicView, m Message) (Place, error) {
+func (in *Ingress) commitOne(ctx context.Context, view *model.TopicView, m Message) (Position, error) {
 	places, err := in.commit(ctx, view, []Message{m})
 	if err != nil {
-		return Place{}, withoutIndex(err)
+		return Position{}, withoutIndex(err)
 	}
 	return places[0], nil
 }
 
 // commit accepts messages and waits until all of them are committed.
-func (in *Ingress) commit(ctx context.Context, view *model.TopicView, ms []Message) ([]Place, error) {
+func (in *Ingress) commit(ctx context.Context, view *model.TopicView, ms []Message) ([]Position, error) {
 	switch {
 	case in.waits.isClosed():
 		return nil, model.ErrShuttingDown
@@ -216,7 +216,7 @@ func (in *Ingress) commit(ctx context.Context, view *model.TopicView, ms []Messa
 	defer in.admission.release(t)
 	began := in.clock.Now()
 	defer func() { in.metrics.committed.Observe(in.clock.Now().Sub(began).Seconds()) }()
-	places := make([]Place, len(ms))
+	places := make([]Position, len(ms))
 	left, err := in.commitWithKeys(ctx, view, records, places)
 	if err == nil && len(left) > 0 {
 		left, err = in.commitDirectly(ctx, view, records, left, places)
@@ -246,7 +246,7 @@ func (in *Ingress) commit(ctx context.Context, view *model.TopicView, ms []Messa
 }
 
 // await waits for the commits of a waiter whose messages are in the WAL, for at most commitWaitMax.
-func (in *Ingress) await(ctx context.Context, w *waiter) ([]Place, error) {
+func (in *Ingress) await(ctx context.Context, w *waiter) ([]Position, error) {
 	timer := in.clock.NewTimer(commitWaitMax)
 	defer timer.Stop()
 	select {

@@ -20,7 +20,7 @@ import (
 
 // outcomeOf is what a Commit or CommitMany under way will have answered.
 type outcomeOf struct {
-	places []Place
+	places []Position
 	err    error
 	took   time.Duration
 	over   atomic.Bool // last
@@ -61,7 +61,7 @@ func nobodyWaits(t *testing.T, in *Ingress) {
 }
 
 // foundAt wants each message where its producer was told that it is.
-func foundAt(t *testing.T, w *world, topic string, ms []Message, places []Place) {
+func foundAt(t *testing.T, w *world, topic string, ms []Message, places []Position) {
 	t.Helper()
 	if len(places) != len(ms) {
 		t.Fatalf("%d places for %d messages", len(places), len(ms))
@@ -80,10 +80,10 @@ func TestCommitSaysWhere(t *testing.T) {
 		for i := range 9 {
 			m := Message{Content: model.Content{Payload: text("m%d", i)}, Partition: i % 3}
 			p, err := in.Commit(t.Context(), "t", m)
-			if want := (Place{i % 3, int64(i / 3)}); err != nil || p != want {
+			if want := (Position{i % 3, int64(i / 3)}); err != nil || p != want {
 				t.Fatalf("message %d is at %+v, %v; want %+v", i, p, err, want)
 			}
-			foundAt(t, w, "t", []Message{m}, []Place{p})
+			foundAt(t, w, "t", []Message{m}, []Position{p})
 		}
 		if _, err := in.Commit(t.Context(), "t", Message{Content: model.Content{Payload: text("x")}, Partition: 3}); err == nil || strings.Contains(err.Error(), "message 0") {
 			t.Errorf("a partition out of range: %v", err)
@@ -316,10 +316,10 @@ func TestCommitElsewhere(t *testing.T) {
 		after(time.Second) // committed
 		m := Message{Content: model.Content{Payload: text("m")}, Partition: 0}
 		p, err := in.Commit(t.Context(), "t", m)
-		if want := (Place{1, 1}); err != nil || p != want {
+		if want := (Position{1, 1}); err != nil || p != want {
 			t.Fatalf("at %+v, %v; want %+v", p, err, want)
 		}
-		foundAt(t, w, "t", []Message{m}, []Place{p})
+		foundAt(t, w, "t", []Message{m}, []Position{p})
 	})
 }
 

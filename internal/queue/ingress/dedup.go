@@ -8,7 +8,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// dedupIDs gives each record that this process accepts a unique dedup id (model.Source).
+// dedupIDs gives each record that this process accepts a unique dedup id (model.DedupID).
 type dedupIDs struct {
 	origin uint64
 	last   atomic.Uint64
@@ -17,13 +17,13 @@ type dedupIDs struct {
 func newDedupIDs() *dedupIDs {
 	var b [8]byte
 	rand.Read(b[:])
-	return &dedupIDs{origin: model.NumberSource(binary.BigEndian.Uint64(b[:]), 0).Origin}
+	return &dedupIDs{origin: model.SequenceDedupID(binary.BigEndian.Uint64(b[:]), 0).Origin}
 }
 
-func (n *dedupIDs) next() model.Source { return model.NumberSource(n.origin, n.last.Add(1)) }
+func (n *dedupIDs) next() model.DedupID { return model.SequenceDedupID(n.origin, n.last.Add(1)) }
 
 // mayBeStored reports whether this process or an earlier one may already have committed a record, or
 // whether the WAL may contain it twice.
 func (s *scheduler) mayBeStored(r *record) bool {
-	return r.tried || r.Source.Origin != s.origin || r.AcceptedAt <= s.reappend.maybeCopiedAt
+	return r.tried || r.DedupID.Origin != s.origin || r.AcceptedAt <= s.reappend.maybeCopiedAt
 }

@@ -39,7 +39,7 @@ func (l lossyOwner) Commit(ctx context.Context, topic string, p int, recs []mode
 	return first, err
 }
 
-func (l lossyOwner) Find(ctx context.Context, topic string, p int, sources []model.Source, since int64) ([]int64, error) {
+func (l lossyOwner) Find(ctx context.Context, topic string, p int, sources []model.DedupID, since int64) ([]int64, error) {
 	if l.losing.Load() && topic == "t" {
 		clock.Sleep(ctx, clock.Real(), 7*time.Millisecond)
 		return nil, errInjected
@@ -122,7 +122,7 @@ func TestDSP9RecordWhoseEarlierTryComesLateGoesToNoOtherPartition(t *testing.T) 
 			return errInjected
 		case 2:
 			n.set(func(n *node) { n.logs["t/0"] = append(n.logs["t/0"], recs...) })
-			return model.ErrRepeated
+			return model.ErrDuplicate
 		}
 		return nil
 	}

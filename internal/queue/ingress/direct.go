@@ -62,7 +62,7 @@ func (d *direct) takes(view *model.TopicView, p int) bool {
 
 // commit tries the direct path for the records whose indexes are in which. It returns the indexes of those
 // that it did not commit.
-func (d *direct) commit(ctx context.Context, view *model.TopicView, records []record, which []int, places []Place) (left []int) {
+func (d *direct) commit(ctx context.Context, view *model.TopicView, records []record, which []int, places []Position) (left []int) {
 	byPartition := map[int32]*directBatch{}
 	for _, i := range which {
 		r := &records[i]
@@ -97,7 +97,7 @@ func (d *direct) commit(ctx context.Context, view *model.TopicView, records []re
 				records[i].tried = err != errNotTried && commit.Classify(err) != commit.NotStored
 				left = append(left, i)
 			} else {
-				places[i] = Place{Partition: int(p), Offset: c.receipt.At(c.at + n).Offset}
+				places[i] = Position{Partition: int(p), Offset: c.receipt.At(c.at + n).Offset}
 			}
 		}
 	}
@@ -126,7 +126,7 @@ func (d *direct) outcome(ctx context.Context, key model.PartitionKey, c *directB
 
 // commitDirectly commits as many of the given records as the direct path allows, and returns the indexes
 // of the rest. It applies the WAL's checks for failure and disk space first.
-func (in *Ingress) commitDirectly(ctx context.Context, view *model.TopicView, records []record, which []int, places []Place) (left []int, err error) {
+func (in *Ingress) commitDirectly(ctx context.Context, view *model.TopicView, records []record, which []int, places []Position) (left []int, err error) {
 	if view.Copies() < 2 {
 		return which, nil
 	}

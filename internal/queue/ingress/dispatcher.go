@@ -56,7 +56,7 @@ const resultsBuffer = 4 * slotsMax
 func newDispatcher(o Options, log *wal.Log, h *freshQueue, sched *scheduler, adm *admission) *dispatcher {
 	ctx, cancel := context.WithCancel(context.Background())
 	return &dispatcher{
-		log: log, clock: o.Clock, logger: o.Logger, confirmer: o.Confirmer, forward: o.HandOn,
+		log: log, clock: o.Clock, logger: o.Logger, confirmer: o.Confirmer, forward: o.Forward,
 		sched: sched, fresh: h, admission: adm, memory: o.Memory,
 		results: make(chan result, resultsBuffer), answers: make(chan answer, confirmsMax),
 		stop: make(chan struct{}), done: make(chan struct{}), ctx: ctx, cancel: cancel,

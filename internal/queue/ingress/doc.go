@@ -66,7 +66,7 @@
 //
 // # Deduplication
 //
-// Each record has a dedup id (model.Source) that survives re-appending, and its partition stores the id
+// Each record has a dedup id (model.DedupID) that survives re-appending, and its partition stores the id
 // with it. If a commit failed, or an earlier process may have sent one, the record may already be stored,
 // so the retry tells the partition leader to search its log first (package commit). Only retries pay for this
 // search, and a partition stores a record once. A record that was rerouted to another partition of its

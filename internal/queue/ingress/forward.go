@@ -30,9 +30,9 @@ func (d *dispatcher) forwardRecords(items []item) error {
 	return nil
 }
 
-// TakeOn stores records that a draining node accepted and forwarded, all or nothing. Errors are as for
+// AcceptForwarded stores records that a draining node accepted and forwarded, all or nothing. Errors are as for
 // AcceptMany.
-func (in *Ingress) TakeOn(ctx context.Context, records [][]byte) error {
+func (in *Ingress) AcceptForwarded(ctx context.Context, records [][]byte) error {
 	in.accepting.Add(1)
 	defer in.accepting.Add(-1)
 	if in.draining != nil && in.draining() {

@@ -17,19 +17,19 @@ import (
 
 // commitWithKeys commits the records that have idempotency keys, and returns the indexes of those without.
 // After an error, some of the records with keys may be stored.
-func (in *Ingress) commitWithKeys(ctx context.Context, view *model.TopicView, records []record, places []Place) (without []int, err error) {
+func (in *Ingress) commitWithKeys(ctx context.Context, view *model.TopicView, records []record, places []Position) (without []int, err error) {
 	var to map[int32][]int
-	first := map[model.Source]int{}
+	first := map[model.DedupID]int{}
 	for i := range records {
 		r := &records[i]
-		if !r.Source.HasKey() {
+		if !r.DedupID.HasKey() {
 			without = append(without, i)
 			continue
 		}
-		if same, ok := first[r.Source.Name()]; ok {
+		if same, ok := first[r.DedupID.Name()]; ok {
 			return nil, &MessageError{i, fmt.Errorf("%w: it has the same idempotency key as message %d", model.ErrInvalid, same)}
 		}
-		first[r.Source.Name()] = i
+		first[r.DedupID.Name()] = i
 		if to == nil {
 			to = map[int32][]int{}
 		}
@@ -42,7 +42,7 @@ func (in *Ingress) commitWithKeys(ctx context.Context, view *model.TopicView, re
 }
 
 // commitPinned commits records that must not be rerouted. to lists their indexes by partition.
-func (in *Ingress) commitPinned(ctx context.Context, view *model.TopicView, records []record, to map[int32][]int, places []Place) error {
+func (in *Ingress) commitPinned(ctx context.Context, view *model.TopicView, records []record, to map[int32][]int, places []Position) error {
 	ctx, cancel := context.WithTimeout(ctx, commitWaitMax)
 	defer cancel()
 	calls, ctx := errgroup.WithContext(ctx)
@@ -57,7 +57,7 @@ func (in *Ingress) commitPinned(ctx context.Context, view *model.TopicView, reco
 
 // commitPartition commits the records whose indexes are in which to one partition. It retries until they are
 // known to be stored, the error is permanent or ctx ends.
-func (in *Ingress) commitPartition(ctx context.Context, key model.PartitionKey, records []record, which []int, places []Place) error {
+func (in *Ingress) commitPartition(ctx context.Context, key model.PartitionKey, records []record, which []int, places []Position) error {
 	recs := make([]model.Record, len(which))
 	for n, i := range which {
 		recs[n] = records[i].Record
@@ -77,7 +77,7 @@ func (in *Ingress) commitPartition(ctx context.Context, key model.PartitionKey, 
 		return &MessageError{which[receipt.Conflict()], model.ErrKeyReused}
 	}
 	for n, i := range which {
-		places[i] = Place{Partition: key.Partition, Offset: receipt.At(n).Offset}
+		places[i] = Position{Partition: key.Partition, Offset: receipt.At(n).Offset}
 	}
 	return nil
 }

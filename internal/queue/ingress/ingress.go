@@ -65,9 +65,9 @@ type Options struct {
 	// Draining reports whether this node rejects produces because it is being decommissioned or was
 	// removed. It is nil on a node that is not part of a cluster.
 	Draining func() bool
-	// HandOn forwards records to another node's WAL. A draining node calls it for records that cannot
+	// Forward forwards records to another node's WAL. A draining node calls it for records that cannot
 	// reach their partition leaders. It is required if Draining is set.
-	HandOn func(ctx context.Context, records [][]byte) error
+	Forward func(ctx context.Context, records [][]byte) error
 
 	SegmentBytes int64 // of the WAL; 0 = its default
 	Growing      bool  // see wal.Options.Growing

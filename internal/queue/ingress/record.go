@@ -47,8 +47,8 @@ func (r *record) AppendTo(dst []byte) []byte {
 	e.AppendBytes(r.Key)
 	e.AppendI32(r.partition)
 	e.AppendI64(r.AcceptedAt)
-	e.AppendU64(r.Source.Origin)
-	e.AppendU64(r.Source.Seq)
+	e.AppendU64(r.DedupID.Origin)
+	e.AppendU64(r.DedupID.Seq)
 	e.AppendBool(r.tried)
 	e.AppendBytes(r.Payload)
 	if len(r.Attrs) > 0 {
@@ -94,7 +94,7 @@ func decodeFields(body []byte) (fields, error) {
 	}
 	f := fields{topic: d.Bytes(), incarnation: d.Bytes()}
 	f.Key, f.partition, f.AcceptedAt = d.Bytes(), d.I32(), d.I64()
-	f.Source, f.tried, f.Payload = model.Source{Origin: d.U64(), Seq: d.U64()}, d.U8(), d.Bytes()
+	f.DedupID, f.tried, f.Payload = model.DedupID{Origin: d.U64(), Seq: d.U64()}, d.U8(), d.Bytes()
 	if version == bodyAttributed {
 		var err error
 		if f.Attrs, err = model.ParseAttributes(d.Bytes()); err != nil {

@@ -17,7 +17,7 @@ import (
 func vectorRecord() *record {
 	return &record{topic: "t1", partition: 2, tried: true, Record: model.Record{
 		Content: model.Content{Key: []byte("k1"), Payload: []byte(`{"n":1}`)}, AcceptedAt: 1700000000000, Incarnation: idA,
-		Source: model.Source{Origin: 0xa1a2a3a4a5a6a7a8, Seq: 9},
+		DedupID: model.DedupID{Origin: 0xa1a2a3a4a5a6a7a8, Seq: 9},
 	}}
 }
 
@@ -72,7 +72,7 @@ func TestRecordRoundTrip(t *testing.T) {
 				Content:     model.Content{Key: rapid.SliceOf(rapid.Byte()).Draw(t, "key"), Payload: rapid.SliceOf(rapid.Byte()).Draw(t, "payload")},
 				AcceptedAt:  rapid.Int64().Draw(t, "at"),
 				Incarnation: rapid.SampledFrom([]model.Incarnation{idA, idB}).Draw(t, "id"),
-				Source:      model.Source{Origin: rapid.Uint64().Draw(t, "origin"), Seq: rapid.Uint64().Draw(t, "number")},
+				DedupID:     model.DedupID{Origin: rapid.Uint64().Draw(t, "origin"), Seq: rapid.Uint64().Draw(t, "number")},
 			},
 			tried: rapid.Bool().Draw(t, "tried"),
 		}
@@ -86,7 +86,7 @@ func TestRecordRoundTrip(t *testing.T) {
 		}
 		got := f.record(string(f.topic), model.Incarnation(f.incarnation))
 		if got.topic != r.topic || got.partition != r.partition || got.AcceptedAt != r.AcceptedAt ||
-			got.Incarnation != r.Incarnation || got.Source != r.Source || got.tried != r.tried || !bytes.Equal(got.Key, r.Key) || !bytes.Equal(got.Payload, r.Payload) {
+			got.Incarnation != r.Incarnation || got.DedupID != r.DedupID || got.tried != r.tried || !bytes.Equal(got.Key, r.Key) || !bytes.Equal(got.Payload, r.Payload) {
 			t.Fatalf("got %+v, want %+v", got, r)
 		}
 		if len(r.Key) == 0 && got.Key != nil {

@@ -24,7 +24,7 @@ func TestDSP10RecordThatIsAlwaysUnderWayIsHandedOn(t *testing.T) {
 		w.own("t", 1, "n1")
 		var leaves atomic.Bool
 		o := w.options(disktest.NewSim(1), clock.Real())
-		o.Draining, o.HandOn = leaves.Load, func(context.Context, [][]byte) error { return nil }
+		o.Draining, o.Forward = leaves.Load, func(context.Context, [][]byte) error { return nil }
 		in := mustOpen(t, o)
 		defer mustClose(t, in)
 		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m")}, Partition: 0})
@@ -69,7 +69,7 @@ func TestDSP10HandOnThatHangsKeepsNoRecordFromAPartition(t *testing.T) {
 		w.own("t", 1, "n2")
 		var leaves atomic.Bool
 		o := w.options(disktest.NewSim(1), clock.Real())
-		o.Draining, o.HandOn = leaves.Load, func(ctx context.Context, _ [][]byte) error { <-ctx.Done(); return ctx.Err() }
+		o.Draining, o.Forward = leaves.Load, func(ctx context.Context, _ [][]byte) error { <-ctx.Done(); return ctx.Err() }
 		in := mustOpen(t, o)
 		defer mustClose(t, in)
 		mustAccept(t, in, "t", Message{Content: model.Content{Payload: text("m")}, Partition: 0})

@@ -11,7 +11,7 @@ import (
 // Bounds of a stream.
 const (
 	originMax    = 256        // bytes
-	sourceTimeTo = 1000 << 32 // Unix ms: what model.StreamSource holds
+	sourceTimeTo = 1000 << 32 // Unix ms: what model.StreamDedupID holds
 	keylessRun   = 64         // keyless messages of this many consecutive offsets share a partition, and so a commit
 )
 
@@ -54,13 +54,13 @@ func (in *Ingress) CommitStream(ctx context.Context, topic string, s Stream, ms 
 	origin, to := model.StreamOrigin(s.Origin, view.Partitions), map[int32][]int{}
 	for i, at := range s.Positions {
 		r := &records[i]
-		r.Source = model.StreamSource(origin, at.TimeMS, at.Offset)
+		r.DedupID = model.StreamDedupID(origin, at.TimeMS, at.Offset)
 		if len(r.Key) == 0 { // a duplicate must reach the same partition
 			r.partition = int32((origin + uint64(at.Offset/keylessRun)) % uint64(view.Partitions))
 		}
 		to[r.partition] = append(to[r.partition], i)
 	}
-	err = in.commitPinned(ctx, view, records, to, make([]Place, len(ms)))
+	err = in.commitPinned(ctx, view, records, to, make([]Position, len(ms)))
 	if errors.Is(err, model.ErrKeyUnsettled) {
 		return fmt.Errorf("%w: %w", model.ErrStreamUnsettled, err)
 	}

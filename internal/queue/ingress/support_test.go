@@ -249,7 +249,7 @@ func (n *node) cycle(ctx context.Context, topic string, partition int) (unlock f
 	}
 }
 
-func (n *node) Find(ctx context.Context, topic string, partition int, sources []model.Source, _ int64) ([]int64, error) {
+func (n *node) Find(ctx context.Context, topic string, partition int, sources []model.DedupID, _ int64) ([]int64, error) {
 	unlock, err := n.cycle(ctx, topic, partition)
 	if err != nil {
 		return nil, err
@@ -260,7 +260,7 @@ func (n *node) Find(ctx context.Context, topic string, partition int, sources []
 	offsets := slices.Repeat([]int64{-1}, len(sources))
 	for at, r := range n.logs[fmt.Sprint(topic, "/", partition)] {
 		for i := range sources {
-			if sources[i] == r.Source {
+			if sources[i] == r.DedupID {
 				offsets[i] = int64(at)
 			}
 		}

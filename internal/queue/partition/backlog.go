@@ -51,7 +51,7 @@ func (p *Partition) checkEnd(hwm int64) error {
 // missing or restored from a backup (RS-4c).
 func (p *Partition) ConfirmEnd(ctx context.Context) error {
 	if l := p.leader.Load(); l != nil {
-		return l.AwaitWitness(ctx)
+		return l.AwaitEndConfirmed(ctx)
 	}
 	return nil
 }

@@ -17,7 +17,7 @@ import (
 //   - ErrInvalid for an empty batch;
 //   - ErrIncarnation for records accepted for another incarnation of the topic;
 //   - the context's error if ctx ended before a cycle took the records;
-//   - ErrRepeated or ErrKeyBusy; see dedup.Cycle.Admit.
+//   - ErrDuplicate or ErrKeyBusy; see dedup.Cycle.Admit.
 //
 // A batch of records from a stream must contain no other records. Those that are
 // already stored are skipped, and the returned offset is then meaningless.
@@ -41,7 +41,7 @@ func (p *Partition) Commit(ctx context.Context, recs []model.Record) (first int6
 // blocked until enough replicas are back (RS-6).
 func (p *Partition) checkEnoughReplicas() error {
 	if l := p.leader.Load(); l != nil {
-		return l.Short()
+		return l.CheckMinInSync()
 	}
 	return nil
 }
@@ -76,7 +76,7 @@ func (p *Partition) cycle(run []*batch) {
 		b.first = int64(len(recs))
 		for i := range b.recs {
 			r := &b.recs[i]
-			recs = append(recs, commitlog.Record{Content: r.Content, CommittedAt: now, Source: r.Source})
+			recs = append(recs, commitlog.Record{Content: r.Content, CommittedAt: now, DedupID: r.DedupID})
 		}
 	}
 	duplicates.End(p.commit(run, recs))
@@ -134,7 +134,7 @@ func (p *Partition) store(recs []commitlog.Record) (first int64, err error) {
 }
 
 // Find returns the result of dedup.Index.Find, and counts the duplicates.
-func (p *Partition) Find(ctx context.Context, sources []model.Source, since int64) ([]int64, error) {
+func (p *Partition) Find(ctx context.Context, sources []model.DedupID, since int64) ([]int64, error) {
 	offsets, err := p.dedup.Find(ctx, sources, since)
 	for _, o := range offsets {
 		if o >= 0 {

@@ -42,8 +42,8 @@ func (r *rig) knowsKeys(n int) {
 	for i := range n {
 		recs := keyed(strconv.Itoa(i), "m")
 		_, err := r.Commit(r.t.Context(), recs)
-		wantErr(r.t, err, model.ErrRepeated)
-		if at, err := r.Find(r.t.Context(), []model.Source{recs[0].Source}, 0); err != nil || at[0] != int64(i) {
+		wantErr(r.t, err, model.ErrDuplicate)
+		if at, err := r.Find(r.t.Context(), []model.DedupID{recs[0].DedupID}, 0); err != nil || at[0] != int64(i) {
 			r.t.Fatalf("key %d is at %v: %v", i, at, err)
 		}
 	}

@@ -14,7 +14,7 @@ import (
 )
 
 func keyed(key, payload string) []model.Record {
-	return []model.Record{{Content: model.Content{Payload: []byte(payload)}, Source: model.KeySource(key, &model.Content{Payload: []byte(payload)})}}
+	return []model.Record{{Content: model.Content{Payload: []byte(payload)}, DedupID: model.KeyDedupID(key, &model.Content{Payload: []byte(payload)})}}
 }
 
 // P-26: a key is known for ten minutes, after a restart and a failed commit too, and not longer.
@@ -23,13 +23,13 @@ func TestP26KeysAreKnownForTenMinutes(t *testing.T) {
 	stores := func(want bool) {
 		t.Helper()
 		_, err := r.Commit(context.Background(), keyed("k", "m"))
-		if err != nil && !errors.Is(err, model.ErrRepeated) || (err == nil) != want {
+		if err != nil && !errors.Is(err, model.ErrDuplicate) || (err == nil) != want {
 			t.Fatalf("%v, want it stored: %v", err, want)
 		}
 	}
-	finds := func(want int64, source model.Source) {
+	finds := func(want int64, source model.DedupID) {
 		t.Helper()
-		if at, err := r.Find(context.Background(), []model.Source{source}, 0); err != nil || at[0] != want {
+		if at, err := r.Find(context.Background(), []model.DedupID{source}, 0); err != nil || at[0] != want {
 			t.Fatalf("at %v, %v; want %d", at, err, want)
 		}
 	}
@@ -48,9 +48,9 @@ func TestP26KeysAreKnownForTenMinutes(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.open()
-	finds(1, keyed("k", "m")[0].Source)
-	finds(model.OtherStored, keyed("k", "n")[0].Source)
-	finds(model.NotStored, keyed("l", "m")[0].Source)
+	finds(1, keyed("k", "m")[0].DedupID)
+	finds(model.KeyConflict, keyed("k", "n")[0].DedupID)
+	finds(model.NotStored, keyed("l", "m")[0].DedupID)
 	stores(false)
 	r.clk.Advance(time.Millisecond)
 	stores(true)

@@ -12,15 +12,15 @@ import (
 )
 
 func numbered(seq int) []model.Record {
-	return []model.Record{{Content: model.Content{Payload: []byte("m")}, Source: model.NumberSource(7, uint64(seq))}}
+	return []model.Record{{Content: model.Content{Payload: []byte("m")}, DedupID: model.SequenceDedupID(7, uint64(seq))}}
 }
 
 // search asks for the records with the numbers from first up to end, as of a time that the log does not reach.
 func (r *rig) search(first, end int) []int64 {
 	r.t.Helper()
-	var sources []model.Source
+	var sources []model.DedupID
 	for seq := first; seq < end; seq++ {
-		sources = append(sources, numbered(seq)[0].Source)
+		sources = append(sources, numbered(seq)[0].DedupID)
 	}
 	offsets, err := r.Find(r.t.Context(), sources, r.clk.Now().Add(time.Hour).UnixMilli())
 	wantErr(r.t, err, nil)
@@ -37,7 +37,7 @@ func TestDSP9CommitThatComesAfterItsSearchIsStoredOnce(t *testing.T) {
 		return err
 	}
 	wantErr(t, commit(1), nil)
-	wantErr(t, commit(1), model.ErrRepeated)
+	wantErr(t, commit(1), model.ErrDuplicate)
 
 	release := hold(r.Partition)
 	var both sync.WaitGroup
@@ -48,11 +48,11 @@ func TestDSP9CommitThatComesAfterItsSearchIsStoredOnce(t *testing.T) {
 	narad.Eventually(t, time.Minute, func() bool { return queued(r.Partition) == 2 }, "both commits to wait for one cycle")
 	release()
 	both.Wait()
-	wantErr(t, errors.Join(errs[:]...), model.ErrRepeated)
+	wantErr(t, errors.Join(errs[:]...), model.ErrDuplicate)
 	if got := r.search(1, 3); got[0] != 1 || got[1] != 2 || r.Log().HighWatermark() != 3 {
 		t.Errorf("found at %v, of %d records", got, r.Log().HighWatermark())
 	}
-	wantErr(t, commit(1), model.ErrRepeated)
+	wantErr(t, commit(1), model.ErrDuplicate)
 }
 
 func TestDSP9SoughtRecordWhoseCommitFailedIsTakenAgain(t *testing.T) {

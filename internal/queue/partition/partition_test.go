@@ -558,7 +558,7 @@ func TestRS13LeadBeginsBetweenCommits(t *testing.T) {
 // while the two nodes' clocks disagreed.
 func TestDSP9FindWaitsForTheCommitUnderWay(t *testing.T) {
 	r := newRig(t)
-	recs := []model.Record{{Content: model.Content{Payload: []byte("a")}, Source: model.Source{Origin: 1, Seq: 1}}, {Content: model.Content{Payload: []byte("b")}, Source: model.Source{Origin: 1, Seq: 2}}}
+	recs := []model.Record{{Content: model.Content{Payload: []byte("a")}, DedupID: model.DedupID{Origin: 1, Seq: 1}}, {Content: model.Content{Payload: []byte("b")}, DedupID: model.DedupID{Origin: 1, Seq: 2}}}
 	release := hold(r.Partition)
 	committed := make(chan error, 1)
 	go func() {
@@ -568,7 +568,7 @@ func TestDSP9FindWaitsForTheCommitUnderWay(t *testing.T) {
 	testutil.Eventually(t, time.Minute, func() bool { return queued(r.Partition) == 1 }, "the commit waits")
 	gone, leave := context.WithCancel(t.Context())
 	leave()
-	ask := []model.Source{recs[1].Source, {Origin: 2, Seq: 2}}
+	ask := []model.DedupID{recs[1].DedupID, {Origin: 2, Seq: 2}}
 	if _, err := r.Find(gone, ask, 0); !errors.Is(err, context.Canceled) {
 		t.Errorf("who asked left while a commit was under way: %v", err)
 	}

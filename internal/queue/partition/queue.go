@@ -152,11 +152,11 @@ func (p *Partition) applyEvent(s *queue, ev lease.Event) {
 	}
 }
 
-// Touched reports a change to a sidecar file (the consumer position or a cursor),
+// SidecarChanged reports a change to a sidecar file (the consumer position or a cursor),
 // which must be sent to the followers.
 func (p *Partition) Touched() {
 	if l := p.leader.Load(); l != nil {
-		l.Touched()
+		l.SidecarChanged()
 	}
 }
 

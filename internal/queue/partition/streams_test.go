@@ -18,7 +18,7 @@ import (
 func (r *rig) send(origin uint64, offset, end int64) error {
 	var recs []model.Record
 	for ; offset < end; offset++ {
-		recs = append(recs, model.Record{Content: model.Content{Payload: strconv.AppendInt(nil, offset, 10)}, Source: model.StreamSource(origin, 0, offset)})
+		recs = append(recs, model.Record{Content: model.Content{Payload: strconv.AppendInt(nil, offset, 10)}, DedupID: model.StreamDedupID(origin, 0, offset)})
 	}
 	_, err := r.Commit(context.Background(), recs)
 	return err
@@ -28,7 +28,7 @@ func (r *rig) send(origin uint64, offset, end int64) error {
 func (r *rig) hasStream(origin uint64, offset, end int64) {
 	r.t.Helper()
 	err := r.Log().Walk(context.Background(), 0, r.Log().HighWatermark(), func(s *commitlog.Stored) bool {
-		if s.Source.Origin == origin {
+		if s.DedupID.Origin == origin {
 			if string(s.Payload) != strconv.FormatInt(offset, 10) {
 				r.t.Fatalf("origin %d has %s, want %d", origin, s.Payload, offset)
 			}

@@ -6,8 +6,8 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Short returns ErrNotEnoughReplicas while too few replicas are in sync (RS-6). It does not block.
-func (l *Leader) Short() error {
+// CheckMinInSync returns ErrNotEnoughReplicas while too few replicas are in sync (RS-6). It does not block.
+func (l *Leader) CheckMinInSync() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.checkEnoughInSync()

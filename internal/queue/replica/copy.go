@@ -16,9 +16,9 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// Copy is a follower: this node's replica of a partition that another node leads. Its log and sidecar files change only
+// Follower is this node's replica of a partition that another node leads. Its log and sidecar files change only
 // at the leader's request.
-type Copy struct {
+type Follower struct {
 	key    model.PartitionKey
 	dir    string
 	fs     disk.FS
@@ -35,9 +35,9 @@ type Copy struct {
 	closed bool
 }
 
-// OpenCopy opens a follower, using o for its log. A replica that predates the forced recovery at epoch recovered is
+// OpenFollower opens a follower, using o for its log. A replica that predates the forced recovery at epoch recovered is
 // discarded and starts empty.
-func OpenCopy(o commitlog.Options, recovered uint64) (*Copy, error) {
+func OpenFollower(o commitlog.Options, recovered uint64) (*Follower, error) {
 	left, err := discardOldHistory(o.FS, o.Dir, recovered, o.Clock.Now())
 	if left {
 		o.Logger.Warn("partition was recovered without this replica; discarding and rebuilding the replica", "topic", o.Topic, "partition", o.Partition)
@@ -51,50 +51,50 @@ func OpenCopy(o commitlog.Options, recovered uint64) (*Copy, error) {
 		return nil, err
 	}
 	key := model.PartitionKey{Topic: o.Topic, Partition: o.Partition}
-	return &Copy{key: key, dir: o.Dir, fs: o.FS, logger: o.Logger, log: log, recovered: recovered}, nil
+	return &Follower{key: key, dir: o.Dir, fs: o.FS, logger: o.Logger, log: log, recovered: recovered}, nil
 }
 
 // Outdated reports whether a request belongs to a forced recovery that happened after the follower was opened.
-func (c *Copy) Outdated(s *peer.CopyStep) bool { return s.Recovered > c.recovered }
+func (c *Follower) Outdated(s *peer.AppendRequest) bool { return s.Recovered > c.recovered }
 
 // Take applies one append request from the leader. It rejects a request that arrives while another is running, because
 // the disk may be hung.
-func (c *Copy) Take(s *peer.CopyStep) peer.CopyAnswer {
+func (c *Follower) Take(s *peer.AppendRequest) peer.AppendResponse {
 	if !c.mu.TryLock() {
-		return peer.CopyAnswer{Status: peer.CopyUnable}
+		return peer.AppendResponse{Status: peer.AppendUnable}
 	}
 	defer c.mu.Unlock()
 	if c.closed {
-		return peer.CopyAnswer{Status: peer.CopyUnable}
+		return peer.AppendResponse{Status: peer.AppendUnable}
 	}
 	if s.Epoch < c.epoch {
-		return peer.CopyAnswer{Status: peer.CopyDeposed}
+		return peer.AppendResponse{Status: peer.AppendStaleEpoch}
 	}
 	if s.Epoch == c.epoch && s.Seq < c.seq {
-		return peer.CopyAnswer{Status: peer.CopyUnable} // out of order: its files may be older than the local ones
+		return peer.AppendResponse{Status: peer.AppendUnable} // out of order: its files may be older than the local ones
 	}
 	c.epoch, c.seq = s.Epoch, s.Seq
 	if s.At == invalidPlace() && c.ahead(s) {
-		return peer.CopyAnswer{Status: peer.CopyAhead, Place: c.log.Place()}
+		return peer.AppendResponse{Status: peer.AppendFollowerAhead, LogEnd: c.log.LogEnd()}
 	}
 	err := c.apply(s)
-	a := peer.CopyAnswer{Status: peer.CopyDone, Place: c.log.Place()}
-	if errors.Is(err, commitlog.ErrPlace) {
-		a.Status = peer.CopyElsewhere
+	a := peer.AppendResponse{Status: peer.AppendDone, LogEnd: c.log.LogEnd()}
+	if errors.Is(err, commitlog.ErrEndMismatch) {
+		a.Status = peer.AppendEndMismatch
 		a.Segments, err = c.log.Segments(segmentsMax)
 	}
 	if err != nil {
 		c.logger.Error("replica cannot follow its leader", "topic", c.key.Topic, "partition", c.key.Partition, "err", err)
 		if errors.Is(err, commitlog.ErrVisible) && c.log.HighWatermark() > s.Committed {
-			return peer.CopyAnswer{Status: peer.CopyAhead, Place: a.Place}
+			return peer.AppendResponse{Status: peer.AppendFollowerAhead, LogEnd: a.LogEnd}
 		}
-		return peer.CopyAnswer{Status: peer.CopyUnable}
+		return peer.AppendResponse{Status: peer.AppendUnable}
 	}
 	return a
 }
 
 // ahead reports whether this log is ahead of the leader's, by the condition in a probe. See follower.probeCondition.
-func (c *Copy) ahead(s *peer.CopyStep) bool {
+func (c *Follower) ahead(s *peer.AppendRequest) bool {
 	if !s.Cut {
 		return s.To.Salt != 0 && c.log.HighWatermark() > s.To.End
 	}
@@ -103,20 +103,20 @@ func (c *Copy) ahead(s *peer.CopyStep) bool {
 }
 
 // apply carries out a request. It changes the log first, because the sidecar files refer to records in the log.
-func (c *Copy) apply(s *peer.CopyStep) (err error) {
-	at := c.log.Place()
+func (c *Follower) apply(s *peer.AppendRequest) (err error) {
+	at := c.log.LogEnd()
 	switch {
 	case at != s.At:
-		return commitlog.ErrPlace
+		return commitlog.ErrEndMismatch
 	case s.Cut && s.To == invalidPlace():
-		return c.log.Cut(at, commitlog.Place{End: c.log.HighWatermark()})
+		return c.log.Cut(at, commitlog.LogEnd{End: c.log.HighWatermark()})
 	case s.Cut:
 		return c.log.Cut(at, s.To)
 	case s.Oldest > c.log.OldestOffset():
 		if err := c.log.DropBefore(s.Oldest); err != nil {
 			return err
 		}
-		at = c.log.Place()
+		at = c.log.LogEnd()
 	}
 	if s.Chunk.Next > at.End {
 		if _, err = c.log.Take(at, s.Chunk); err != nil {
@@ -128,7 +128,7 @@ func (c *Copy) apply(s *peer.CopyStep) (err error) {
 }
 
 // storeSidecars writes sidecar files durably.
-func (c *Copy) storeSidecars(files []peer.CopyFile) error {
+func (c *Follower) storeSidecars(files []peer.Sidecar) error {
 	if len(files) > 0 && !c.hasDir { // an empty log has no directory yet
 		if err := disk.MkdirDurable(c.fs, c.dir); err != nil {
 			return err
@@ -148,8 +148,8 @@ func (c *Copy) storeSidecars(files []peer.CopyFile) error {
 // child topic, and commits wait behind them.
 const sidecarWritesMax = 32
 
-func (c *Copy) storeSidecar(f peer.CopyFile) error {
-	if !IsBeside(f.Name) && f.Name != handOverFile {
+func (c *Follower) storeSidecar(f peer.Sidecar) error {
+	if !IsSidecar(f.Name) && f.Name != handOverFile {
 		return fmt.Errorf("%w: file %q is not a sidecar file of a log", model.ErrInvalid, f.Name)
 	}
 	if err := disk.WriteFileAtomic(c.fs, path.Join(c.dir, f.Name), f.Data); err != nil {
@@ -162,10 +162,10 @@ func (c *Copy) storeSidecar(f peer.CopyFile) error {
 }
 
 // QueueTransferred reports whether the leader transferred its queue state here for this node to continue from.
-func (c *Copy) QueueTransferred() bool { return c.handed.Load() }
+func (c *Follower) QueueTransferred() bool { return c.handed.Load() }
 
 // Close closes the follower, which then no longer touches the partition's directory.
-func (c *Copy) Close() error {
+func (c *Follower) Close() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = true

@@ -20,12 +20,12 @@ const (
 
 // endsAt reports whether a follower at position p has exactly this log. If the local log has lost its end, the position
 // proves nothing.
-func (l *Leader) endsAt(p commitlog.Place) bool { return p == l.log.Place() && l.log.Held() == p.End }
+func (l *Leader) endsAt(p commitlog.LogEnd) bool { return p == l.log.LogEnd() && l.log.Held() == p.End }
 
 // locate compares the follower's log with the local log, and returns the position that the follower must truncate to.
 // invalidPlace means its own high watermark. nil means that the follower can continue where it is, or is ahead of the
 // leader. locate may wait for the disk and for the follower.
-func (f *follower) locate(a *peer.CopyAnswer) (cut *commitlog.Place, err error) {
+func (f *follower) locate(a *peer.AppendResponse) (cut *commitlog.LogEnd, err error) {
 	l := f.l
 	l.locating <- struct{}{}
 	defer func() { <-l.locating }()
@@ -35,23 +35,23 @@ func (f *follower) locate(a *peer.CopyAnswer) (cut *commitlog.Place, err error) 
 	}
 	to := resumePosition(mine, a, l.log.HeldFrom())
 	if to.End > l.log.End() { // the follower's log starts after this one ends, so all earlier records were committed
-		a.Status = peer.CopyAhead
+		a.Status = peer.AppendFollowerAhead
 		return nil, nil
 	}
-	if to != a.Place && to == l.log.Place() {
+	if to != a.LogEnd && to == l.log.LogEnd() {
 		to, err = f.fetchTail(to, a)
 	}
 	if err != nil {
 		return nil, err
 	}
-	return f.truncationFor(a.Place, to)
+	return f.truncationFor(a.LogEnd, to)
 }
 
 // truncationFor returns the truncation for a follower at position at, whose last common position is to. If the local
 // log has lost the records around to, its segments do not show where they ended. An old leader may have different
 // records at those offsets, and any follower may have the right ones. The follower then keeps its records in the gap as
 // far as they are known to be committed.
-func (f *follower) truncationFor(at, to commitlog.Place) (*commitlog.Place, error) {
+func (f *follower) truncationFor(at, to commitlog.LogEnd) (*commitlog.LogEnd, error) {
 	l := f.l
 	l.mu.Lock()
 	known := f.mayLead() || f.confirmed >= 0 // all its records below the high watermark are valid
@@ -59,11 +59,11 @@ func (f *follower) truncationFor(at, to commitlog.Place) (*commitlog.Place, erro
 	if known && to == at || at.End <= l.log.OldestOffset() {
 		return differing(at, to), nil
 	}
-	before, err := l.log.Lend(to.End-1, to.End)
+	before, err := l.log.ReadForRepair(to.End-1, to.End)
 	if err != nil {
 		return nil, err
 	}
-	behind, err := l.log.Lend(to.End, l.log.End())
+	behind, err := l.log.ReadForRepair(to.End, l.log.End())
 	gapEnd := max(to.End, behind.First())
 	switch {
 	case err != nil:
@@ -71,14 +71,14 @@ func (f *follower) truncationFor(at, to commitlog.Place) (*commitlog.Place, erro
 	case gapEnd == to.End && (len(before.Frames) > 0 || to.End <= l.log.OldestOffset()):
 		return differing(at, to), nil
 	case at.End > gapEnd:
-		return &commitlog.Place{End: gapEnd}, nil
+		return &commitlog.LogEnd{End: gapEnd}, nil
 	case known:
 		return nil, nil
 	}
 	return new(invalidPlace()), nil
 }
 
-func differing(at, to commitlog.Place) *commitlog.Place {
+func differing(at, to commitlog.LogEnd) *commitlog.LogEnd {
 	if to == at {
 		return nil
 	}
@@ -88,7 +88,7 @@ func differing(at, to commitlog.Place) *commitlog.Place {
 // fetchTail appends to the local log, which is at position at, the records that a follower has beyond it, and returns
 // the new position. A commit that the local disk lost looks the same as one that was never confirmed, and completing
 // the latter does no harm. Extra records on a follower that may not become leader were already given up.
-func (f *follower) fetchTail(at commitlog.Place, a *peer.CopyAnswer) (commitlog.Place, error) {
+func (f *follower) fetchTail(at commitlog.LogEnd, a *peer.AppendResponse) (commitlog.LogEnd, error) {
 	l := f.l
 	l.mu.Lock()
 	set, wanted := l.lead.Set, l.endState == endOpen && f.mayLead()
@@ -100,8 +100,8 @@ func (f *follower) fetchTail(at commitlog.Place, a *peer.CopyAnswer) (commitlog.
 		return at, nil
 	}
 	defer l.finishFetch(at.End, f.volume.Node)
-	for at.End < a.Place.End {
-		c, err := f.read(set, at.End, a.Place.End)
+	for at.End < a.LogEnd.End {
+		c, err := f.read(set, at.End, a.LogEnd.End)
 		if err != nil || len(c.Frames) == 0 {
 			return at, err
 		}
@@ -155,13 +155,13 @@ func (l *Leader) segmentsTo(copy []commitlog.SegmentID) ([]commitlog.SegmentID, 
 // resumePosition returns the position from which a follower can be caught up, normally the newest common one. There may
 // be none, because either log has dropped its old segments. The result is then the offset at which the younger log
 // starts. A follower whose log ends before the leader's starts keeps its position, and later drops everything.
-func resumePosition(mine []commitlog.SegmentID, copy *peer.CopyAnswer, oldest int64) commitlog.Place {
+func resumePosition(mine []commitlog.SegmentID, copy *peer.AppendResponse, oldest int64) commitlog.LogEnd {
 	if common, ok := commitlog.Common(mine, copy.Segments); ok {
 		return common
 	}
 	n := len(copy.Segments)
-	if n == 0 || copy.Place.End <= oldest {
-		return copy.Place
+	if n == 0 || copy.LogEnd.End <= oldest {
+		return copy.LogEnd
 	}
-	return commitlog.Place{End: max(oldest, copy.Segments[n-1].Base)}
+	return commitlog.LogEnd{End: max(oldest, copy.Segments[n-1].Base)}
 }

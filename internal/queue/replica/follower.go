@@ -38,19 +38,19 @@ type follower struct {
 	removed          bool // the leader no longer replicates to it
 	busy             bool // the link owns it until there is nothing left to send
 	placed           bool // the follower has reported place in this term
-	place            commitlog.Place
-	truncateTo       *commitlog.Place  // the position that it must truncate to first
-	confirmed        int64             // confirmed log end; -1 = none in this term
-	targetEnd        int64             // the leader's log end when the request in flight was built
-	nearEnd          bool              // its last request reached targetEnd; see awaited
-	waitingSince     time.Time         // since when a confirmation is outstanding; zero = none is
-	sidecarVersion   int               // the Leader.sidecarVersion that it has
-	sendingVersion   int               // the version that it will have after the request in flight
-	skipsFile        bool              // that request omits an unreadable file
-	skippedUpdates   int               // consecutive updates that omitted a file
-	sums             map[string]uint32 // checksums of its sidecar files; owned by the link while busy
-	overdue          *peer.CopyStep    // built too late for its RPC, so it goes with the next; owned by the link while busy
-	outage           outage            // zero = it responded to the last read
+	place            commitlog.LogEnd
+	truncateTo       *commitlog.LogEnd   // the position that it must truncate to first
+	confirmed        int64               // confirmed log end; -1 = none in this term
+	targetEnd        int64               // the leader's log end when the request in flight was built
+	nearEnd          bool                // its last request reached targetEnd; see awaited
+	waitingSince     time.Time           // since when a confirmation is outstanding; zero = none is
+	sidecarVersion   int                 // the Leader.sidecarVersion that it has
+	sendingVersion   int                 // the version that it will have after the request in flight
+	skipsFile        bool                // that request omits an unreadable file
+	skippedUpdates   int                 // consecutive updates that omitted a file
+	sums             map[string]uint32   // checksums of its sidecar files; owned by the link while busy
+	overdue          *peer.AppendRequest // built too late for its RPC, so it goes with the next; owned by the link while busy
+	outage           outage              // zero = it responded to the last read
 	failures         failures
 	transferFailures failures // failed leadership transfers to it as the preferred leader
 }
@@ -94,7 +94,7 @@ func (f *follower) awaited() bool { return f.nearEnd && !f.l.timedOut(f.volume) 
 
 // planRequest chooses the follower's next append request, and returns a function that reads it from the disk, or nil if
 // there is nothing to send. Only the link that owns the follower may call either function.
-func (f *follower) planRequest() (read func() (peer.CopyStep, error)) {
+func (f *follower) planRequest() (read func() (peer.AppendRequest, error)) {
 	l := f.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -111,7 +111,7 @@ func (f *follower) planRequest() (read func() (peer.CopyStep, error)) {
 		l.stateChanged.Broadcast()
 		return nil
 	}
-	s := peer.CopyStep{
+	s := peer.AppendRequest{
 		Topic: l.key.Topic, Partition: l.key.Partition, Incarnation: l.id, Epoch: l.lead.Set.Epoch, Volume: f.volume.Instance,
 		At: f.place, Committed: l.lead.Committed, Oldest: l.log.OldestOffset(), Recovered: l.lead.Set.Recovered,
 	}
@@ -126,7 +126,7 @@ func (f *follower) planRequest() (read func() (peer.CopyStep, error)) {
 	case f.awaited():
 		most = liveMax
 	}
-	return func() (peer.CopyStep, error) {
+	return func() (peer.AppendRequest, error) {
 		if err := l.markRecovered(s.Recovered); err != nil || bare {
 			return s, err
 		}
@@ -136,7 +136,7 @@ func (f *follower) planRequest() (read func() (peer.CopyStep, error)) {
 
 // fill adds data to a request: the sidecar files if the follower lacks version news, and up to most bytes of frames if
 // it is behind.
-func (f *follower) fill(s peer.CopyStep, news int, behind bool, most int) (_ peer.CopyStep, err error) {
+func (f *follower) fill(s peer.AppendRequest, news int, behind bool, most int) (_ peer.AppendRequest, err error) {
 	l := f.l
 	if f.sidecarVersion != news {
 		if s.Files, f.skipsFile, err = f.files(); err != nil {
@@ -160,7 +160,7 @@ func (f *follower) fill(s peer.CopyStep, news int, behind bool, most int) (_ pee
 }
 
 // takeOverdue returns the request that missed its RPC, if the follower still belongs to this term.
-func (f *follower) takeOverdue() (s peer.CopyStep, ok bool) {
+func (f *follower) takeOverdue() (s peer.AppendRequest, ok bool) {
 	if f.overdue == nil {
 		return s, false
 	}
@@ -172,36 +172,36 @@ func (f *follower) takeOverdue() (s peer.CopyStep, ok bool) {
 
 // applyResponse applies the response to an append request, and reports whether to back off before the next one. cut is
 // the result of locate for a follower that was at an unexpected position.
-func (f *follower) applyResponse(a *peer.CopyAnswer, cut *commitlog.Place) (rest bool) {
+func (f *follower) applyResponse(a *peer.AppendResponse, cut *commitlog.LogEnd) (rest bool) {
 	l := f.l
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	defer l.reconcile()
-	f.nearEnd = a.Status == peer.CopyDone && a.Place.End >= f.targetEnd
-	if a.Status != peer.CopyDone {
+	f.nearEnd = a.Status == peer.AppendDone && a.LogEnd.End >= f.targetEnd
+	if a.Status != peer.AppendDone {
 		f.sums = nil // the follower did not store the files
 	}
 	switch a.Status {
-	case peer.CopyDone:
+	case peer.AppendDone:
 		if f.truncateTo != nil && f.truncateTo.Salt == 0 && *f.truncateTo != invalidPlace() { // not truncated to a common position, so probe again
 			f.placed, f.truncateTo, f.nearEnd = false, nil, false
 			return false
 		}
-		rest = f.placed && a.Place == f.place && f.sidecarVersion == f.sendingVersion // no progress, so an immediate retry would spin
+		rest = f.placed && a.LogEnd == f.place && f.sidecarVersion == f.sendingVersion // no progress, so an immediate retry would spin
 		if f.sidecarVersion != f.sendingVersion {
 			f.noteSidecarsSent()
 		}
-		f.place, f.placed, f.truncateTo, f.sidecarVersion = a.Place, true, nil, f.sendingVersion
-	case peer.CopyElsewhere:
-		f.place, f.placed, f.truncateTo = a.Place, true, cut
+		f.place, f.placed, f.truncateTo, f.sidecarVersion = a.LogEnd, true, nil, f.sendingVersion
+	case peer.AppendEndMismatch:
+		f.place, f.placed, f.truncateTo = a.LogEnd, true, cut
 		if cut != nil {
 			return false
 		}
-	case peer.CopyAhead:
+	case peer.AppendFollowerAhead:
 		f.placed = false
 		l.stepDown(f)
 		return true
-	case peer.CopyLeaving:
+	case peer.AppendStopping:
 		f.placed, f.waitingSince = false, l.now().Add(-followerTimeout) // time out now, so that commits do not wait
 		return true
 	default:
@@ -209,7 +209,7 @@ func (f *follower) applyResponse(a *peer.CopyAnswer, cut *commitlog.Place) (rest
 		f.failures.add(l.now(), f.link.backAt())
 		return true
 	}
-	if f.place.End > f.confirmed || a.Status == peer.CopyDone && !rest && f.place.End >= f.targetEnd {
+	if f.place.End > f.confirmed || a.Status == peer.AppendDone && !rest && f.place.End >= f.targetEnd {
 		f.waitingSince = l.now() // the follower made progress, or has all that it was sent
 	}
 	if f.place.End > max(f.confirmed, l.log.OldestOffset()) { // reaching the oldest offset needs no write of a record
@@ -227,12 +227,12 @@ func (f *follower) noteSidecarsSent() {
 		return
 	}
 	f.skippedUpdates++
-	f.l.Touched()
+	f.l.SidecarChanged()
 }
 
 // files returns the sidecar files that differ on the follower. It skips unreadable files, because commits and
 // leadership transfers must not wait for them.
-func (f *follower) files() (out []peer.CopyFile, skipped bool, err error) {
+func (f *follower) files() (out []peer.Sidecar, skipped bool, err error) {
 	l := f.l
 	files, err := ReadSidecars(l.n.opts.FS, l.dir)
 	if skipped = errors.Is(err, errSidecarUnreadable); skipped {
@@ -244,7 +244,7 @@ func (f *follower) files() (out []peer.CopyFile, skipped bool, err error) {
 }
 
 // changed returns the files that differ on the follower, and assumes that the follower will receive them.
-func (f *follower) changed(files []peer.CopyFile) (out []peer.CopyFile) {
+func (f *follower) changed(files []peer.Sidecar) (out []peer.Sidecar) {
 	for _, file := range files {
 		if sum := crc32.ChecksumIEEE(file.Data); f.sums[file.Name] != sum {
 			if f.sums == nil {
@@ -261,7 +261,7 @@ var errSidecarUnreadable = errors.New("a position or cursor cannot be read")
 
 // ReadSidecars reads the sidecar files in a partition's directory. If a file is unreadable, it returns the other files
 // together with the error.
-func ReadSidecars(fsys disk.FS, dir string) (out []peer.CopyFile, err error) {
+func ReadSidecars(fsys disk.FS, dir string) (out []peer.Sidecar, err error) {
 	infos, err := fsys.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil // an empty log has no directory
@@ -271,13 +271,13 @@ func ReadSidecars(fsys disk.FS, dir string) (out []peer.CopyFile, err error) {
 	}
 	var unread error
 	for _, i := range infos {
-		if !IsBeside(i.Name) || i.Size > fileMax || len(out) == filesMax {
+		if !IsSidecar(i.Name) || i.Size > fileMax || len(out) == filesMax {
 			continue
 		}
 		b, err := disk.ReadFile(fsys, path.Join(dir, i.Name), fileMax)
 		switch {
 		case err == nil:
-			out = append(out, peer.CopyFile{Name: i.Name, Data: b})
+			out = append(out, peer.Sidecar{Name: i.Name, Data: b})
 		case !errors.Is(err, fs.ErrNotExist):
 			unread = fmt.Errorf("%w: %w", errSidecarUnreadable, err)
 		}
@@ -285,8 +285,8 @@ func ReadSidecars(fsys disk.FS, dir string) (out []peer.CopyFile, err error) {
 	return out, unread
 }
 
-// IsBeside reports whether a file in a partition's directory is a sidecar file that is replicated. Consumer positions
+// IsSidecar reports whether a file in a partition's directory is a sidecar file that is replicated. Consumer positions
 // and fan-out cursors are, and the log's own files are not.
-func IsBeside(name string) bool {
+func IsSidecar(name string) bool {
 	return model.PathElement(name) == nil && (strings.HasSuffix(name, ".position") || strings.HasSuffix(name, ".offset"))
 }

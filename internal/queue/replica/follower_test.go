@@ -24,7 +24,7 @@ func TestRS5CopyThatMissedNoRecordIsTakenInAgain(t *testing.T) {
 		pass(5 * time.Second)
 		p.leave("b")
 		p.must(b.Close())
-		p.leader.Touched() // an ack
+		p.leader.SidecarChanged() // an ack
 		pass(10 * time.Second)
 		p.join("b", far, 0)
 		pass(time.Hour)
@@ -58,7 +58,7 @@ func TestRS15PositionsAreNotAheadOfTheirCopy(t *testing.T) {
 			p.commit(8000)
 		}
 		p.must(disk.WriteFileAtomic(p.sim, partDir+"/consumer.position", []byte("at 40000")))
-		p.hear = func(_ string, s *peer.CopyStep) error {
+		p.hear = func(_ string, s *peer.AppendRequest) error {
 			if s.At.End > 0 {
 				return errors.New("the leader is lost")
 			}
@@ -76,7 +76,7 @@ func TestRS15PositionsAreNotAheadOfTheirCopy(t *testing.T) {
 // The leader commits faster than an answer comes back.
 func TestRS2aCopyIsTakenInUnderConstantCommits(t *testing.T) {
 	inBubble(t, []string{"a", "b"}, []string{"a"}, func(p *pair) {
-		p.hear = func(string, *peer.CopyStep) error { <-time.After(5 * time.Millisecond); return nil }
+		p.hear = func(string, *peer.AppendRequest) error { <-time.After(5 * time.Millisecond); return nil }
 		p.join("b", disktest.NewSim(2), 0)
 		p.lead()
 		for range 200 {
@@ -113,7 +113,7 @@ func TestRS12NoCommitWaitsBehindCatchingUp(t *testing.T) {
 		p.node.opts.CatchUpRate = 1 << 20
 		b := p.join("b", disktest.NewSim(2), 0)
 		var lossy atomic.Bool
-		p.hear = func(_ string, s *peer.CopyStep) error {
+		p.hear = func(_ string, s *peer.AppendRequest) error {
 			if !lossy.Load() {
 				return nil
 			}
@@ -148,7 +148,7 @@ func TestRS5CopyThatLostItsLogIsTakenOut(t *testing.T) {
 			_, err := p.log.Commit(make([]commitlog.Record, 1))
 			p.must(err)
 		}
-		p.hear = func(string, *peer.CopyStep) error { <-time.After(time.Second / 2); return nil }
+		p.hear = func(string, *peer.AppendRequest) error { <-time.After(time.Second / 2); return nil }
 		b := p.join("b", disktest.NewSim(2), 0)
 		p.lead()
 		pass(2 * followerTimeout)
@@ -165,7 +165,7 @@ func TestRS7aCopyThatLostItsLogMayNotTakeOver(t *testing.T) {
 		inBubble(t, []string{"a", "b"}, []string{"a", "b"}, func(p *pair) {
 			p.view.MinInSync = 2
 			var refills atomic.Bool
-			p.hear = func(_ string, s *peer.CopyStep) error {
+			p.hear = func(_ string, s *peer.AppendRequest) error {
 				if len(s.Chunk.Frames) > 0 && !refills.Load() {
 					return errors.New("lost")
 				}
@@ -197,8 +197,8 @@ func TestRS10LateStepBringsNoOldPositionBack(t *testing.T) {
 		const name = partDir + "/consumer.position"
 		sim := disktest.NewSim(2)
 		c := p.join("b", sim, 0)
-		var late *peer.CopyStep
-		p.hear = func(_ string, s *peer.CopyStep) error {
+		var late *peer.AppendRequest
+		p.hear = func(_ string, s *peer.AppendRequest) error {
 			if late == nil && len(s.Files) > 0 {
 				late = s
 				return context.DeadlineExceeded

@@ -70,7 +70,7 @@ func (n *Node) Lead(key model.PartitionKey, id model.Incarnation, since *atomic.
 	l.lead = replicaset.Lead{Self: n.opts.Self, Confirmed: l.confirmed, TimedOut: l.timedOut}
 	n.watch(l)
 	l.Update()
-	log.BorrowFrom(l.ReadFromFollowers)
+	log.SetReplicaReader(l.ReadFromFollowers)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l, l.ended
@@ -253,7 +253,7 @@ func (l *Leader) reconcile() {
 		l.log.Advance(to)
 		l.stateChanged.Broadcast()
 		if len(l.followers) > 0 {
-			l.Touched() // followers must also learn of the last commit before an idle period
+			l.SidecarChanged() // followers must also learn of the last commit before an idle period
 		}
 	}
 	if l.proposed != nil {
@@ -352,9 +352,9 @@ func (l *Leader) Leads() bool {
 	return ok && v.ID == l.id && v.OwnerOf(l.key.Partition) == l.lead.Self.Node
 }
 
-// Touched tells the leader that a sidecar file (a consumer position or a fan-out cursor) has changed. If an update is
+// SidecarChanged tells the leader that a sidecar file (a consumer position or a fan-out cursor) has changed. If an update is
 // already scheduled, it costs one atomic load.
-func (l *Leader) Touched() {
+func (l *Leader) SidecarChanged() {
 	if l.updateScheduled.Load() || !l.updateScheduled.CompareAndSwap(false, true) {
 		return
 	}

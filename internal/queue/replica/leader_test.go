@@ -62,8 +62,8 @@ func TestRS9HandOverYieldsToANewerRecord(t *testing.T) {
 		p.lead()
 		p.commit(1)
 		changed := false
-		p.hear = func(_ string, s *peer.CopyStep) error {
-			if !changed && slices.ContainsFunc(s.Files, func(f peer.CopyFile) bool { return f.Name == handOverFile }) {
+		p.hear = func(_ string, s *peer.AppendRequest) error {
+			if !changed && slices.ContainsFunc(s.Files, func(f peer.Sidecar) bool { return f.Name == handOverFile }) {
 				changed = true
 				set := p.set()
 				set.Replicas = []string{"a", "b"}
@@ -95,8 +95,8 @@ func TestRS9QueueOfALostHandOverIsOutdated(t *testing.T) {
 		b := p.join("b", far, 0)
 		p.lead()
 		p.commit(1)
-		p.hear = func(_ string, s *peer.CopyStep) error {
-			if !slices.ContainsFunc(s.Files, func(f peer.CopyFile) bool { return f.Name == handOverFile }) {
+		p.hear = func(_ string, s *peer.AppendRequest) error {
+			if !slices.ContainsFunc(s.Files, func(f peer.Sidecar) bool { return f.Name == handOverFile }) {
 				return nil
 			}
 			b.Take(s)
@@ -206,7 +206,7 @@ func TestCopiesThatStandStillAreLeftAlone(t *testing.T) {
 	})
 }
 
-func (p *pair) comesBack(b *Copy) {
+func (p *pair) comesBack(b *Follower) {
 	p.t.Helper()
 	pass(30 * time.Second)
 	if b.log.End() != p.log.End() || len(p.set().InSync) != 2 {
@@ -344,15 +344,15 @@ func TestRS5CopyThatAnswersEachStepStaysInSync(t *testing.T) {
 		p.commit(1)
 		pass(5 * time.Second)
 		p.mu.Lock()
-		p.hear = func(string, *peer.CopyStep) error {
+		p.hear = func(string, *peer.AppendRequest) error {
 			<-time.After(sidecarInterval + followerTimeout/10)
 			return nil
 		}
 		p.mu.Unlock()
 		for range 200 {
-			p.leader.Touched()
-			if pass(100 * time.Millisecond); p.leader.Short() != nil {
-				t.Error(p.leader.Short())
+			p.leader.SidecarChanged()
+			if pass(100 * time.Millisecond); p.leader.CheckMinInSync() != nil {
+				t.Error(p.leader.CheckMinInSync())
 				return
 			}
 		}

@@ -61,7 +61,7 @@ func (k *link) push(f *follower) {
 func (k *link) take(q *queue) []*follower {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	most := peer.CopyStepsMax
+	most := peer.AppendRequestsMax
 	if q == &k.catchUp {
 		most = catchUpFollowersMax
 	}
@@ -114,7 +114,7 @@ const readMax = time.Second
 
 // nextRequest builds a follower's next append request, which reads from the disk. If the read misses the deadline, the
 // follower is queued again when the read ends, so that it delays no other follower.
-func (k *link) nextRequest(f *follower, until time.Time) (s peer.CopyStep, ok bool, err error) {
+func (k *link) nextRequest(f *follower, until time.Time) (s peer.AppendRequest, ok bool, err error) {
 	if s, ok = f.takeOverdue(); ok {
 		return s, true, nil
 	}
@@ -123,18 +123,18 @@ func (k *link) nextRequest(f *follower, until time.Time) (s peer.CopyStep, ok bo
 		return s, false, nil
 	}
 	type step struct {
-		peer.CopyStep
+		peer.AppendRequest
 		err error
 	}
 	made, late := make(chan step), make(chan struct{})
 	if !k.n.workers.Go(func() {
 		var s step
-		s.CopyStep, s.err = read()
+		s.AppendRequest, s.err = read()
 		select {
 		case made <- s:
 		case <-late:
 			if s.err == nil {
-				f.overdue = &s.CopyStep // keep it, because building it again would be just as slow
+				f.overdue = &s.AppendRequest // keep it, because building it again would be just as slow
 			}
 			k.retryLater(f)
 		}
@@ -145,7 +145,7 @@ func (k *link) nextRequest(f *follower, until time.Time) (s peer.CopyStep, ok bo
 	defer timer.Stop()
 	select {
 	case s := <-made:
-		return s.CopyStep, s.err == nil, s.err
+		return s.AppendRequest, s.err == nil, s.err
 	case <-timer.C():
 		close(late)
 		k.n.workers.Go(func() {
@@ -161,13 +161,13 @@ func (k *link) nextRequest(f *follower, until time.Time) (s peer.CopyStep, ok bo
 // number of bytes delivered.
 func (k *link) send(batch []*follower) int {
 	var (
-		steps []peer.CopyStep
+		steps []peer.AppendRequest
 		whose []*follower
 		bytes int
 		until = k.n.opts.Clock.Now().Add(readMax)
 	)
 	for i, f := range batch {
-		if bytes > peer.CopyBytesMax-liveMax {
+		if bytes > peer.AppendBytesMax-liveMax {
 			k.requeue(batch[i:])
 			break
 		}
@@ -196,10 +196,10 @@ func (k *link) send(batch []*follower) int {
 	}
 	well := true
 	for i, f := range whose {
-		if a := &answers[i]; a.Status == peer.CopyElsewhere && !f.l.endsAt(a.Place) {
+		if a := &answers[i]; a.Status == peer.AppendEndMismatch && !f.l.endsAt(a.LogEnd) {
 			k.n.workers.Go(func() { k.locate(f, a) })
 			well = false
-		} else if !k.handleResponse(f, a, nil) || a.Status != peer.CopyDone { // even a disk that fails writes can report a position
+		} else if !k.handleResponse(f, a, nil) || a.Status != peer.AppendDone { // even a disk that fails writes can report a position
 			well = false
 		}
 	}
@@ -213,7 +213,7 @@ func (k *link) send(batch []*follower) int {
 
 // locate finds where a follower at an unexpected position must continue. It reads old segments, so it runs on its own
 // goroutine.
-func (k *link) locate(f *follower, a *peer.CopyAnswer) {
+func (k *link) locate(f *follower, a *peer.AppendResponse) {
 	cut, err := f.locate(a)
 	if err != nil {
 		k.n.warn.Warn(k.n.opts.Logger, "locate "+f.l.key.String(), "follower cannot catch up: its log cannot be compared with the leader's",
@@ -229,7 +229,7 @@ func (k *link) locate(f *follower, a *peer.CopyAnswer) {
 }
 
 // handleResponse applies a response to a follower and queues the follower again, at once or after a backoff.
-func (k *link) handleResponse(f *follower, a *peer.CopyAnswer, cut *commitlog.Place) (atOnce bool) {
+func (k *link) handleResponse(f *follower, a *peer.AppendResponse, cut *commitlog.LogEnd) (atOnce bool) {
 	if f.applyResponse(a, cut) {
 		k.retryLater(f)
 		return false
@@ -240,7 +240,7 @@ func (k *link) handleResponse(f *follower, a *peer.CopyAnswer, cut *commitlog.Pl
 
 var errNoMember = errors.New("no such member")
 
-func (k *link) call(steps []peer.CopyStep) ([]peer.CopyAnswer, error) {
+func (k *link) call(steps []peer.AppendRequest) ([]peer.AppendResponse, error) {
 	m, ok := k.n.member(k.node)
 	if !ok {
 		return nil, errNoMember
@@ -251,7 +251,7 @@ func (k *link) call(steps []peer.CopyStep) ([]peer.CopyAnswer, error) {
 	}
 	sent := k.n.opts.Clock.Now()
 	k.inquire(sent)
-	answers, err := k.n.opts.Sender.Copy(k.n.ctx, m.Addr, steps)
+	answers, err := k.n.opts.Sender.Replicate(k.n.ctx, m.Addr, steps)
 	k.noteOutcome(sent, steps, answers, err)
 	k.noteAbsence(steps, err == nil)
 	return answers, err

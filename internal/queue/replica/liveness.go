@@ -45,11 +45,11 @@ func (k *link) down() bool {
 
 // noteOutcome records the outcome of a request. Only a failed request without records marks a node down: a slow
 // node may fail the large ones and respond to the rest.
-func (k *link) noteOutcome(sent time.Time, steps []peer.CopyStep, answers []peer.CopyAnswer, err error) {
+func (k *link) noteOutcome(sent time.Time, steps []peer.AppendRequest, answers []peer.AppendResponse, err error) {
 	now := k.n.opts.Clock.Now()
 	k.updateLiveness(func(v *liveness) (down bool) {
 		if err == nil {
-			if slices.ContainsFunc(answers, func(a peer.CopyAnswer) bool { return a.Status == peer.CopyLeaving }) {
+			if slices.ContainsFunc(answers, func(a peer.AppendResponse) bool { return a.Status == peer.AppendStopping }) {
 				return true
 			}
 			v.responded, v.failing, v.downUntil = now, time.Time{}, time.Time{}
@@ -127,6 +127,6 @@ func (n *Node) leaders() []*Leader {
 }
 
 // carriesData reports whether a request has records or files.
-func carriesData(steps []peer.CopyStep) bool {
-	return slices.ContainsFunc(steps, func(s peer.CopyStep) bool { return len(s.Chunk.Frames)+len(s.Files) > 0 })
+func carriesData(steps []peer.AppendRequest) bool {
+	return slices.ContainsFunc(steps, func(s peer.AppendRequest) bool { return len(s.Chunk.Frames)+len(s.Files) > 0 })
 }

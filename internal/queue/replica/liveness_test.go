@@ -33,15 +33,15 @@ type fleet struct {
 
 	mu     sync.Mutex // guards what follows
 	views  map[string]*model.TopicView
-	copies map[string]*Copy // by node and topic
-	nodes  map[string]func(ctx context.Context, steps []peer.CopyStep) ([]peer.CopyAnswer, error)
+	copies map[string]*Follower // by node and topic
+	nodes  map[string]func(ctx context.Context, steps []peer.AppendRequest) ([]peer.AppendResponse, error)
 }
 
 // withFleet runs f once every topic has had a commit and has been idle for a minute.
 func withFleet(t *testing.T, topics, minInSync int, f func(*fleet)) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &fleet{t: t, views: map[string]*model.TopicView{}, copies: map[string]*Copy{}}
-		w.nodes = map[string]func(context.Context, []peer.CopyStep) ([]peer.CopyAnswer, error){}
+		w := &fleet{t: t, views: map[string]*model.TopicView{}, copies: map[string]*Follower{}}
+		w.nodes = map[string]func(context.Context, []peer.AppendRequest) ([]peer.AppendResponse, error){}
 		n := New(Options{
 			Self: diskOf("a"), FS: disktest.NewSim(1), Metadata: w, Sender: w, InTouch: func() bool { return true },
 			Unreachable: w.unreachable, Clock: clock.Real(), Logger: telemetry.Discard(),
@@ -71,7 +71,7 @@ func (w *fleet) add(n *Node, name string, minInSync int) *Leader {
 		Topic: model.Topic{Name: name, ID: life, Partitions: 1, Replicas: 3, MinInSync: minInSync}, Owners: []string{"a"}, Sets: []*model.ReplicaSet{set},
 	}
 	for _, id := range []string{"b", "c"} {
-		c, err := OpenCopy(logOn(disktest.NewSim(1), 0), 0)
+		c, err := OpenFollower(logOn(disktest.NewSim(1), 0), 0)
 		check(err)
 		w.copies[id+name] = c
 	}
@@ -106,13 +106,13 @@ func (w *fleet) mustCommit(topic int) time.Duration {
 }
 
 // replace has f serve the requests to a node; nil restores the node.
-func (w *fleet) replace(node string, f func(context.Context, []peer.CopyStep) ([]peer.CopyAnswer, error)) {
+func (w *fleet) replace(node string, f func(context.Context, []peer.AppendRequest) ([]peer.AppendResponse, error)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.nodes[node] = f
 }
 
-func timesOut(ctx context.Context, _ []peer.CopyStep) ([]peer.CopyAnswer, error) {
+func timesOut(ctx context.Context, _ []peer.AppendRequest) ([]peer.AppendResponse, error) {
 	clock.Sleep(ctx, clock.Real(), time.Second)
 	return nil, errors.New("no response")
 }
@@ -153,7 +153,7 @@ func (w *fleet) ChangeReplicas(_ context.Context, changes []catalog.ReplicaChang
 	return nil
 }
 
-func (w *fleet) Copy(ctx context.Context, to string, steps []peer.CopyStep) (answers []peer.CopyAnswer, err error) {
+func (w *fleet) Replicate(ctx context.Context, to string, steps []peer.AppendRequest) (answers []peer.AppendResponse, err error) {
 	w.requests.Add(1)
 	w.mu.Lock()
 	instead := w.nodes[to]
@@ -170,7 +170,7 @@ func (w *fleet) Copy(ctx context.Context, to string, steps []peer.CopyStep) (ans
 	return answers, nil
 }
 
-func (w *fleet) ReadCopy(context.Context, string, peer.CopyRead) (commitlog.Chunk, error) {
+func (w *fleet) ReadReplica(context.Context, string, peer.ReplicaRead) (commitlog.Chunk, error) {
 	return commitlog.Chunk{}, model.ErrUnavailable
 }
 
@@ -233,8 +233,8 @@ func TestRS5aChangesOfManyPartitionsAreBatched(t *testing.T) {
 
 func TestRS5aNodeThatStopsIsNotWaitedFor(t *testing.T) {
 	withFleet(t, 2, 2, func(w *fleet) {
-		w.replace("c", func(_ context.Context, steps []peer.CopyStep) ([]peer.CopyAnswer, error) {
-			return slices.Repeat([]peer.CopyAnswer{{Status: peer.CopyLeaving}}, len(steps)), nil
+		w.replace("c", func(_ context.Context, steps []peer.AppendRequest) ([]peer.AppendResponse, error) {
+			return slices.Repeat([]peer.AppendResponse{{Status: peer.AppendStopping}}, len(steps)), nil
 		})
 		w.mustCommit(0)
 		w.replace("c", timesOut)
@@ -253,7 +253,7 @@ func TestRS5aMinInSyncHoldsWhileANodeIsDown(t *testing.T) {
 		go func() { done <- w.commit(0) }()
 		pass(time.Minute)
 		v, _ := w.Topic("t0")
-		if len(done) > 0 || !errors.Is(w.leaders[0].Short(), model.ErrNotEnoughReplicas) || len(v.Sets[0].Eligible) != 1 {
+		if len(done) > 0 || !errors.Is(w.leaders[0].CheckMinInSync(), model.ErrNotEnoughReplicas) || len(v.Sets[0].Eligible) != 1 {
 			w.t.Errorf("the commit ended: %v; the set is %+v", len(done) > 0, v.Sets[0])
 		}
 		w.replace("c", nil)
@@ -266,7 +266,7 @@ func TestRS5aMinInSyncHoldsWhileANodeIsDown(t *testing.T) {
 // One partition's large requests fail, and the node responds to the rest: other partitions keep their follower.
 func TestRS5aSlowNodeIsNotDown(t *testing.T) {
 	withFleet(t, 2, 2, func(w *fleet) {
-		w.replace("c", func(ctx context.Context, steps []peer.CopyStep) (answers []peer.CopyAnswer, err error) {
+		w.replace("c", func(ctx context.Context, steps []peer.AppendRequest) (answers []peer.AppendResponse, err error) {
 			for i := range steps {
 				if steps[i].Topic == "t0" && len(steps[i].Chunk.Frames) > 0 {
 					clock.Sleep(ctx, clock.Real(), followerTimeout)

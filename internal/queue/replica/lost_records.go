@@ -13,7 +13,7 @@ import (
 // leader. It detects the loss from its own files, from the replica set, or from a follower (RS-4a).
 
 // invalidPlace returns a position that matches no log.
-func invalidPlace() commitlog.Place { return commitlog.Place{End: -1} }
+func invalidPlace() commitlog.LogEnd { return commitlog.LogEnd{End: -1} }
 
 // mayLead reports whether the follower is in sync or eligible, and so should have all committed records. Caller holds
 // the leader's lock.
@@ -32,14 +32,14 @@ func (l *Leader) anyUnprobed(copies []model.Volume) bool {
 // probeCondition returns what a probe asks besides the follower's position: whether the follower has a record past the
 // returned position. That is any record if anyRecord is set, and otherwise one known to be committed. Such a follower
 // also has the newer consumer positions, and should lead. Caller holds the leader's lock.
-func (f *follower) probeCondition() (anyRecord bool, behind commitlog.Place) {
+func (f *follower) probeCondition() (anyRecord bool, behind commitlog.LogEnd) {
 	switch l := f.l; {
 	case !f.mayLead() || !l.lostEnd && f.confirmed >= 0:
 		return false, behind
 	case l.lostEnd || l.lead.Began == 0:
-		return true, commitlog.Place{End: l.log.Held()}
+		return true, commitlog.LogEnd{End: l.log.Held()}
 	default:
-		return false, l.log.Place()
+		return false, l.log.LogEnd()
 	}
 }
 
@@ -72,9 +72,9 @@ func (l *Leader) witnessed() bool {
 	return slices.ContainsFunc(l.followers, func(f *follower) bool { return f.inSync() && f.confirmed >= 0 })
 }
 
-// AwaitWitness waits until a follower confirms that it knows of no commit that this log lacks, or until no follower is
+// AwaitEndConfirmed waits until a follower confirms that it knows of no commit that this log lacks, or until no follower is
 // in sync. It keeps waiting while the log end is considered lost.
-func (l *Leader) AwaitWitness(ctx context.Context) error {
+func (l *Leader) AwaitEndConfirmed(ctx context.Context) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.waitWhile(ctx, func() bool { return l.lostEnd || len(l.lead.Set.InSync) > 1 && !l.witnessed() })

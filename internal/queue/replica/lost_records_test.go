@@ -39,7 +39,7 @@ func TestRS7bLeaderYieldsToNoCopyThatLacksRecords(t *testing.T) {
 		pass(time.Second)
 		down.Store(true)
 		p.join("b", disktest.NewSim(4), 0)
-		p.leader.Touched()
+		p.leader.SidecarChanged()
 		pass(2 * time.Second)
 		p.sim.Fail(disktest.Rule{Op: disktest.OpWrite, Path: "*.log", Hang: hang})
 		go p.log.Append(make([]commitlog.Record, 1))

@@ -39,8 +39,8 @@ type Metadata interface {
 
 // Sender sends append requests to followers on other nodes, and reads from their logs. *peer.Client implements it.
 type Sender interface {
-	Copy(ctx context.Context, addr string, steps []peer.CopyStep) ([]peer.CopyAnswer, error)
-	ReadCopy(ctx context.Context, addr string, r peer.CopyRead) (commitlog.Chunk, error)
+	Replicate(ctx context.Context, addr string, steps []peer.AppendRequest) ([]peer.AppendResponse, error)
+	ReadReplica(ctx context.Context, addr string, r peer.ReplicaRead) (commitlog.Chunk, error)
 }
 
 // Options configure a Node.
@@ -110,8 +110,8 @@ func (n *Node) Close() error {
 	return nil
 }
 
-// Working records that this node is committing, which makes catch-up traffic slow down.
-func (n *Node) Working() { n.lastCommitMS.Store(n.opts.Clock.Now().UnixMilli()) }
+// NoteCommit records that this node is committing, which makes catch-up traffic slow down.
+func (n *Node) NoteCommit() { n.lastCommitMS.Store(n.opts.Clock.Now().UnixMilli()) }
 
 func (n *Node) working() bool {
 	return n.opts.Clock.Now().UnixMilli()-n.lastCommitMS.Load() < time.Second.Milliseconds()

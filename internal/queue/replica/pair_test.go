@@ -39,9 +39,9 @@ type pair struct {
 
 	mu     sync.Mutex // guards what follows
 	view   *model.TopicView
-	copies map[string]*Copy
+	copies map[string]*Follower
 	hold   chan struct{} // changes of the record wait for it; nil = they do not
-	hear   func(to string, s *peer.CopyStep) error
+	hear   func(to string, s *peer.AppendRequest) error
 	calls  int
 }
 
@@ -49,7 +49,7 @@ type pair struct {
 func inBubble(t *testing.T, wish []string, inSync []string, f func(p *pair)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		p := &pair{t: t, sim: disktest.NewSim(1), copies: map[string]*Copy{}}
+		p := &pair{t: t, sim: disktest.NewSim(1), copies: map[string]*Follower{}}
 		set := &model.ReplicaSet{Epoch: 5, Leader: "a", Replicas: wish}
 		for _, id := range inSync {
 			set.InSync = append(set.InSync, diskOf(id))
@@ -99,8 +99,8 @@ func (p *pair) lead() {
 }
 
 // join gives a node a copy.
-func (p *pair) join(id string, fsys disk.FS, segmentBytes int64) *Copy {
-	c, err := OpenCopy(logOn(fsys, segmentBytes), 0)
+func (p *pair) join(id string, fsys disk.FS, segmentBytes int64) *Follower {
+	c, err := OpenFollower(logOn(fsys, segmentBytes), 0)
 	p.must(err)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -177,7 +177,7 @@ func (p *pair) ChangeReplicas(_ context.Context, changes []catalog.ReplicaChange
 const callsMax = 5000
 
 // Copy takes steps to the other nodes.
-func (p *pair) Copy(ctx context.Context, to string, steps []peer.CopyStep) ([]peer.CopyAnswer, error) {
+func (p *pair) Replicate(ctx context.Context, to string, steps []peer.AppendRequest) ([]peer.AppendResponse, error) {
 	p.mu.Lock()
 	p.calls++
 	c, hear, calls := p.copies[to], p.hear, p.calls
@@ -188,7 +188,7 @@ func (p *pair) Copy(ctx context.Context, to string, steps []peer.CopyStep) ([]pe
 	if c == nil {
 		return nil, errors.New("down")
 	}
-	answers := make([]peer.CopyAnswer, len(steps))
+	answers := make([]peer.AppendResponse, len(steps))
 	for i := range steps {
 		if hear != nil {
 			if err := hear(to, &steps[i]); err != nil {

@@ -35,7 +35,7 @@ func (o *outage) note(began, ended time.Time) {
 	o.retry = ended.Add(replicaReadBackoffFactor * ended.Sub(began))
 }
 
-// ReadFromFollowers reads from the followers the records that the local log cannot provide. It is the log's commitlog.Lender. Only
+// ReadFromFollowers reads from the followers the records that the local log cannot provide. It is the log's commitlog.ReplicaReader. Only
 // a node that is sure to be leader gives up on an unreachable follower. A node that is cut off, or is still looking for
 // the lost end of its log, keeps returning an error (RS-4a).
 func (l *Leader) ReadFromFollowers(from, until int64) (best commitlog.Chunk, unheard error) {
@@ -132,7 +132,7 @@ func (f *follower) read(set *model.ReplicaSet, from, until int64) (commitlog.Chu
 	if !ok {
 		return commitlog.Chunk{}, errNoMember
 	}
-	c, err := l.n.opts.Sender.ReadCopy(l.n.ctx, m.Addr, peer.CopyRead{
+	c, err := l.n.opts.Sender.ReadReplica(l.n.ctx, m.Addr, peer.ReplicaRead{
 		Epoch: set.Epoch, Recovered: set.Recovered, Volume: f.volume.Instance,
 		LogRange: peer.LogRange{Topic: l.key.Topic, Incarnation: l.id, Partition: l.key.Partition, From: from, Until: until},
 	})
@@ -142,5 +142,7 @@ func (f *follower) read(set *model.ReplicaSet, from, until int64) (commitlog.Chu
 	return c, err
 }
 
-// Lend reads records for a leader whose own log lacks them. It does not block append requests.
-func (c *Copy) Lend(from, until int64) (commitlog.Chunk, error) { return c.log.Lend(from, until) }
+// ReadForRepair reads records for a leader whose own log lacks them. It does not block append requests.
+func (c *Follower) ReadForRepair(from, until int64) (commitlog.Chunk, error) {
+	return c.log.ReadForRepair(from, until)
+}

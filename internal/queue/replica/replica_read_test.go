@@ -12,8 +12,8 @@ import (
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
-// ReadCopy reads at another node. One that is down takes a second to find so.
-func (p *pair) ReadCopy(_ context.Context, to string, r peer.CopyRead) (commitlog.Chunk, error) {
+// ReadReplica reads at another node. One that is down takes a second to find so.
+func (p *pair) ReadReplica(_ context.Context, to string, r peer.ReplicaRead) (commitlog.Chunk, error) {
 	p.mu.Lock()
 	c := p.copies[to]
 	p.mu.Unlock()
@@ -21,7 +21,7 @@ func (p *pair) ReadCopy(_ context.Context, to string, r peer.CopyRead) (commitlo
 		<-time.After(time.Second)
 		return commitlog.Chunk{}, errors.New("down")
 	}
-	return c.Lend(r.From, r.Until)
+	return c.ReadForRepair(r.From, r.Until)
 }
 
 const firstSegment = partDir + "/00000000000000000000.log"
@@ -90,7 +90,7 @@ func TestRS4bNothingIsBorrowedFromAnotherHistory(t *testing.T) {
 	inBubble(t, []string{"a", "b"}, []string{"a"}, func(p *pair) {
 		_, err := p.join("b", disktest.NewSim(2), 0).log.Append([]commitlog.Record{{Content: model.Content{Payload: []byte("other")}}})
 		p.must(err)
-		p.hear = func(string, *peer.CopyStep) error { return errors.New("lost") }
+		p.hear = func(string, *peer.AppendRequest) error { return errors.New("lost") }
 		p.lead()
 		p.commit(1)
 		if c, err := p.leader.ReadFromFollowers(0, 1); len(c.Frames) > 0 || !errors.Is(err, model.ErrNotEnoughReplicas) {

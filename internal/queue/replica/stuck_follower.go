@@ -34,7 +34,7 @@ func (f *failures) lasted(since time.Time) bool {
 }
 
 // noteAbsence records the outcome of an RPC. A node that fails only RPCs with data does not count as away.
-func (k *link) noteAbsence(steps []peer.CopyStep, answered bool) {
+func (k *link) noteAbsence(steps []peer.AppendRequest, answered bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	switch {

@@ -49,7 +49,7 @@ func TestRS13aRetentionGetsNoCopyFurther(t *testing.T) {
 		p.must(p.log.Close())
 		p.open(256)
 		b := p.join("b", disktest.NewSim(2), 256)
-		p.hear = func(_ string, s *peer.CopyStep) error {
+		p.hear = func(_ string, s *peer.AppendRequest) error {
 			if len(s.Chunk.Frames) > 0 {
 				return errors.New("lost")
 			}

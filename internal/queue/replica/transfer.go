@@ -23,11 +23,11 @@ import (
 const handOverFile = "handover"
 
 // handOverMax is the maximum size of that file, enough for about 100,000 leases.
-const handOverMax = peer.CopyBytesMax
+const handOverMax = peer.AppendBytesMax
 
 // TransfersQueue reports whether a request transfers the queue state to the follower.
-func TransfersQueue(s *peer.CopyStep) bool {
-	return slices.ContainsFunc(s.Files, func(f peer.CopyFile) bool { return f.Name == handOverFile })
+func TransfersQueue(s *peer.AppendRequest) bool {
+	return slices.ContainsFunc(s.Files, func(f peer.Sidecar) bool { return f.Name == handOverFile })
 }
 
 // transferState is the JSON content of handOverFile.
@@ -240,7 +240,7 @@ var errNoRaftContact = errors.New("the successor has no contact with the Raft le
 
 // sendState has the successor store the sidecar files and the queue state.
 func (l *Leader) sendState(f *follower, set *model.ReplicaSet, queue *lease.State) error {
-	s := peer.CopyStep{
+	s := peer.AppendRequest{
 		Topic: l.key.Topic, Partition: l.key.Partition, Incarnation: l.id, Epoch: set.Epoch, Volume: f.volume.Instance,
 		At: f.place, Committed: l.log.End(), Files: f.changed(l.filesInTime()), Recovered: set.Recovered,
 	}
@@ -250,42 +250,42 @@ func (l *Leader) sendState(f *follower, set *model.ReplicaSet, queue *lease.Stat
 			return err
 		}
 		if len(b) <= handOverMax {
-			s.Files = append(s.Files, peer.CopyFile{Name: handOverFile, Data: b})
+			s.Files = append(s.Files, peer.Sidecar{Name: handOverFile, Data: b})
 		} else {
 			l.n.opts.Logger.Warn("too many leases to transfer; their messages are redelivered, as after a failover",
 				"topic", l.key.Topic, "partition", l.key.Partition, "leases", len(queue.Leases), "bytes", len(b), "max_bytes", handOverMax)
 		}
 	}
 	answers, err := f.link.sendTransfer(s)
-	for until := l.now().Add(noRaftContactMax); err == nil && answers[0].Status == peer.CopyAlone && l.now().Before(until) && clock.Sleep(l.n.ctx, l.n.opts.Clock, noRaftContactPause); {
+	for until := l.now().Add(noRaftContactMax); err == nil && answers[0].Status == peer.AppendIsolated && l.now().Before(until) && clock.Sleep(l.n.ctx, l.n.opts.Clock, noRaftContactPause); {
 		answers, err = f.link.sendTransfer(s)
 	}
-	if err != nil || answers[0].Status == peer.CopyUnable {
+	if err != nil || answers[0].Status == peer.AppendUnable {
 		l.noteFailedTransfer(f.volume.Node)
 	}
 	switch {
 	case err != nil:
 		return err
-	case answers[0].Status == peer.CopyAlone:
+	case answers[0].Status == peer.AppendIsolated:
 		return fmt.Errorf("%w: %s to %q", errNoRaftContact, l.key, f.volume.Node)
-	case answers[0].Status != peer.CopyDone:
+	case answers[0].Status != peer.AppendDone:
 		return fmt.Errorf("%w: %q did not accept leadership of %s", model.ErrConflict, f.volume.Node, l.key)
 	}
 	return nil
 }
 
 // sendTransfer sends the request of a leadership transfer, and reports its outcome to the transfer limiter.
-func (k *link) sendTransfer(s peer.CopyStep) ([]peer.CopyAnswer, error) {
+func (k *link) sendTransfer(s peer.AppendRequest) ([]peer.AppendResponse, error) {
 	sent := k.n.opts.Clock.Now()
-	answers, err := k.call([]peer.CopyStep{s})
-	k.transfers.note(sent, k.n.opts.Clock.Now(), err == nil && answers[0].Status == peer.CopyDone)
+	answers, err := k.call([]peer.AppendRequest{s})
+	k.transfers.note(sent, k.n.opts.Clock.Now(), err == nil && answers[0].Status == peer.AppendDone)
 	return answers, err
 }
 
 // filesInTime returns the sidecar files, or nil if reading takes longer than readMax. The partition is paused
 // meanwhile.
-func (l *Leader) filesInTime() []peer.CopyFile {
-	var files []peer.CopyFile
+func (l *Leader) filesInTime() []peer.Sidecar {
+	var files []peer.Sidecar
 	read := func() { files, _ = ReadSidecars(l.n.opts.FS, l.dir) } // a failing disk must not prevent the transfer
 	if !clock.Within(l.n.opts.Clock, readMax, read) {
 		return nil

@@ -14,23 +14,23 @@ import (
 // partitionsAtOnce bounds the partitions that one purge, seek or search works on at a time.
 const partitionsAtOnce = 32
 
-// Place is an offset in a partition.
-type Place struct {
+// PageCursor is an offset in a partition.
+type PageCursor struct {
 	Partition int   `json:"partition"`
 	Offset    int64 `json:"offset"`
 }
 
 // Offsets holds an offset for each partition that responded.
 type Offsets struct {
-	Offsets []Place `json:"offsets"`
-	Missing []int   `json:"missing_partitions,omitempty"`
+	Offsets []PageCursor `json:"offsets"`
+	Missing []int        `json:"missing_partitions,omitempty"`
 }
 
 // Page is a page of a peek.
 type Page struct {
 	Messages []model.Peeked
-	Next     *Place // nil = this is the last page
-	Missing  []int  // partitions that were skipped because they failed
+	Next     *PageCursor // nil = this is the last page
+	Missing  []int       // partitions that were skipped because they failed
 }
 
 // visitAll runs do on the partitions from first up to end, concurrently. It returns the partitions that
@@ -56,7 +56,7 @@ func (r *Router) visitAll(ctx context.Context, view *model.TopicView, first, end
 
 // Peek returns a page of the unsettled messages of one partition or of all (-1), starting at from (Q-31).
 // A partition that does not respond causes an error only if it is the single partition requested.
-func (r *Router) Peek(ctx context.Context, view *model.TopicView, partition int, from Place, q model.PeekRequest) (page Page, err error) {
+func (r *Router) Peek(ctx context.Context, view *model.TopicView, partition int, from PageCursor, q model.PeekRequest) (page Page, err error) {
 	first, end, err := span(view, partition)
 	if err != nil {
 		return page, err
@@ -76,7 +76,7 @@ func (r *Router) Peek(ctx context.Context, view *model.TopicView, partition int,
 				q.Take(&got.Messages[i])
 			}
 			if page.Messages = append(page.Messages, got.Messages...); got.More {
-				page.Next = &Place{p, got.Next}
+				page.Next = &PageCursor{p, got.Next}
 			}
 			return nil
 		})
@@ -115,15 +115,15 @@ func (r *Router) places(ctx context.Context, view *model.TopicView, partition in
 	if err != nil {
 		return Offsets{}, err
 	}
-	all := make([]*Place, end)
+	all := make([]*PageCursor, end)
 	missing, err := r.visitAll(ctx, view, first, end, func(ctx context.Context, b peer.QueueManager, id model.PartitionID) error {
 		offset, err := find(ctx, b, id)
 		if err == nil {
-			all[id.Partition] = &Place{id.Partition, offset}
+			all[id.Partition] = &PageCursor{id.Partition, offset}
 		}
 		return err
 	})
-	found := Offsets{Offsets: []Place{}, Missing: missing}
+	found := Offsets{Offsets: []PageCursor{}, Missing: missing}
 	for _, place := range all {
 		if place != nil {
 			found.Offsets = append(found.Offsets, *place)

@@ -345,7 +345,7 @@ func (c *caller) Call(ctx context.Context, addr string, op noderpc.Op, body []by
 	case does == refuses:
 		return noderpc.Response{}, fmt.Errorf("%w: %s", peer.ErrUnreached, addr)
 	case does == stopping:
-		return noderpc.Response{}, fmt.Errorf("%w: %w", peer.ErrUnreached, peer.ErrTakesNone)
+		return noderpc.Response{}, fmt.Errorf("%w: %w", peer.ErrUnreached, peer.ErrNotAccepting)
 	case does == swallows:
 		<-ctx.Done()
 		return noderpc.Response{}, ctx.Err()

@@ -126,7 +126,7 @@ func (r *Router) ownerError(ctx context.Context, view *model.TopicView, p int, o
 	switch {
 	case ctx.Err() != nil && !isErrorResponse(err):
 		return ctx.Err()
-	case as == model.ErrOwnerUnreachable && (errors.Is(err, peer.ErrTakesNone) || errors.Is(err, model.ErrShuttingDown)):
+	case as == model.ErrOwnerUnreachable && (errors.Is(err, peer.ErrNotAccepting) || errors.Is(err, model.ErrShuttingDown)):
 		return fmt.Errorf("%w: %s/%d is owned by %q: %w", model.ErrOwnerDown, view.Name, p, owner.ID, errStopping)
 	case isErrorResponse(err), errors.Is(err, model.ErrUnavailable):
 		return fmt.Errorf("%s/%d at %q: %w", view.Name, p, owner.ID, err)

@@ -21,7 +21,7 @@ func TestQ38PeekAndPurgeWaitForATakeover(t *testing.T) {
 			before, set := *view, &model.ReplicaSet{Leader: "n1", InSync: []model.Volume{{Node: "n1"}, {Node: "n2"}}}
 			before.Owners, before.Sets = []string{"n1", "n1"}, []*model.ReplicaSet{set, set}
 			peek := func() string {
-				page, err := n.router.Peek(t.Context(), view, -1, Place{}, model.PeekRequest{Limit: 9})
+				page, err := n.router.Peek(t.Context(), view, -1, PageCursor{}, model.PeekRequest{Limit: 9})
 				return fmt.Sprint(len(page.Messages), page.Missing, err)
 			}
 			purge := func() string {

@@ -161,7 +161,7 @@ func (l *link) check(ctx context.Context, to *model.RemoteChild, asked bool) (r 
 		left, _ := g.closedFor()
 		return nil, min(max(left, 0), stallRetry), err // another link may open the gate earlier
 	}
-	if state := stateOf(err); state.NeedsPerson() && !state.ofRemote() {
+	if state := stateOf(err); state.NeedsOperator() && !state.ofRemote() {
 		return nil, stallRetry, err
 	}
 	again = clock.Jitter(l.backoff.Next(backoffFirst, gateBackoffMax))
@@ -181,7 +181,7 @@ func (l *link) publish(r *route, state State, changed bool) (was State) {
 	if r != nil {
 		l.now.verified = l.s.opts.Clock.Now()
 	}
-	if changed || was.NeedsPerson() {
+	if changed || was.NeedsOperator() {
 		l.now.retryNow++
 	}
 	return was
@@ -197,7 +197,7 @@ func (l *link) logTransition(was State, err error, more ...any) {
 	switch {
 	case err == nil:
 		log.Info("remote child running again", attrs...)
-	case state.NeedsPerson():
+	case state.NeedsOperator():
 		log.Error("remote child stalled", append(attrs, "err", err)...)
 	default:
 		l.s.limiter.Warn(log, l.stub.AttachEpoch, "remote child stalled", append(attrs, "err", err)...)

@@ -33,8 +33,8 @@ func stateOf(err error) State {
 	}
 }
 
-// NeedsPerson reports whether the state lasts until an operator fixes its cause.
-func (s State) NeedsPerson() bool { return !slices.Contains(harmless, s) }
+// NeedsOperator reports whether the state lasts until an operator fixes its cause.
+func (s State) NeedsOperator() bool { return !slices.Contains(harmless, s) }
 
 // Advice says what is wrong and how to fix it, or "" if nothing is.
 func (s State) Advice() string {
@@ -63,7 +63,7 @@ func (s State) rank() int {
 	switch {
 	case s.ofRecord():
 		return len(harmless)
-	case s.NeedsPerson():
+	case s.NeedsOperator():
 		return len(harmless) + 1
 	}
 	return slices.Index(harmless, s)

@@ -253,7 +253,7 @@ func (st *Stream) finishTurn(r *route, o outcome) {
 	switch {
 	case o.err == nil:
 		st.backoff.Reset()
-	case state.NeedsPerson():
+	case state.NeedsOperator():
 		st.retryAt = now.Add(stallRetry)
 	default:
 		st.retryAt = now.Add(clock.Jitter(delay))

@@ -160,7 +160,7 @@ func askStatus(ctx context.Context, nodes Nodes, list []Member) {
 				list[i].StatusError = "the member runs a release that reports no status"
 			case errors.Is(err, context.DeadlineExceeded):
 				list[i].StatusError = "no answer within " + statusWait.String()
-			case errors.Is(err, peer.ErrTakesNone):
+			case errors.Is(err, peer.ErrNotAccepting):
 				list[i].StatusError = "the member takes no requests now: it is stopping or busy"
 			default:
 				list[i].StatusError = err.Error()

@@ -46,7 +46,7 @@ func (b *Browser) Offsets(ctx context.Context, partition int, at int64) (router.
 }
 
 // Peek returns a page of the unsettled messages of one partition or of all.
-func (b *Browser) Peek(ctx context.Context, partition int, from router.Place, q model.PeekRequest) (router.Page, error) {
+func (b *Browser) Peek(ctx context.Context, partition int, from router.PageCursor, q model.PeekRequest) (router.Page, error) {
 	if err := b.share.raise(1); err != nil {
 		return router.Page{}, err
 	}
@@ -55,7 +55,7 @@ func (b *Browser) Peek(ctx context.Context, partition int, from router.Place, q 
 }
 
 // Replay reads up to limit consecutive messages. They hold at most model.PeekBytesMax, or are one message.
-func (b *Browser) Replay(ctx context.Context, from router.Place, limit int) ([]model.Peeked, error) {
+func (b *Browser) Replay(ctx context.Context, from router.PageCursor, limit int) ([]model.Peeked, error) {
 	page, err := b.Peek(ctx, from.Partition, from, model.PeekRequest{Replay: limit})
 	if err != nil || len(page.Messages) > 0 {
 		return page.Messages, err

@@ -11,7 +11,7 @@ import (
 // olderLeader stands for a leader that does not know PeekRequest.Replay.
 type olderLeader struct{ Router }
 
-func (olderLeader) Peek(_ context.Context, _ *model.TopicView, _ int, _ router.Place, q model.PeekRequest) (router.Page, error) {
+func (olderLeader) Peek(_ context.Context, _ *model.TopicView, _ int, _ router.PageCursor, q model.PeekRequest) (router.Page, error) {
 	return router.Page{Messages: make([]model.Peeked, q.Limit)}, nil
 }
 
@@ -32,7 +32,7 @@ func TestR9BatchFromAnOlderLeader(t *testing.T) {
 		from        int64
 		limit, want int
 	}{{0, 1000, singleReadsMax}, {0, 3, 3}, {35, 100, 5}, {40, 100, 0}, {48, 100, 2}, {50, 100, 1}, {98, 100, 2}, {100, 100, 0}} {
-		got, err := b.Replay(t.Context(), router.Place{Offset: tc.from}, tc.limit)
+		got, err := b.Replay(t.Context(), router.PageCursor{Offset: tc.from}, tc.limit)
 		if len(got) != tc.want || (err != nil) != (tc.from == 40) {
 			t.Errorf("from %d: %d messages, want %d; %v", tc.from, len(got), tc.want, err)
 		}

@@ -79,14 +79,14 @@ func (p *Producer) Close() {
 
 // One stores a message durably. With committed it also waits until consumers can get the message, and
 // returns its position. The caller must not write to the message's content again.
-func (p *Producer) One(ctx context.Context, m ingress.Message, committed bool) (ingress.Place, error) {
+func (p *Producer) One(ctx context.Context, m ingress.Message, committed bool) (ingress.Position, error) {
 	if err := cmp.Or(checkMessage(&m), p.recheck()); err != nil {
-		return ingress.Place{}, err
+		return ingress.Position{}, err
 	}
 	if committed {
 		return p.s.opts.Ingress.Commit(ctx, p.topic, m)
 	}
-	return ingress.Place{}, p.s.opts.Ingress.Accept(ctx, p.topic, m)
+	return ingress.Position{}, p.s.opts.Ingress.Accept(ctx, p.topic, m)
 }
 
 // Batch is a produce of several messages.
@@ -97,7 +97,7 @@ type Batch struct {
 }
 
 // Many is One for a batch, which counts against the cap with its number of messages (LIM-9).
-func (p *Producer) Many(ctx context.Context, b Batch) ([]ingress.Place, error) {
+func (p *Producer) Many(ctx context.Context, b Batch) ([]ingress.Position, error) {
 	switch n := len(b.Messages); {
 	case n == 0:
 		return nil, ErrNoMessages

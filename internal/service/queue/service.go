@@ -35,8 +35,8 @@ type Directory interface {
 type Ingress interface {
 	Accept(ctx context.Context, topic string, m ingress.Message) error
 	AcceptMany(ctx context.Context, topic string, ms []ingress.Message) error
-	Commit(ctx context.Context, topic string, m ingress.Message) (ingress.Place, error)
-	CommitMany(ctx context.Context, topic string, ms []ingress.Message) ([]ingress.Place, error)
+	Commit(ctx context.Context, topic string, m ingress.Message) (ingress.Position, error)
+	CommitMany(ctx context.Context, topic string, ms []ingress.Message) ([]ingress.Position, error)
 	CommitStream(ctx context.Context, topic string, s ingress.Stream, ms []ingress.Message) error
 }
 
@@ -48,7 +48,7 @@ type Router interface {
 	Settle(ctx context.Context, topic string, s model.Settlement) error
 	SettleMany(ctx context.Context, topic string, list []model.Settlement) ([]error, error)
 	CountRejected(reason string)
-	Peek(ctx context.Context, view *model.TopicView, partition int, from router.Place, q model.PeekRequest) (router.Page, error)
+	Peek(ctx context.Context, view *model.TopicView, partition int, from router.PageCursor, q model.PeekRequest) (router.Page, error)
 	Offsets(ctx context.Context, view *model.TopicView, partition int, at int64) (router.Offsets, error)
 	Purge(ctx context.Context, view *model.TopicView, partition int, q model.PurgeRequest) (model.Purged, error)
 	Seek(ctx context.Context, view *model.TopicView, partition int, at int64) (router.Offsets, error)

@@ -13,7 +13,7 @@ import (
 func TestCachesOfAllLogsShareThePool(t *testing.T) {
 	pool := memory.NewPool("cache", 128<<10)
 	cache := NewPooledCache(pool, 0)
-	source := func(i int) model.Source { return model.NumberSource(uint64(i+1), 1) }
+	source := func(i int) model.DedupID { return model.SequenceDedupID(uint64(i+1), 1) }
 	const records = 1000
 	var logs []*Log
 	for range 30 {
@@ -22,7 +22,7 @@ func TestCachesOfAllLogsShareThePool(t *testing.T) {
 		for first := 0; first < records; first += 100 {
 			recs := make([]Record, 100)
 			for i := range recs {
-				recs[i] = Record{Content: model.Content{Payload: []byte("m")}, Source: source(first + i)}
+				recs[i] = Record{Content: model.Content{Payload: []byte("m")}, DedupID: source(first + i)}
 			}
 			if _, err := l.Commit(recs); err != nil {
 				t.Fatal(err)
@@ -31,7 +31,7 @@ func TestCachesOfAllLogsShareThePool(t *testing.T) {
 	}
 	for range 2 {
 		for i, l := range logs {
-			if at, err := l.Find(t.Context(), []model.Source{source(records - 1)}, 0, 0); err != nil || at[0] != records-1 {
+			if at, err := l.Find(t.Context(), []model.DedupID{source(records - 1)}, 0, 0); err != nil || at[0] != records-1 {
 				t.Fatalf("log %d: found at %v: %v", i, at, err)
 			}
 			held := cache.Used()

@@ -27,7 +27,7 @@ type span struct{ from, to int64 }
 
 func (s span) overlaps(o span) bool { return s.from < o.to && o.from < s.to }
 
-// sourceRun holds the dedup ids (model.Source) of consecutive committed records, in two or three bytes
+// sourceRun holds the dedup ids (model.DedupID) of consecutive committed records, in two or three bytes
 // each. It is immutable once it is in an index.
 type sourceRun struct {
 	span
@@ -38,14 +38,14 @@ type sourceRun struct {
 func (r *sourceRun) size() int { return runOverhead + 8*len(r.origins) + len(r.coded) }
 
 // all yields the offset and the source of each record.
-func (r *sourceRun) all() iter.Seq2[int64, model.Source] {
-	return func(yield func(int64, model.Source) bool) {
+func (r *sourceRun) all() iter.Seq2[int64, model.DedupID] {
+	return func(yield func(int64, model.DedupID) bool) {
 		last := make([]uint64, len(r.origins))
 		for offset, b := r.from, r.coded; offset < r.to; offset++ {
 			i, n := binary.Uvarint(b)
 			step, m := binary.Varint(b[n:])
 			b, last[i] = b[n+m:], last[i]+uint64(step)
-			if !yield(offset, model.Source{Origin: r.origins[i], Seq: last[i]}) {
+			if !yield(offset, model.DedupID{Origin: r.origins[i], Seq: last[i]}) {
 				return
 			}
 		}
@@ -63,13 +63,13 @@ func (l *Log) readRun(ctx context.Context, in span) (*sourceRun, error) {
 		} else if r.Offset != run.to {
 			return false
 		}
-		i, known := place[r.Source.Origin]
+		i, known := place[r.DedupID.Origin]
 		if !known {
-			i, place[r.Source.Origin] = len(last), len(last)
-			run.origins, last = append(run.origins, r.Source.Origin), append(last, 0)
+			i, place[r.DedupID.Origin] = len(last), len(last)
+			run.origins, last = append(run.origins, r.DedupID.Origin), append(last, 0)
 		}
-		run.coded = binary.AppendVarint(binary.AppendUvarint(run.coded, uint64(i)), int64(r.Source.Seq-last[i]))
-		run.to, last[i] = r.Offset+1, r.Source.Seq
+		run.coded = binary.AppendVarint(binary.AppendUvarint(run.coded, uint64(i)), int64(r.DedupID.Seq-last[i]))
+		run.to, last[i] = r.Offset+1, r.DedupID.Seq
 		payload += r.Size()
 		return run.to-run.from < runRecordsMax && payload < runPayloadMax
 	})
@@ -162,8 +162,8 @@ func (x *sourceIndex) makeRoom(needed []span) {
 	x.memory.Set(int64(x.bytes))
 }
 
-// Rest frees the index used by Find if Find was not called since the previous Rest. It does no I/O.
-func (l *Log) Rest() {
+// ReleaseIdleIndex frees the index used by Find if Find was not called since the previous ReleaseIdleIndex. It does no I/O.
+func (l *Log) ReleaseIdleIndex() {
 	x := &l.sources
 	x.mu.Lock()
 	defer x.mu.Unlock()

@@ -21,7 +21,7 @@ const (
 type Record struct {
 	model.Content
 	CommittedAt int64 // Unix milliseconds; raised to the newest commit time of the log
-	Source      model.Source
+	DedupID     model.DedupID
 }
 
 // Stored is one committed record. Its content aliases memory that is never
@@ -30,7 +30,7 @@ type Stored struct {
 	Offset        int64
 	model.Content       // Key is nil when there is none
 	CommittedAt   int64 // Unix milliseconds
-	Source        model.Source
+	DedupID       model.DedupID
 	damaged       bool  // the frame is intact, but the envelope does not decode
 	unknown       bool  // the frame is intact, but the envelope or an attribute is of another release
 	version       uint8 // of an unknown envelope
@@ -40,7 +40,7 @@ func (r *Record) envelopeVersion() uint8 {
 	switch {
 	case len(r.Attrs) > 0:
 		return envelopeAttributed
-	case r.Source != model.Source{}:
+	case r.DedupID != model.DedupID{}:
 		return envelopeSourced
 	}
 	return envelopePlain
@@ -50,7 +50,7 @@ func (r *Record) envelopeVersion() uint8 {
 func envelopeSize(r *Record) int64 {
 	n, version := 1+uvarintSize(uint64(len(r.Key)))+8+int64(r.Size()), r.envelopeVersion()
 	if version >= envelopeSourced {
-		n += 8 + uvarintSize(r.Source.Seq)
+		n += 8 + uvarintSize(r.DedupID.Seq)
 	}
 	if version >= envelopeAttributed {
 		n += uvarintSize(uint64(len(r.Attrs)))
@@ -67,7 +67,7 @@ func appendRecord(dst []byte, r *Record) []byte {
 	dst = append(binary.AppendUvarint(dst, uint64(len(r.Key))), r.Key...)
 	dst = binary.BigEndian.AppendUint64(dst, uint64(r.CommittedAt))
 	if version >= envelopeSourced {
-		dst = binary.AppendUvarint(binary.BigEndian.AppendUint64(dst, r.Source.Origin), r.Source.Seq)
+		dst = binary.AppendUvarint(binary.BigEndian.AppendUint64(dst, r.DedupID.Origin), r.DedupID.Seq)
 	}
 	if version >= envelopeAttributed {
 		dst = append(binary.AppendUvarint(dst, uint64(len(r.Attrs))), r.Attrs...)
@@ -96,7 +96,7 @@ func decodeEnvelope(offset int64, b []byte) Stored {
 		if n <= 0 {
 			return bad
 		}
-		rec.Source, rest = model.Source{Origin: binary.BigEndian.Uint64(rest), Seq: seq}, rest[8+n:]
+		rec.DedupID, rest = model.DedupID{Origin: binary.BigEndian.Uint64(rest), Seq: seq}, rest[8+n:]
 	}
 	if b[0] >= envelopeAttributed {
 		rec.Attrs, rest = cutSized(rest)

@@ -20,7 +20,7 @@ const (
 // committed within skew before that time. A record may be much newer than since, so it also searches the
 // newest findRecordsMax records. Records that Walk skips count as not stored. What Find has read, even
 // before an error, stays in the sourceIndex for later searches.
-func (l *Log) Find(ctx context.Context, sources []model.Source, since int64, skew time.Duration) ([]int64, error) {
+func (l *Log) Find(ctx context.Context, sources []model.DedupID, since int64, skew time.Duration) ([]int64, error) {
 	if l.closed.Load() {
 		return nil, model.ErrLogClosed
 	}
@@ -30,10 +30,10 @@ func (l *Log) Find(ctx context.Context, sources []model.Source, since int64, ske
 		return nil, err
 	}
 	l.sources.makeRoom(spans)
-	missing := make(map[model.Source][]int, len(sources)) // their places in sources
+	missing := make(map[model.DedupID][]int, len(sources)) // their places in sources
 	offsets := make([]int64, len(sources))
 	for i, source := range sources {
-		if offsets[i] = model.NotStored; source != (model.Source{}) {
+		if offsets[i] = model.NotStored; source != (model.DedupID{}) {
 			missing[source] = append(missing[source], i)
 		}
 	}
@@ -117,7 +117,7 @@ func (l *Log) walk(ctx context.Context, in span, records int64, unreadable *unre
 		case errors.As(err, &aged):
 			next = max(next+1, aged.Oldest)
 			continue
-		case errors.As(err, &unread) && (unread.Unreadable() || errors.Is(err, model.ErrNotEnoughReplicas)): // no commit waits for a Lender
+		case errors.As(err, &unread) && (unread.Unreadable() || errors.Is(err, model.ErrNotEnoughReplicas)): // no commit waits for a ReplicaReader
 			passed := span{next, max(next+1, unread.Next)}
 			if next = passed.to; unread.Unreadable() && l.opt.Clock.Now().Sub(asked) >= slowReadFailure {
 				unreadable.add(passed)

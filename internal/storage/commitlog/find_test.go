@@ -24,15 +24,15 @@ func TestFind(t *testing.T) {
 		return openTest(t, fs, func(o *Options) { o.Clock, o.SegmentBytes = fake, 4<<10 })
 	}
 	l := open()
-	source := func(i int) model.Source { return model.Source{Origin: 1<<63 + uint64(i%2), Seq: uint64(i) << 20} }
+	source := func(i int) model.DedupID { return model.DedupID{Origin: 1<<63 + uint64(i%2), Seq: uint64(i) << 20} }
 	for i := range 200 {
-		recs := []Record{{Content: model.Content{Payload: make([]byte, 100)}, CommittedAt: fake.Now().UnixMilli(), Source: source(i)}}
+		recs := []Record{{Content: model.Content{Payload: make([]byte, 100)}, CommittedAt: fake.Now().UnixMilli(), DedupID: source(i)}}
 		if _, err := l.Commit(recs); err != nil {
 			t.Fatal(err)
 		}
 		fake.Advance(time.Second)
 	}
-	ask := []model.Source{source(150), {}, source(1000), source(7), source(199), {Origin: source(8).Origin, Seq: source(9).Seq}, source(199)}
+	ask := []model.DedupID{source(150), {}, source(1000), source(7), source(199), {Origin: source(8).Origin, Seq: source(9).Seq}, source(199)}
 	for range 2 {
 		for since, want := range map[int64][]int64{
 			0:                     {150, -1, -1, 7, 199, -1, 199},
@@ -63,12 +63,12 @@ func TestDSP9FindAtItsBounds(t *testing.T) {
 	l := openTest(t, disktest.NewSim(1))
 	recs := make([]Record, 2*findRecordsMax+1)
 	for i := range recs {
-		recs[i].Source = model.Source{Origin: 1, Seq: uint64(i)}
+		recs[i].DedupID = model.DedupID{Origin: 1, Seq: uint64(i)}
 	}
 	if _, err := l.Commit(recs); err != nil {
 		t.Fatal(err)
 	}
-	got, err := l.Find(t.Context(), []model.Source{recs[findRecordsMax-1].Source, recs[findRecordsMax].Source, recs[findRecordsMax+1].Source}, 0, 0)
+	got, err := l.Find(t.Context(), []model.DedupID{recs[findRecordsMax-1].DedupID, recs[findRecordsMax].DedupID, recs[findRecordsMax+1].DedupID}, 0, 0)
 	if want := []int64{findRecordsMax - 1, -1, findRecordsMax + 1}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("%v %v, want %v", got, err, want)
 	}
@@ -79,13 +79,13 @@ func TestDSP9BurstBeforeARecordDoesNotHideIt(t *testing.T) {
 	l := openTest(t, disktest.NewSim(1))
 	recs := make([]Record, findRecordsMax+1)
 	for i := range recs {
-		recs[i].Source, recs[i].CommittedAt = model.Source{Origin: 1, Seq: uint64(i)}, 9000
+		recs[i].DedupID, recs[i].CommittedAt = model.DedupID{Origin: 1, Seq: uint64(i)}, 9000
 	}
 	recs[findRecordsMax].CommittedAt = 10_000
 	if _, err := l.Commit(recs); err != nil {
 		t.Fatal(err)
 	}
-	got, err := l.Find(t.Context(), []model.Source{recs[0].Source, recs[findRecordsMax].Source}, 10_000, time.Second)
+	got, err := l.Find(t.Context(), []model.DedupID{recs[0].DedupID, recs[findRecordsMax].DedupID}, 10_000, time.Second)
 	if want := []int64{0, findRecordsMax}; err != nil || !slices.Equal(got, want) {
 		t.Errorf("%v %v, want %v", got, err, want)
 	}
@@ -112,7 +112,7 @@ func numbered(t *testing.T, n int, origin func(i int) uint64) (*Log, []Record) {
 	l := openTest(t, disktest.NewSim(1))
 	recs := make([]Record, n)
 	for i := range recs {
-		recs[i].Source, recs[i].CommittedAt = model.Source{Origin: origin(i), Seq: uint64(i)}, int64(i)
+		recs[i].DedupID, recs[i].CommittedAt = model.DedupID{Origin: origin(i), Seq: uint64(i)}, int64(i)
 	}
 	if _, err := l.Commit(recs); err != nil {
 		t.Fatal(err)
@@ -125,7 +125,7 @@ func TestDSP9SearchThatOutlastsItsAskersEndsWhateverTheyAsk(t *testing.T) {
 	const slabs = 5
 	l, recs := numbered(t, slabs*findBatchRecords, func(i int) uint64 { return uint64(1 + i%3) })
 	find := func(i int) ([]int64, error) {
-		return l.Find(impatientAt(t, l), []model.Source{recs[i].Source, recs[len(recs)-1-i].Source, {Origin: 9}}, int64(i), 0)
+		return l.Find(impatientAt(t, l), []model.DedupID{recs[i].DedupID, recs[len(recs)-1-i].DedupID, {Origin: 9}}, int64(i), 0)
 	}
 	tries := 0
 	for _, err := find(0); err != nil; _, err = find(tries) {
@@ -136,14 +136,14 @@ func TestDSP9SearchThatOutlastsItsAskersEndsWhateverTheyAsk(t *testing.T) {
 	if tries == 0 {
 		t.Fatal("no asker gave up")
 	}
-	l.Rest()
+	l.ReleaseIdleIndex()
 	for i := range 100 {
 		if got, err := find(i); err != nil || !slices.Equal(got, []int64{int64(i), int64(len(recs) - 1 - i), model.NotStored}) {
 			t.Fatalf("question %d: %v, %v", i, got, err)
 		}
 	}
-	l.Rest()
-	l.Rest()
+	l.ReleaseIdleIndex()
+	l.ReleaseIdleIndex()
 	if _, err := find(0); err == nil {
 		t.Error("the sources are kept though nobody asks")
 	}
@@ -152,7 +152,7 @@ func TestDSP9SearchThatOutlastsItsAskersEndsWhateverTheyAsk(t *testing.T) {
 // Past its bound the index keeps what the search at hand needs, and nothing else.
 func TestDSP9IndexOfSourcesAtItsBound(t *testing.T) {
 	l, recs := numbered(t, 2*findRecordsMax, func(i int) uint64 { return uint64(1 + i) })
-	absent := []model.Source{{Origin: 1, Seq: 1}}
+	absent := []model.DedupID{{Origin: 1, Seq: 1}}
 	if _, err := l.Find(t.Context(), absent, 0, 0); err != nil || l.sources.bytes <= sourcesMax {
 		t.Fatalf("%d bytes, %v", l.sources.bytes, err)
 	}
@@ -160,7 +160,7 @@ func TestDSP9IndexOfSourcesAtItsBound(t *testing.T) {
 		t.Errorf("a search dropped what it needs: %v", err)
 	}
 	last := recs[len(recs)-1]
-	if got, err := l.Find(t.Context(), []model.Source{last.Source}, last.CommittedAt, 0); err != nil || got[0] != int64(len(recs)-1) || len(l.sources.runs) != 1 {
+	if got, err := l.Find(t.Context(), []model.DedupID{last.DedupID}, last.CommittedAt, 0); err != nil || got[0] != int64(len(recs)-1) || len(l.sources.runs) != 1 {
 		t.Errorf("%v, %v; %d runs are kept", got, err, len(l.sources.runs))
 	}
 }
@@ -193,13 +193,13 @@ func (f slowFile) ReadAt(b []byte, at int64) (int, error) {
 }
 
 // badSectors is a log with records that the disk refuses, where a bisection begins, until they are mended.
-func badSectors(t *testing.T, fake *clock.Fake, rejectForeign func()) (l *Log, all []model.Source, mend func()) {
+func badSectors(t *testing.T, fake *clock.Fake, rejectForeign func()) (l *Log, all []model.DedupID, mend func()) {
 	const commits, size = 40, 10_000
 	fsys := disktest.NewSim(1)
 	l = openTest(t, fsys)
 	for i := range commits {
-		all = append(all, model.Source{Origin: 1, Seq: uint64(commits - i)})
-		if _, err := l.Commit([]Record{{Content: model.Content{Payload: make([]byte, size)}, Source: all[i]}}); err != nil {
+		all = append(all, model.DedupID{Origin: 1, Seq: uint64(commits - i)})
+		if _, err := l.Commit([]Record{{Content: model.Content{Payload: make([]byte, size)}, DedupID: all[i]}}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -229,8 +229,8 @@ func TestDSP9WhenTheDiskIsAskedAgainForWhatItRefused(t *testing.T) {
 		find(false)
 		mend()
 		find(takes == 0)
-		l.Rest()
-		l.Rest()
+		l.ReleaseIdleIndex()
+		l.ReleaseIdleIndex()
 		find(true)
 	}
 }
@@ -246,7 +246,7 @@ func TestDSP9SearchEndsOnADiskThatIsSlowerThanItsAskers(t *testing.T) {
 		if leave(); err == nil {
 			return
 		}
-		l.Rest()
+		l.ReleaseIdleIndex()
 	}
 	t.Error("no search has ended")
 }
@@ -269,7 +269,7 @@ func TestDSP9FailedReadDoesNotMoveASearch(t *testing.T) {
 	recs := make([]Record, 1024)
 	for first := 0; first < n; first += len(recs) {
 		for i := range recs {
-			recs[i] = Record{Source: model.Source{Origin: 1, Seq: uint64(first + i)}, CommittedAt: int64(first + i)}
+			recs[i] = Record{DedupID: model.DedupID{Origin: 1, Seq: uint64(first + i)}, CommittedAt: int64(first + i)}
 		}
 		if _, err := l.Commit(recs); err != nil {
 			t.Fatal(err)
@@ -278,7 +278,7 @@ func TestDSP9FailedReadDoesNotMoveASearch(t *testing.T) {
 	closeLog(t, l)
 	l = openTest(t, fsys)
 	fsys.Fail(disktest.Rule{Op: disktest.OpRead, N: 1, Err: syscall.EMFILE})
-	ask := []model.Source{{Origin: 1, Seq: at}}
+	ask := []model.DedupID{{Origin: 1, Seq: at}}
 	if got, err := l.Find(t.Context(), ask, at, 0); !errors.Is(err, syscall.EMFILE) {
 		t.Errorf("for want of descriptors: %v, %v", got, err)
 	}

@@ -8,21 +8,21 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// ErrPlace means that the log does not end where the caller expected. The log is unchanged.
-var ErrPlace = errors.New("log does not end at the expected position")
+// ErrEndMismatch means that the log does not end where the caller expected. The log is unchanged.
+var ErrEndMismatch = errors.New("log does not end at the expected position")
 
 // Take appends a chunk that another replica read with Frames, durably and byte for byte, provided that the
 // log ends at at. Readers do not see the records until Advance. The chunk is fully validated: an invalid
 // one returns model.ErrInvalid and changes nothing. Other failures are as for Append. The returned Place
 // is the current log end, even on error.
-func (l *Log) Take(at Place, c Chunk) (Place, error) {
+func (l *Log) Take(at LogEnd, c Chunk) (LogEnd, error) {
 	l.write.Lock()
 	defer l.write.Unlock()
 	err := l.take(at, c)
-	return l.Place(), err
+	return l.LogEnd(), err
 }
 
-func (l *Log) take(at Place, c Chunk) error {
+func (l *Log) take(at LogEnd, c Chunk) error {
 	if err := l.at(at); err != nil {
 		return err
 	}
@@ -101,12 +101,12 @@ func (l *Log) store(c Chunk, id identity) error {
 }
 
 // at returns an error unless the log is writable and ends at p.
-func (l *Log) at(p Place) error {
+func (l *Log) at(p LogEnd) error {
 	if err := l.writable(); err != nil {
 		return err
 	}
-	if now := l.Place(); now != p {
-		return fmt.Errorf("%w: %s is at offset %d of segment %016x, not at %d of %016x", ErrPlace, l.opt.Dir, now.End, now.Salt, p.End, p.Salt)
+	if now := l.LogEnd(); now != p {
+		return fmt.Errorf("%w: %s is at offset %d of segment %016x, not at %d of %016x", ErrEndMismatch, l.opt.Dir, now.End, now.Salt, p.End, p.Salt)
 	}
 	return nil
 }

@@ -71,8 +71,8 @@ func TestRS4TakeRefusesWhatDoesNotFit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			fsys := disktest.NewSim(1)
 			l := openTest(t, fsys, copied, func(o *Options) { o.Incarnation, o.Partition = own.incarnation, own.partition })
-			at, err := l.Take(Place{}, chunkOf(own, frameHeader{base: 0, epoch: 4}, frameHeader{base: 1, epoch: 5}))
-			if err != nil || at != (Place{7, 2}) {
+			at, err := l.Take(LogEnd{}, chunkOf(own, frameHeader{base: 0, epoch: 4}, frameHeader{base: 1, epoch: 5}))
+			if err != nil || at != (LogEnd{7, 2}) {
 				t.Fatal(at, err)
 			}
 			before := activeBytes(t, fsys, 0)
@@ -83,10 +83,10 @@ func TestRS4TakeRefusesWhatDoesNotFit(t *testing.T) {
 				t.Fatal("the file changed")
 			}
 			fitting := chunkOf(next, frameHeader{base: 2, epoch: 5})
-			if p, err := l.Take(Place{7, 1}, fitting); !errors.Is(err, ErrPlace) || p != at {
+			if p, err := l.Take(LogEnd{7, 1}, fitting); !errors.Is(err, ErrEndMismatch) || p != at {
 				t.Fatalf("taken at another place: %+v, %v", p, err)
 			}
-			if p, err := l.Take(at, fitting); err != nil || p != (Place{8, 3}) {
+			if p, err := l.Take(at, fitting); err != nil || p != (LogEnd{8, 3}) {
 				t.Fatalf("%+v, %v", p, err)
 			}
 			closeLog(t, l)
@@ -99,29 +99,29 @@ func TestRS4CutRefusals(t *testing.T) {
 	l := openCopied(t, disktest.NewSim(1))
 	advanced(t, l, 100, 2, 3)
 	l.Begin(1, true)
-	old := l.Place()
+	old := l.LogEnd()
 	appendTest(t, l, 4, 100)
-	at := l.Place()
+	at := l.LogEnd()
 	for _, tc := range []struct {
-		at, to Place
+		at, to LogEnd
 		want   error
 	}{
-		{old, old, ErrPlace}, {at, Place{at.Salt, 10}, ErrPlace}, {at, Place{at.Salt, 5}, ErrPlace}, {at, Place{old.Salt, 9}, ErrPlace},
-		{at, Place{old.Salt, 4}, ErrVisible}, {at, at, nil}, {at, old, nil}, {at, old, ErrPlace},
+		{old, old, ErrEndMismatch}, {at, LogEnd{at.Salt, 10}, ErrEndMismatch}, {at, LogEnd{at.Salt, 5}, ErrEndMismatch}, {at, LogEnd{old.Salt, 9}, ErrEndMismatch},
+		{at, LogEnd{old.Salt, 4}, ErrVisible}, {at, at, nil}, {at, old, nil}, {at, old, ErrEndMismatch},
 	} {
-		before := l.Place()
-		if err := l.Cut(tc.at, tc.to); !errors.Is(err, tc.want) || err != nil && l.Place() != before {
-			t.Fatalf("cut from %+v to %+v: %v, now %+v", tc.at, tc.to, err, l.Place())
+		before := l.LogEnd()
+		if err := l.Cut(tc.at, tc.to); !errors.Is(err, tc.want) || err != nil && l.LogEnd() != before {
+			t.Fatalf("cut from %+v to %+v: %v, now %+v", tc.at, tc.to, err, l.LogEnd())
 		}
 	}
 	l.Advance(9)
-	if l.HighWatermark() != 5 || l.Place() != old {
-		t.Fatalf("H=%d at %+v", l.HighWatermark(), l.Place())
+	if l.HighWatermark() != 5 || l.LogEnd() != old {
+		t.Fatalf("H=%d at %+v", l.HighWatermark(), l.LogEnd())
 	}
 	advanced(t, l, 100, 3)
 	checkRange(t, l, 0, 8, 100)
 	closeLog(t, l)
-	if err := l.Cut(l.Place(), old); !errors.Is(err, model.ErrLogClosed) {
+	if err := l.Cut(l.LogEnd(), old); !errors.Is(err, model.ErrLogClosed) {
 		t.Fatal(err)
 	}
 }
@@ -131,14 +131,14 @@ func TestCutWithinAFrame(t *testing.T) {
 	l := openTest(t, disktest.NewSim(1), copied)
 	advanced(t, l, 100, 3)
 	appendTest(t, l, 4, 100)
-	at := l.Place()
+	at := l.LogEnd()
 	l.Advance(4)
-	if err := l.Cut(at, Place{at.Salt, 5}); !errors.Is(err, ErrVisible) || l.End() != 7 {
+	if err := l.Cut(at, LogEnd{at.Salt, 5}); !errors.Is(err, ErrVisible) || l.End() != 7 {
 		t.Fatalf("end %d, %v", l.End(), err)
 	}
 	l.Advance(7)
 	appendTest(t, l, 4, 100)
-	if err := l.Cut(l.Place(), Place{at.Salt, 9}); err != nil || l.End() != 7 {
+	if err := l.Cut(l.LogEnd(), LogEnd{at.Salt, 9}); err != nil || l.End() != 7 {
 		t.Fatalf("end %d, %v", l.End(), err)
 	}
 	closeLog(t, l)
@@ -152,16 +152,16 @@ func TestRS4CrashOfACutOverSegments(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			var to Place
+			var to LogEnd
 			for i, n := range []int{4, 9, 9, 9, 2} {
 				if _, err := l.Append(records(l.End(), n, scriptRecordBytes)); err != nil {
 					return err
 				}
 				if i == 0 {
-					to = l.Place()
+					to = l.LogEnd()
 				}
 			}
-			return l.Cut(l.Place(), to)
+			return l.Cut(l.LogEnd(), to)
 		},
 		func(crashed *disktest.Sim, _ int) {
 			l := openCopied(t, crashed)
@@ -203,14 +203,14 @@ func TestDamageEndsAtTheHighWatermark(t *testing.T) {
 func TestCutForgetsWhatWasRead(t *testing.T) {
 	l := openTest(t, disktest.NewSim(1), copied, func(o *Options) { o.Cache = NewCache(0, 0) })
 	advanced(t, l, 100, 1)
-	old := l.Place()
+	old := l.LogEnd()
 	appendTest(t, l, 4, refusedRecordBytes)
 	p, err := l.plan(0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	l.release(p.file)
-	if err := l.Cut(l.Place(), old); err != nil {
+	if err := l.Cut(l.LogEnd(), old); err != nil {
 		t.Fatal(err)
 	}
 	l.cacheRead(p, appendStored(nil, records(0, 5, refusedRecordBytes), 0))
@@ -232,7 +232,7 @@ func TestPoisonedCopyGoesOnInTheSameSegment_F12(t *testing.T) {
 		caughtUp(t, leader, c, 1000)
 		c.Advance(5)
 		advanced(t, leader, 500, 3)
-		at := c.Place()
+		at := c.LogEnd()
 		b.Fail(disktest.Rule{Op: disktest.OpSync, Path: "*.log", N: 1})
 		chunk, err := leader.Frames(nil, 5, 1<<20)
 		if err != nil {
@@ -249,7 +249,7 @@ func TestPoisonedCopyGoesOnInTheSameSegment_F12(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if p, err := c.Take(at, chunk); err != nil || p != leader.Place() {
+		if p, err := c.Take(at, chunk); err != nil || p != leader.LogEnd() {
 			t.Fatalf("%+v %v", p, err)
 		}
 		if now, err := b.Stat(file); err != nil || now.ID == poisoned.ID {
@@ -270,8 +270,8 @@ func TestPoisonedCopyGoesOnInTheSameSegment_F12(t *testing.T) {
 func TestDropBefore(t *testing.T) {
 	fsys := newVolume(1)
 	l := openCopied(t, fsys)
-	if err := l.DropBefore(0); err != nil || fsys.Calls() > 20 || l.Place() != (Place{}) {
-		t.Fatalf("%+v %v", l.Place(), err)
+	if err := l.DropBefore(0); err != nil || fsys.Calls() > 20 || l.LogEnd() != (LogEnd{}) {
+		t.Fatalf("%+v %v", l.LogEnd(), err)
 	}
 	advanced(t, l, 100, 9, 9, 9)
 	appendTest(t, l, 9, 100)
@@ -289,8 +289,8 @@ func TestDropBefore(t *testing.T) {
 		}
 		checkRange(t, l, tc.oldest, tc.high, 100)
 	}
-	if l.Place() != (Place{End: 50}) {
-		t.Fatalf("empty at %+v", l.Place())
+	if l.LogEnd() != (LogEnd{End: 50}) {
+		t.Fatalf("empty at %+v", l.LogEnd())
 	}
 	if err := l.DropBefore(math.MaxInt64); !errors.Is(err, model.ErrInvalid) {
 		t.Fatal(err)
@@ -342,16 +342,16 @@ func TestCommon(t *testing.T) {
 	a := []SegmentID{{20, 3, 30}, {10, 2, 20}, {0, 1, 10}}
 	for _, tc := range []struct {
 		b    []SegmentID
-		want Place
+		want LogEnd
 		ok   bool
 	}{
-		{a, Place{3, 30}, true},
-		{[]SegmentID{{20, 3, 25}, {10, 2, 20}}, Place{3, 25}, true},
-		{[]SegmentID{{25, 5, 28}, {20, 4, 25}, {10, 2, 20}}, Place{2, 20}, true},
-		{[]SegmentID{{15, 4, 25}, {10, 2, 15}}, Place{2, 15}, true},
-		{[]SegmentID{{0, 1, 4}}, Place{1, 4}, true},
-		{[]SegmentID{{0, 9, 4}}, Place{}, false},
-		{nil, Place{}, false},
+		{a, LogEnd{3, 30}, true},
+		{[]SegmentID{{20, 3, 25}, {10, 2, 20}}, LogEnd{3, 25}, true},
+		{[]SegmentID{{25, 5, 28}, {20, 4, 25}, {10, 2, 20}}, LogEnd{2, 20}, true},
+		{[]SegmentID{{15, 4, 25}, {10, 2, 15}}, LogEnd{2, 15}, true},
+		{[]SegmentID{{0, 1, 4}}, LogEnd{1, 4}, true},
+		{[]SegmentID{{0, 9, 4}}, LogEnd{}, false},
+		{nil, LogEnd{}, false},
 	} {
 		for _, swap := range []bool{false, true} {
 			x, y := a, tc.b
@@ -397,7 +397,7 @@ func FuzzTake(f *testing.F) {
 		}
 		fsys := newVolume(1)
 		l := openTest(t, fsys, copied)
-		at, err := l.Take(Place{}, chunkOf(own, frameHeader{}))
+		at, err := l.Take(LogEnd{}, chunkOf(own, frameHeader{}))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -407,8 +407,8 @@ func FuzzTake(f *testing.F) {
 		}
 		closeLog(t, l)
 		l = openTest(t, fsys, copied)
-		if len(c.Frames) > 0 && l.Place() != p {
-			t.Fatalf("reopened at %+v, was at %+v", l.Place(), p)
+		if len(c.Frames) > 0 && l.LogEnd() != p {
+			t.Fatalf("reopened at %+v, was at %+v", l.LogEnd(), p)
 		}
 		if err == nil && len(c.Frames) > 0 {
 			back, err := l.Frames(nil, at.End, len(c.Frames))

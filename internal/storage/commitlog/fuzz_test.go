@@ -109,7 +109,7 @@ func FuzzFrame(f *testing.F) {
 // FuzzEnvelope: what decodes encodes to a record that decodes to the same.
 func FuzzEnvelope(f *testing.F) {
 	f.Add(appendRecords(nil, goldenRecord())[recordLenSize:])
-	f.Add(appendRecord(nil, &Record{Content: model.Content{Key: []byte("k"), Payload: []byte("p")}, Source: model.Source{Origin: 7, Seq: 300}})[recordLenSize:])
+	f.Add(appendRecord(nil, &Record{Content: model.Content{Key: []byte("k"), Payload: []byte("p")}, DedupID: model.DedupID{Origin: 7, Seq: 300}})[recordLenSize:])
 	f.Add(appendRecord(nil, attributedRecord("\x02\x02hi"))[recordLenSize:])
 	f.Add([]byte{2, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x01})
 	f.Add([]byte{2, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f, 0, 0, 0, 0, 0, 0, 0, 0})
@@ -121,14 +121,14 @@ func FuzzEnvelope(f *testing.F) {
 		if s.damaged || s.unknown {
 			return
 		}
-		r := Record{Content: s.Content, CommittedAt: s.CommittedAt, Source: s.Source}
+		r := Record{Content: s.Content, CommittedAt: s.CommittedAt, DedupID: s.DedupID}
 		out := appendRecord(nil, &r)
 		if n := binary.BigEndian.Uint32(out); int64(n) != envelopeSize(&r) || int(n) != len(out)-recordLenSize {
 			t.Fatalf("length %d of %d bytes", n, len(out))
 		}
 		again := decodeEnvelope(5, out[recordLenSize:])
 		if again.damaged || !bytes.Equal(again.Key, s.Key) || !bytes.Equal(again.Payload, s.Payload) || !bytes.Equal(again.Attrs, s.Attrs) ||
-			again.CommittedAt != s.CommittedAt || again.Source != s.Source {
+			again.CommittedAt != s.CommittedAt || again.DedupID != s.DedupID {
 			t.Fatalf("%+v became %+v", s, again)
 		}
 	})

@@ -11,9 +11,9 @@ import (
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
-// LifeOf returns the topic incarnation in the first valid segment header of a partition directory, or ""
+// IncarnationOf returns the topic incarnation in the first valid segment header of a partition directory, or ""
 // if there are no segments. If no segment has a valid header, the error matches model.ErrCorrupt.
-func LifeOf(fsys disk.FS, dir string) (model.Incarnation, error) {
+func IncarnationOf(fsys disk.FS, dir string) (model.Incarnation, error) {
 	segs, err := listSegments(fsys, dir)
 	if err != nil {
 		return "", err

@@ -64,8 +64,8 @@ type Log struct {
 	unread atomic.Int32 // commits since the last read, see unreadCommitsMax
 	closed atomic.Bool  // set under write and mu
 
-	lender  atomic.Pointer[Lender] // nil = there are no other replicas
-	sources sourceIndex            // for Find
+	lender  atomic.Pointer[ReplicaReader] // nil = there are no other replicas
+	sources sourceIndex                   // for Find
 
 	write sync.Mutex // serialises whatever changes files; held across I/O; guards tail
 	tail  tail

@@ -113,7 +113,7 @@ func appendStored(dst []Stored, recs []Record, first int64) []Stored {
 	arena := make([]byte, 0, size)
 	dst = slices.Grow(dst, len(recs))
 	for i := range recs {
-		s := Stored{Offset: first + int64(i), Content: recs[i].CopyTo(&arena), CommittedAt: recs[i].CommittedAt, Source: recs[i].Source}
+		s := Stored{Offset: first + int64(i), Content: recs[i].CopyTo(&arena), CommittedAt: recs[i].CommittedAt, DedupID: recs[i].DedupID}
 		if len(s.Key) == 0 {
 			s.Key = nil
 		}

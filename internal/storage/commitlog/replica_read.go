@@ -7,18 +7,18 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Lender reads committed records from the other replicas of a log. Of the chunks that their Lend methods
+// ReplicaReader reads committed records from the other replicas of a log. Of the chunks that their Lend methods
 // return for the range, it returns the one that begins first. An error matching model.ErrNotEnoughReplicas
 // may accompany the chunk: a replica has not responded yet and may have earlier records.
-type Lender func(from, until int64) (Chunk, error)
+type ReplicaReader func(from, until int64) (Chunk, error)
 
-// BorrowFrom makes readers fetch locally damaged or unreadable records through lender. The local files are
+// SetReplicaReader makes readers fetch locally damaged or unreadable records through lender. The local files are
 // not repaired.
-func (l *Log) BorrowFrom(lender Lender) { l.lender.Store(&lender) }
+func (l *Log) SetReplicaReader(lender ReplicaReader) { l.lender.Store(&lender) }
 
-// Lend reads the first frames that hold any offset in [from, until), for a replica that has lost those
+// ReadForRepair reads the first frames that hold any offset in [from, until), for a replica that has lost those
 // records. The frames may begin before from. If there are none, the chunk's Next is until.
-func (l *Log) Lend(from, until int64) (Chunk, error) {
+func (l *Log) ReadForRepair(from, until int64) (Chunk, error) {
 	c, err := l.framesAround(nil, max(from, l.OldestOffset()), until, blockBytesMax)
 	if errors.Is(err, ErrPastEnd) || err == nil && len(c.Frames) == 0 {
 		return Chunk{Next: until}, nil

@@ -11,9 +11,9 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Place identifies the end of a log. Each salt belongs to a single writer, so two logs with the same Place
+// LogEnd identifies the end of a log. Each salt belongs to a single writer, so two logs with the same LogEnd
 // hold the same records, on any nodes.
-type Place struct {
+type LogEnd struct {
 	Salt uint64 // of the newest segment that has records; 0 = there is none
 	End  int64  // offset of the next record
 }
@@ -33,11 +33,11 @@ type Chunk struct {
 	Lost   bool                    // records before them are damaged or unreadable here; not sent
 }
 
-// Place returns the current log end. It does no I/O.
-func (l *Log) Place() Place {
+// LogEnd returns the current log end. It does no I/O.
+func (l *Log) LogEnd() LogEnd {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return Place{l.view.salt, l.next.Load()}
+	return LogEnd{l.view.salt, l.next.Load()}
 }
 
 // Held returns End or, if the last records are missing, the first offset of that trailing gap. It does no
@@ -114,19 +114,19 @@ func (l *Log) readSalt(base int64) (uint64, error) {
 	return h.salt, err
 }
 
-// Common returns the newest Place that two logs share, given the results of their Segments methods.
-func Common(a, b []SegmentID) (Place, bool) {
+// Common returns the newest LogEnd that two logs share, given the results of their Segments methods.
+func Common(a, b []SegmentID) (LogEnd, bool) {
 	for len(a) > 0 && len(b) > 0 {
 		switch x, y := a[0], b[0]; {
 		case x.Base == y.Base && x.Salt == y.Salt:
-			return Place{x.Salt, min(x.End, y.End)}, true
+			return LogEnd{x.Salt, min(x.End, y.End)}, true
 		case x.Base >= y.Base:
 			a = a[1:]
 		default:
 			b = b[1:]
 		}
 	}
-	return Place{}, false
+	return LogEnd{}, false
 }
 
 // Frames reads the frames that a follower needs to continue at offset from. They come from one segment and

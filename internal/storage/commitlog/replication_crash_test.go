@@ -131,8 +131,8 @@ func (f *follower) check(t *testing.T, fsys *disktest.Sim) {
 		t.Fatalf("follow: %v", err)
 	}
 	h := leader.HighWatermark()
-	if c.l.HighWatermark() != h || c.l.Place() != leader.Place() {
-		t.Fatalf("H=%d at %+v, leader H=%d at %+v", c.l.HighWatermark(), c.l.Place(), h, leader.Place())
+	if c.l.HighWatermark() != h || c.l.LogEnd() != leader.LogEnd() {
+		t.Fatalf("H=%d at %+v, leader H=%d at %+v", c.l.HighWatermark(), c.l.LogEnd(), h, leader.LogEnd())
 	}
 	checkRange(t, c.l, max(c.l.OldestOffset(), leader.OldestOffset()), h, scriptRecordBytes)
 	closeLog(t, c.l)

@@ -104,7 +104,7 @@ func (p *pair) send(t *rapid.T) {
 
 func (p *pair) commit(t *rapid.T) {
 	l, c := p.leader().l, p.other().l
-	if l.Place() != c.Place() {
+	if l.LogEnd() != c.LogEnd() {
 		return
 	}
 	l.Advance(l.End())
@@ -212,8 +212,8 @@ func (p *pair) finish(t *rapid.T) {
 	p.commit(t)
 	c.Advance(l.HighWatermark())
 	p.invariants(t)
-	if l.Place() != c.Place() || l.HighWatermark() != l.End() || c.HighWatermark() != l.End() {
-		t.Fatalf("H=%d at %+v, and H=%d at %+v", l.HighWatermark(), l.Place(), c.HighWatermark(), c.Place())
+	if l.LogEnd() != c.LogEnd() || l.HighWatermark() != l.End() || c.HighWatermark() != l.End() {
+		t.Fatalf("H=%d at %+v, and H=%d at %+v", l.HighWatermark(), l.LogEnd(), c.HighWatermark(), c.LogEnd())
 	}
 	for _, n := range p.nodes {
 		if err := n.l.Close(); err != nil {

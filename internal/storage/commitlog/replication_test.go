@@ -44,7 +44,7 @@ const segmentsAsked = 100
 // catchUp does one step of what a leader does to bring a copy to where it is itself; done when
 // there was none to do.
 func catchUp(leader, c *Log, most int) (done bool, err error) {
-	at := c.Place()
+	at := c.LogEnd()
 	own, err := leader.Segments(segmentsAsked)
 	if err != nil {
 		return false, err
@@ -58,7 +58,7 @@ func catchUp(leader, c *Log, most int) (done bool, err error) {
 	case !ok && at.End < leader.OldestOffset() || !ok && at.Salt != 0 && at.End == leader.OldestOffset():
 		return false, c.DropBefore(leader.OldestOffset())
 	case !ok && at.Salt != 0:
-		return false, c.Cut(at, Place{End: c.OldestOffset()})
+		return false, c.Cut(at, LogEnd{End: c.OldestOffset()})
 	case ok && common != at:
 		return false, c.Cut(at, common)
 	case at.End == leader.End():
@@ -203,19 +203,19 @@ func TestRS4ALeaderBeginsANewSegment(t *testing.T) {
 	l := openTest(t, disktest.NewSim(1), copied)
 	l.Begin(3, true)
 	advanced(t, l, 50, 2)
-	first := l.Place()
+	first := l.LogEnd()
 	l.Begin(4, false)
 	advanced(t, l, 50, 1)
-	if p := l.Place(); p.Salt != first.Salt {
+	if p := l.LogEnd(); p.Salt != first.Salt {
 		t.Fatalf("%+v behind %+v without a new segment", p, first)
 	}
 	l.Begin(5, true)
-	if l.Place() != (Place{first.Salt, 3}) {
+	if l.LogEnd() != (LogEnd{first.Salt, 3}) {
 		t.Fatal("the place changed with no record")
 	}
 	advanced(t, l, 50, 1, 1)
 	ids, err := l.Segments(9)
-	if err != nil || len(ids) != 2 || ids[0] != (SegmentID{3, l.Place().Salt, 5}) || ids[1] != (SegmentID{0, first.Salt, 3}) {
+	if err != nil || len(ids) != 2 || ids[0] != (SegmentID{3, l.LogEnd().Salt, 5}) || ids[1] != (SegmentID{0, first.Salt, 3}) {
 		t.Fatalf("%+v %v", ids, err)
 	}
 	for from, want := range map[int64]uint64{0: 3, 2: 4, 3: 5} {
@@ -244,16 +244,16 @@ func TestCopyIsTheSameBytes(t *testing.T) {
 			advanced(t, leader, 100, 1, 3, 9, 2, 40, 1)
 			appendTest(t, leader, 5, 100)
 			caughtUp(t, leader, c, most)
-			if c.HighWatermark() != 0 || c.Place() != leader.Place() {
-				t.Fatalf("H=%d at %+v, leader at %+v", c.HighWatermark(), c.Place(), leader.Place())
+			if c.HighWatermark() != 0 || c.LogEnd() != leader.LogEnd() {
+				t.Fatalf("H=%d at %+v, leader at %+v", c.HighWatermark(), c.LogEnd(), leader.LogEnd())
 			}
 			sameFiles(t, a, b)
 			c.Advance(leader.HighWatermark())
 			checkRange(t, c, 0, leader.HighWatermark(), 100)
 			closeLog(t, c)
 			c = openCopied(t, b.Crash(1))
-			if c.Place() != leader.Place() || c.HighWatermark() < leader.HighWatermark() {
-				t.Fatalf("after a power cut at %+v with H=%d", c.Place(), c.HighWatermark())
+			if c.LogEnd() != leader.LogEnd() || c.HighWatermark() < leader.HighWatermark() {
+				t.Fatalf("after a power cut at %+v with H=%d", c.LogEnd(), c.HighWatermark())
 			}
 			closeLog(t, c)
 			closeLog(t, leader)

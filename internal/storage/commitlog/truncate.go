@@ -17,17 +17,17 @@ var ErrVisible = errors.New("records below the high watermark are never cut off"
 // Cut durably truncates a log whose end is at, dropping all records from to.End on. If to has no salt, it
 // need not be a former log end, and the log goes back to the last frame boundary at or before to.End.
 //
-// Cut returns ErrPlace if the log does not end at at or never ended at to, and ErrVisible if it would
+// Cut returns ErrEndMismatch if the log does not end at at or never ended at to, and ErrVisible if it would
 // remove records below the high watermark. If the disk has lost the last records before to.End, the log
 // continues after the last record that it has. A power loss during Cut leaves a prefix of the records.
-func (l *Log) Cut(at, to Place) error {
+func (l *Log) Cut(at, to LogEnd) error {
 	l.write.Lock()
 	defer l.write.Unlock()
 	if err := l.at(at); err != nil {
 		return err
 	}
 	if to.End > at.End {
-		return fmt.Errorf("%w: %s ends at offset %d, before %d", ErrPlace, l.opt.Dir, at.End, to.End)
+		return fmt.Errorf("%w: %s ends at offset %d, before %d", ErrEndMismatch, l.opt.Dir, at.End, to.End)
 	}
 	if h := l.hwm.Load(); to.End < h {
 		return fmt.Errorf("%w: %s back to offset %d, high watermark %d", ErrVisible, l.opt.Dir, to.End, h)
@@ -43,7 +43,7 @@ func (l *Log) Cut(at, to Place) error {
 // truncateTo moves the log end back to to, making the segment of the preceding record active. It scans the
 // segments first, then updates memory, then changes the files. If that last step fails, the log is
 // poisoned and completes the truncation before it accepts another write. Caller holds write.
-func (l *Log) truncateTo(to Place) error {
+func (l *Log) truncateTo(to LogEnd) error {
 	l.mu.Lock()
 	segs := slices.Clone(l.view.segs)
 	l.mu.Unlock()
@@ -61,7 +61,7 @@ func (l *Log) truncateTo(to Place) error {
 		salt = t.id.salt
 	}
 	if salt != to.Salt && to.Salt != 0 {
-		return fmt.Errorf("%w: before offset %d %s has segment %016x, not %016x", ErrPlace, to.End, l.opt.Dir, salt, to.Salt)
+		return fmt.Errorf("%w: before offset %d %s has segment %016x, not %016x", ErrEndMismatch, to.End, l.opt.Dir, salt, to.Salt)
 	}
 	if end := kept.idx.scanned.base; end > to.End {
 		return fmt.Errorf("%w: of the frame up to offset %d of %s", ErrVisible, end, l.opt.Dir)

@@ -94,7 +94,7 @@ func TestFMT3ReadersStopAtAnotherVersion(t *testing.T) {
 			_, err = l.Slab(nil, c.stop, SlabLimit{MaxRecords: 10})
 			want("Slab", err)
 			want("Walk", l.Walk(t.Context(), 0, l.HighWatermark(), func(*Stored) bool { return true }))
-			_, err = l.Find(t.Context(), []model.Source{{Origin: 1, Seq: 1}}, 0, 0)
+			_, err = l.Find(t.Context(), []model.DedupID{{Origin: 1, Seq: 1}}, 0, 0)
 			want("Find", err)
 			chunk, err := l.Frames(nil, c.stop, 1<<20)
 			if err == nil {
@@ -119,7 +119,7 @@ func TestFMT4ReplicaRejectsFramesOfAnotherVersion(t *testing.T) {
 	putFrameHeader(frame, h.identity(), header)
 	for _, c := range []Chunk{newer, {Header: h.encode(), Frames: frame, Next: 2}} {
 		_, l := openSegment(t, nil)
-		if at, err := l.Take(l.Place(), c); !errors.Is(err, model.ErrFormatVersion) || at.End != 0 {
+		if at, err := l.Take(l.LogEnd(), c); !errors.Is(err, model.ErrFormatVersion) || at.End != 0 {
 			t.Errorf("at %+v, %v", at, err)
 		}
 		closeLog(t, l)

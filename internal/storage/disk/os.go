@@ -50,9 +50,9 @@ func (OS) Rename(oldname, newname string) error { return os.Rename(oldname, newn
 // Remove implements FS.
 func (OS) Remove(name string) error { return os.Remove(name) }
 
-// Born returns a file's creation time in Unix nanoseconds, or 0 if the file system cannot tell. The time
+// CreatedAt returns a file's creation time in Unix nanoseconds, or 0 if the file system cannot tell. The time
 // survives a restart and a change of host or device number, but a copy of the file has a new one.
-func (OS) Born(name string) int64 { return birthTime(name) }
+func (OS) CreatedAt(name string) int64 { return birthTime(name) }
 
 // List implements FS.
 func (OS) List(name string) ([]Info, error) {

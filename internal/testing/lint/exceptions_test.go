@@ -10,14 +10,14 @@ var longFiles = map[string]string{}
 // sentinels, metric buckets, regular expressions, checksum tables nor tables that
 // are never written: "directory.name".
 var packageVars = map[string]string{
-	"internal/cluster/catalog.volume":     "disk.OS has no fields; bbolt opens real files itself",
-	"internal/cluster/metastore.volume":   "disk.OS has no fields; bbolt and raft open real files themselves",
-	"internal/api/httpapi.openAPI":        "an embedded file",
-	"internal/api/httpapi.routes":         "the table of routes, never written; a request points to its row",
-	"internal/api/httpapi.unmatched":      "the row of requests without a route, never written",
-	"internal/cluster/peer.ErrUnreached":  "the transport's sentinel by the name floors above know it by",
-	"internal/cluster/peer.ErrTakesNone":  "the same",
-	"internal/testing/testutil.buildOnce": "one build of the binary per test process, however many tests use it",
+	"internal/cluster/catalog.volume":       "disk.OS has no fields; bbolt opens real files itself",
+	"internal/cluster/metastore.volume":     "disk.OS has no fields; bbolt and raft open real files themselves",
+	"internal/api/httpapi.openAPI":          "an embedded file",
+	"internal/api/httpapi.routes":           "the table of routes, never written; a request points to its row",
+	"internal/api/httpapi.unmatched":        "the row of requests without a route, never written",
+	"internal/cluster/peer.ErrUnreached":    "the transport's sentinel by the name floors above know it by",
+	"internal/cluster/peer.ErrNotAccepting": "the same",
+	"internal/testing/testutil.buildOnce":   "one build of the binary per test process, however many tests use it",
 }
 
 // sleeps are the files that call time.Sleep outside a synctest bubble.

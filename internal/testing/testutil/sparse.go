@@ -28,15 +28,15 @@ func CopySparse(t testing.TB, from, to string) {
 		if d.IsDir() {
 			return os.MkdirAll(filepath.Join(to, rel), 0o700)
 		}
-		return CopyFile(path, filepath.Join(to, rel))
+		return Sidecar(path, filepath.Join(to, rel))
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 }
 
-// CopyFile copies a file with its holes, or nothing where there is none.
-func CopyFile(from, to string) (err error) {
+// Sidecar copies a file with its holes, or nothing where there is none.
+func Sidecar(from, to string) (err error) {
 	src, err := os.Open(from)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

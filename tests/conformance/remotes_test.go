@@ -98,6 +98,8 @@ var remoteChecks = map[string]check{
 		for _, fields := range []string{`"source_offset":5`, `"source_offset":null`, `"source_time_ms":8`, `"source_time_ms":4294967296000`, `"partition":0`, `"idempotency_key":"k"`} {
 			p.ask(s, line, `{"origin":"a","messages":[`+first+`,{"payload":1,"source_offset":6,"source_time_ms":9,`+fields+`}]}`).is(400, "message 1: invalid argument: …")
 		}
+		attributed := `{"origin":"b","messages":[{"payload":1,"source_offset":0,"source_time_ms":0,"attributes":%q}]}`
+		p.ask(s, line, fmt.Sprintf(attributed, "not base64")).is(400, "")
 		p.ask(s, line, batch(first)).is(400, "message 0: invalid argument: …")
 		p.ask(s, line, streamed("", 0, 0, 1)).is(400, "invalid argument: …")
 		p.ask(s, line, streamed(long(257), 0, 0, 1)).is(400, "invalid argument: …")
@@ -105,6 +107,7 @@ var remoteChecks = map[string]check{
 		p.ask(s, line, `{"origin":"a","topic_id":"0123456789abcdef","messages":[`+first+`]}`).is(409, "topic changed since it was read")
 		p.hasCommitted(s, topic, 0)
 		p.ask(s, line, fmt.Sprintf(`{"origin":%q,"topic_id":%q,"messages":[%s]}`, long(256), p.describe(s, topic).ID, first)).is(202, "")
+		p.ask(s, line, fmt.Sprintf(attributed, "")).is(202, "") // an attribute would raise the format of the shared server
 	},
 	"ORG-5": func(p *probe) {
 		s := p.server()

@@ -94,7 +94,7 @@ func (d *direct) commit(ctx context.Context, view *model.TopicView, records []re
 		err := d.outcome(ctx, model.PartitionKey{Topic: view.Name, Partition: int(p)}, c)
 		for n, i := range c.which {
 			if err != nil {
-				records[i].tried = err != errNotTried && commit.Classify(err) != commit.NotStored
+				records[i].tried = err != errNotTried
 				left = append(left, i)
 			} else {
 				places[i] = Position{Partition: int(p), Offset: c.receipt.At(c.at + n).Offset}
@@ -145,7 +145,7 @@ func (in *Ingress) commitDirectly(ctx context.Context, view *model.TopicView, re
 	return in.direct.commit(ctx, view, records, which, places), nil
 }
 
-var errNotTried = errors.New("the direct path to the partition is backing off")
+var errNotTried = errors.New("the direct path to the partition is unavailable")
 
 // send queues a batch for the next commit to its partition.
 func (d *direct) send(key model.PartitionKey, c *directBatch) {
@@ -188,9 +188,7 @@ func (d *direct) run(key model.PartitionKey, l *lane) {
 		for _, c := range batch {
 			recs = append(recs, c.recs...)
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), batch[0].until.Sub(d.in.clock.Now()))
-		receipt, err := d.in.commits.Try(ctx, model.Batch{PartitionKey: key, Records: recs})
-		cancel()
+		receipt, err := d.store(model.Batch{PartitionKey: key, Records: recs}, batch[0].until)
 		if err != nil {
 			d.mu.Lock()
 			l.backoffUntil = d.in.clock.Now().Add(directBackoff)
@@ -217,6 +215,18 @@ func (d *direct) take(l *lane) []*directBatch {
 	l.waiting = slices.Delete(l.waiting, 0, n)
 	l.busy = n > 0
 	return batch
+}
+
+// store commits b in one request. Client.Try would split a large batch, and the WAL could then reroute
+// records that an earlier request has stored.
+func (d *direct) store(b model.Batch, until time.Time) (model.Receipt, error) {
+	leader, _, alive, err := d.in.commits.Placement.Leader(b.Topic, b.Partition)
+	if err != nil || leader == nil || !alive {
+		return model.Receipt{}, errNotTried
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), until.Sub(d.in.clock.Now()))
+	defer cancel()
+	return leader(ctx, b)
 }
 
 // begin runs f on a goroutine that Close waits for. It returns false if the direct path is closed.

@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/peer"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
@@ -91,6 +93,36 @@ func TestDirectCommitThatFailsIsMadeUpFor(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A direct commit is never split. If its second half failed, the first would be rerouted although it is stored.
+func TestLargeDirectCommitIsNotStoredTwice(t *testing.T) {
+	w := newWorld()
+	w.withCopies("t", 3, 3)
+	calls := 0
+	w.node(self).refuse = func(_ string, partition int, _ []model.Record) error {
+		if calls++; calls > 1 {
+			w.withCopies("t", 1, 3)
+			if partition == 0 {
+				return model.ErrNotEnoughReplicas
+			}
+		}
+		return nil
+	}
+	run(t, w, func(t *testing.T, in *Ingress) {
+		ms := make([]Message, peer.CommitBytesMax/model.PayloadBytesMax+1)
+		for i := range ms {
+			ms[i].Payload = bytes.Repeat([]byte{byte(i)}, model.PayloadBytesMax)
+		}
+		o := commitLater(t.Context(), in, "t", ms...)
+		after(10 * time.Second)
+		count := w.all()
+		for i, m := range ms {
+			if n := count[string(m.Payload)]; n != 1 {
+				t.Errorf("message %d is stored %d times (produce: %v)", i, n, o.err)
+			}
+		}
+	})
 }
 
 // A client that leaves costs its message nothing but the answer, and no other producer anything.

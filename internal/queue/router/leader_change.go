@@ -26,6 +26,7 @@ var errStopping = errors.New("the leader is stopping")
 // leaderWait is one request's wait to learn of its partition's next leader.
 type leaderWait struct {
 	failoverBy time.Time // deadline after any failure, for requests that are safe to retry; zero = none
+	shared     bool      // failoverBy covers several partitions in turn, so no other wait is added to it
 	since      time.Time // of the first failure at the current leader
 }
 
@@ -59,9 +60,9 @@ func (r *Router) mayRetry(w *leaderWait, view *model.TopicView, p int, err error
 		w.since = now
 	}
 	waited := now.Sub(w.since)
-	return disowns && view.SetOf(p) != nil && waited < followMax ||
-		hasSuccessor(view, p) && (stops && waited < followMax || unsent && waited < redialMax) ||
-		r.awaitsFailover(view, p, w.failoverBy)
+	follows := disowns && view.SetOf(p) != nil && waited < followMax ||
+		hasSuccessor(view, p) && (stops && waited < followMax || unsent && waited < redialMax)
+	return follows && !w.shared || r.awaitsFailover(view, p, w.failoverBy)
 }
 
 // pause sleeps before a retry, unless the next leader is known. It returns false if ctx ends.

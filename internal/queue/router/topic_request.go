@@ -34,7 +34,7 @@ type visitor func(context.Context, peer.QueueManager, model.PartitionID) error
 
 // visit runs do at the leader of partition p. It follows a replicated partition to its next leader.
 func (t *topicRequest) visit(ctx context.Context, p int, do visitor) error {
-	return t.r.atOwner(ctx, t.view.Name, p, leaderWait{failoverBy: t.until}, func(view *model.TopicView) error {
+	return t.r.atOwner(ctx, t.view.Name, p, leaderWait{failoverBy: t.until, shared: true}, func(view *model.TopicView) error {
 		return t.ask(ctx, view, p, do)
 	})
 }

@@ -11,7 +11,7 @@ import (
 // n2 has two messages. To n0 it is a copy of what n1 leads, until the takeover.
 func TestQ38PeekAndPurgeWaitForATakeover(t *testing.T) {
 	const takeover = 4 * time.Second
-	for _, gone := range []fault{refuses, swallows} {
+	for _, gone := range []fault{0, refuses, swallows} { // without a fault, n1 says that it does not lead
 		inCluster(t, 3, func(t *testing.T, c *cluster) {
 			c.create("t", "n2", "n2")
 			c.commit(2, "t", 0, "a", "b")

@@ -88,7 +88,7 @@ func (p *Partition) load() error {
 func (p *Partition) initQueue(pos model.Position, from *lease.State) error {
 	var seed [32]byte
 	rand.Read(seed[:]) // never fails since Go 1.24: it crashes the program instead
-	s := &queue{scheduledAt: never, written: p.Touched}
+	s := &queue{scheduledAt: never, written: p.SidecarChanged}
 	s.tracked = p.opts.Committer.Track(p.key, p.opts.Log.Dir, p.opts.Log.Incarnation, s)
 	p.state.Lock()
 	defer p.state.Unlock()
@@ -154,7 +154,7 @@ func (p *Partition) applyEvent(s *queue, ev lease.Event) {
 
 // SidecarChanged reports a change to a sidecar file (the consumer position or a cursor),
 // which must be sent to the followers.
-func (p *Partition) Touched() {
+func (p *Partition) SidecarChanged() {
 	if l := p.leader.Load(); l != nil {
 		l.SidecarChanged()
 	}

@@ -27,7 +27,7 @@ type Leader struct {
 	handOver func(l *Leader, to string)
 
 	leadershipCertain atomic.Bool // no change in flight can name another leader; set under mu
-	updateScheduled   atomic.Bool // Touched has scheduled an update of the followers
+	updateScheduled   atomic.Bool // SidecarChanged has scheduled an update of the followers
 
 	// locating is a semaphore, held while a follower's log is compared with this log, and taken before mu. It is not a
 	// mutex because its holder may wait for another node.

@@ -1,8 +1,9 @@
 package conformance
 
 import (
-	"context"
 	"fmt"
+	"io"
+	"net"
 	"net/url"
 	"strings"
 )
@@ -306,18 +307,18 @@ func batchStored(p *probe) {
 	}
 }
 
-// abandon sends a request and leaves before its answer.
+// abandon sends a request and disconnects before its response. It returns once the server has closed
+// its side too: until then the server cannot know that nobody reads what it writes.
 func (p *probe) abandon(s *server, line string) {
 	p.Helper()
-	ctx, cancel := context.WithCancel(context.Background())
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		if a, err := s.send(ctx, line, "", nil); err == nil {
-			p.Errorf("%s: answered %d before the client left", line, a.status)
-		}
-	}()
+	c := p.dial(s)
+	c.write(line, "")
 	p.parked()
-	cancel()
-	<-done
+	if err := c.Conn.(*net.TCPConn).CloseWrite(); err != nil {
+		p.Fatal(err)
+	}
+	rest, err := io.ReadAll(c.r)
+	if err != nil || strings.HasPrefix(string(rest), "HTTP/1.1 2") {
+		p.Errorf("%s: the server did not notice that the client left: %q, %v", line, rest, err)
+	}
 }

@@ -1,7 +1,7 @@
 # Everyday tasks. The gate is .ci/run; CONTRIBUTING.md describes it.
 
 # How many times the usual number of rounds the long tests run in a soak.
-ROUNDS ?= 5
+ROUNDS ?= 10
 # Which Go benchmarks to run, as a regular expression, and in which packages.
 BENCH ?= .
 PACKAGES ?= ./...
@@ -25,4 +25,5 @@ bench:
 
 soak:
 	NARAD_LONG_TESTS=$(ROUNDS) go test -count 1 -p 1 -timeout 0 -skip 'FitTheBudget$$' $(PACKAGES)
+	NARAD_LONG_TESTS=1 go test -race -count 1 -timeout 0 ./client ./cmd/... ./internal/... ./tests/nodes ./tests/conformance
 	.ci/fuzz

@@ -49,8 +49,8 @@ func (n node) Commit(ctx context.Context, topic string, partition int, recs []mo
 	return n.peers.Commit(ctx, n.addr, topic, partition, recs)
 }
 
-func (n node) Find(ctx context.Context, topic string, partition int, sources []model.DedupID, since int64) ([]int64, error) {
-	return n.peers.Find(ctx, n.addr, topic, partition, sources, since)
+func (n node) Find(ctx context.Context, topic string, partition int, ids []model.DedupID, since int64) ([]int64, error) {
+	return n.peers.Find(ctx, n.addr, topic, partition, ids, since)
 }
 
 func hasKeys(b model.Batch) bool { return b.Records[0].DedupID.HasKey() }
@@ -82,13 +82,13 @@ func commitOnce(ctx context.Context, to peer.Committer, b model.Batch) (model.Re
 
 // search looks for the records that are still Skipped, and marks the duplicates and conflicts.
 func search(ctx context.Context, to peer.Committer, b model.Batch, results []model.Result) error {
-	sources := make([]model.DedupID, 0, len(results))
+	ids := make([]model.DedupID, 0, len(results))
 	for i := range results {
 		if results[i].Outcome == model.Skipped {
-			sources = append(sources, b.Records[i].DedupID)
+			ids = append(ids, b.Records[i].DedupID)
 		}
 	}
-	offsets, err := to.Find(ctx, b.Topic, b.Partition, sources, b.Since)
+	offsets, err := to.Find(ctx, b.Topic, b.Partition, ids, b.Since)
 	if err != nil {
 		return err
 	}

@@ -68,7 +68,7 @@ type Cycle struct {
 	now           int64
 	streams       *streams
 	recentLookups *recentLookups
-	keys          map[model.DedupID]bool // the admitted idempotency keys, as Source.Name; nil = none
+	keys          map[model.DedupID]bool // the admitted idempotency keys, as DedupID.Name; nil = none
 	count         int64                  // admitted records
 	watched       []admitted             // the batches whose offsets End has to record
 }
@@ -116,11 +116,11 @@ func (c *Cycle) End(first int64, committed bool) {
 	x := c.x
 	for _, b := range c.watched {
 		for i := range b.recs {
-			source, offset := b.recs[i].DedupID, first+b.at+int64(i)
-			if committed && source.HasKey() {
-				x.keys.add(source, offset, c.now)
+			id, offset := b.recs[i].DedupID, first+b.at+int64(i)
+			if committed && id.HasKey() {
+				x.keys.add(id, offset, c.now)
 			}
-			c.recentLookups.resolve(source, offset, committed)
+			c.recentLookups.resolve(id, offset, committed)
 		}
 	}
 	if !committed && c.keys != nil {
@@ -149,11 +149,11 @@ func (x *Index) Load(ctx context.Context, recs []model.Record) (err error) {
 //
 // Idempotency keys must not be mixed with other ids in one call. They are found for keyWindow, whatever
 // since is, and the result is model.KeyConflict if a key was used for a different message.
-func (x *Index) Find(ctx context.Context, sources []model.DedupID, since int64) ([]int64, error) {
-	if len(sources) > 0 && sources[0].HasKey() {
-		return x.findKeys(ctx, sources)
+func (x *Index) Find(ctx context.Context, ids []model.DedupID, since int64) ([]int64, error) {
+	if len(ids) > 0 && ids[0].HasKey() {
+		return x.findKeys(ctx, ids)
 	}
-	return x.findSources(ctx, sources, since)
+	return x.findInLog(ctx, ids, since)
 }
 
 // FreeExpired frees expired idempotency keys, lookups and log indexes, which a partition without commits would

@@ -58,7 +58,7 @@ func (k *keys) check(recs []model.Record, earlier map[model.DedupID]bool, now in
 	return n > 0, nil
 }
 
-// addNames adds the idempotency keys of recs to names, in the form of Source.Name.
+// addNames adds the idempotency keys of recs to names, in the form of DedupID.Name.
 func addNames(names map[model.DedupID]bool, recs []model.Record) map[model.DedupID]bool {
 	if names == nil {
 		names = map[model.DedupID]bool{}
@@ -117,13 +117,13 @@ func (x *Index) readKeys(ctx context.Context) error {
 }
 
 // findKeys implements Find for idempotency keys.
-func (x *Index) findKeys(ctx context.Context, sources []model.DedupID) (offsets []int64, err error) {
-	offsets = make([]int64, len(sources))
+func (x *Index) findKeys(ctx context.Context, ids []model.DedupID) (offsets []int64, err error) {
+	offsets = make([]int64, len(ids))
 	look := func() error {
 		if !x.keys.complete {
 			return ErrNotLoaded
 		}
-		for i, s := range sources {
+		for i, s := range ids {
 			offsets[i] = x.keys.find(s)
 		}
 		return nil

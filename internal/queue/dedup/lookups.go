@@ -44,25 +44,25 @@ type lookupRecord struct {
 	asked  int   // sequence number of its last lookup
 }
 
-// findSources implements Find for sources that are not idempotency keys.
-func (x *Index) findSources(ctx context.Context, sources []model.DedupID, since int64) ([]int64, error) {
-	known := map[int]int64{}                    // offsets by index in sources
+// findInLog implements Find for dedup ids that are not idempotency keys.
+func (x *Index) findInLog(ctx context.Context, ids []model.DedupID, since int64) ([]int64, error) {
+	known := map[int]int64{}                    // offsets by index in ids
 	err := x.p.AfterCommits(ctx, func() error { // before the log is read, so that no commit is missed
 		now := x.clk.Now()
 		x.recentLookups = x.recentLookups.unlessExpired(now)
-		for i, s := range sources {
+		for i, s := range ids {
 			if at := x.recentLookups.offset(s); at >= 0 {
 				known[i] = at
 			}
 		}
-		x.recentLookups = x.recentLookups.with(sources, now)
+		x.recentLookups = x.recentLookups.with(ids, now)
 		x.lookupsMemory.Set(int64(x.recentLookups.peak) * lookupRecordBytes)
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
-	offsets, err := x.log.Find(ctx, sources, since, clockSkewMax)
+	offsets, err := x.log.Find(ctx, ids, since, clockSkewMax)
 	if err != nil {
 		return nil, err
 	}
@@ -79,9 +79,9 @@ func (s *recentLookups) unlessExpired(now time.Time) *recentLookups {
 	return s
 }
 
-func (s *recentLookups) offset(source model.DedupID) int64 {
+func (s *recentLookups) offset(id model.DedupID) int64 {
 	if s != nil {
-		if r, ok := s.records[source]; ok {
+		if r, ok := s.records[id]; ok {
 			return r.offset
 		}
 	}
@@ -89,21 +89,21 @@ func (s *recentLookups) offset(source model.DedupID) int64 {
 }
 
 // move sets the offset of a record if it was recently looked up.
-func (s *recentLookups) move(source model.DedupID, offset int64) {
-	if r, ok := s.records[source]; ok {
-		s.records[source] = lookupRecord{offset, r.asked}
+func (s *recentLookups) move(id model.DedupID, offset int64) {
+	if r, ok := s.records[id]; ok {
+		s.records[id] = lookupRecord{offset, r.asked}
 	}
 }
 
-// with adds the sources of a lookup, evicting the oldest entries if necessary.
-func (s *recentLookups) with(sources []model.DedupID, now time.Time) *recentLookups {
+// with adds the dedup ids of a lookup, evicting the oldest entries if necessary.
+func (s *recentLookups) with(ids []model.DedupID, now time.Time) *recentLookups {
 	if s == nil {
 		s = &recentLookups{records: map[model.DedupID]lookupRecord{}}
 	}
-	for _, source := range sources[:min(len(sources), lookupsMax)] {
-		if source != (model.DedupID{}) {
+	for _, id := range ids[:min(len(ids), lookupsMax)] {
+		if id != (model.DedupID{}) {
 			s.asked++
-			s.records[source] = lookupRecord{s.offset(source), s.asked}
+			s.records[id] = lookupRecord{s.offset(id), s.asked}
 		}
 	}
 	s.peak = max(s.peak, len(s.records))
@@ -131,11 +131,11 @@ func (s *recentLookups) admit(recs []model.Record) error {
 // resolve records the outcome of a record that admit accepted. After a failure it counts as not stored. That
 // is safe: if the failed cycle may have stored something, the log accepts no commit until the outcome is known
 // or the log is reopened.
-func (s *recentLookups) resolve(source model.DedupID, offset int64, committed bool) {
+func (s *recentLookups) resolve(id model.DedupID, offset int64, committed bool) {
 	if !committed {
 		offset = model.NotStored
 	}
-	if s.offset(source) == inCycle {
-		s.move(source, offset)
+	if s.offset(id) == inCycle {
+		s.move(id, offset)
 	}
 }

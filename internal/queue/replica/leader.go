@@ -209,7 +209,7 @@ func (l *Leader) find(in []*follower, v model.Volume) *follower {
 	return nil
 }
 
-// confirmed implements Lead.Confirmed, and timedOut implements Lead.TimedOut. Caller holds mu.
+// confirmed implements Lead.Confirmed. Caller holds mu.
 func (l *Leader) confirmed(v model.Volume) int64 {
 	f := l.follower(v)
 	if f == nil || f.sidecarVersion < 0 || f.sidecarVersion < l.flushedVersion && !f.inSync() || 0 < f.skippedUpdates && f.skippedUpdates < sidecarReadTries && !f.inSyncOrPending() {
@@ -225,6 +225,8 @@ func (l *Leader) lacks(v model.Volume) bool {
 	return f != nil && f.lacks()
 }
 
+// timedOut implements Lead.TimedOut. Only time without progress counts, not how far the follower is behind (RS-5).
+// Caller holds mu.
 func (l *Leader) timedOut(v model.Volume) bool {
 	f := l.follower(v)
 	return f != nil && !f.waitingSince.IsZero() && (l.now().Sub(f.waitingSince) >= followerTimeout || !f.hasAll(l.log.End()) && f.link.down())

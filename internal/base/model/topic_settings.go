@@ -110,7 +110,7 @@ func (t *Topic) Set(s TopicSettings) error {
 			return err
 		}
 	}
-	if t.Replicas == 1 {
+	if t.Copies() == 1 {
 		t.Replicas, t.MinInSync = 0, 0 // an unreplicated topic stores neither
 	}
 	return nil

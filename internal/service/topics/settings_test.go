@@ -106,3 +106,17 @@ func TestFMT21AnOldMemberHoldsBackTheFormatOfASetting(t *testing.T) {
 		t.Errorf("%v, in format %d", err, g.store.Format())
 	}
 }
+
+// A stored min_in_sync of 1 would stay in force once the topic is replicated.
+func TestAnUnreplicatedTopicStoresNoMinInSync(t *testing.T) {
+	for _, format := range []model.DataFormat{model.DataFormat2, model.DataFormat3} {
+		g := settingsRig(t, format)
+		_, err := g.Alter(t.Context(), "t", AlterRequest{TopicSettings: settings{MinInSync: new(1)}})
+		must(t, err)
+		v, err := g.Alter(t.Context(), "t", AlterRequest{TopicSettings: settings{Replicas: new(2)}})
+		must(t, err)
+		if v.MinCopies() != 2 {
+			t.Errorf("format %d: a commit needs %d of 2 replicas, want a majority", format, v.MinCopies())
+		}
+	}
+}

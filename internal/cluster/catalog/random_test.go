@@ -60,6 +60,7 @@ func stories(r *rand.Rand) [][]Command {
 		{
 			DeleteTopic{Name: t}, ReadmitMember{ID: m}, RegisterMember{ID: m, Instance: model.ID{1}}, ReadmitMember{ID: n}, RegisterMember{ID: n, Instance: model.ID{2}},
 			replicated(t, idA, []string{m, n}, []string{n, m}), AlterVisibility{Name: t, ID: idA, TimeoutMS: 5},
+			RaiseFormat{Format: model.DataFormat3},
 			AlterSettings{Name: t, ID: idA, Settings: model.TopicSettings{MaxInFlight: new(3), MinInSync: new(1)}},
 			AlterReplicas{Name: t, ID: idA, Replicas: 1}, GrowReplicatedTopic{Name: t, ID: idA, First: 2, Copies: [][]string{{n, m}}},
 			ChangeReplicas{Changes: []ReplicaChange{{Topic: t, ID: idA, Partition: 1, Epoch: 1, Set: model.ReplicaSet{

@@ -26,6 +26,7 @@ import (
 	"github.com/narad-mq/narad/internal/queue/ingress"
 	"github.com/narad-mq/narad/internal/queue/reclaim"
 	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
@@ -276,7 +277,7 @@ func TestFiftyLivesWithThePurgeMissed(t *testing.T) {
 	c := newTrio(t)
 	s := c.running(subject)
 	b := c.open()
-	clk := clock.NewFake(time.Unix(1_700_000_000, 0))
+	clk := clocktest.NewFake(time.Unix(1_700_000_000, 0))
 	r, err := reclaim.New(reclaim.Options{
 		FS: disk.OS{}, DataDir: filepath.ToSlash(c.dirs[subject]), Topics: s, Confirmer: s, Retirer: b, Clock: clk, Logger: telemetry.Discard(),
 	})

@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/client"
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/queue/lease"
@@ -21,6 +20,7 @@ import (
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 	"github.com/narad-mq/narad/internal/storage/disk"
 	"github.com/narad-mq/narad/internal/storage/position"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
@@ -228,7 +228,7 @@ func verifyIdempotencyKeys(t *testing.T, dataDir string, topic client.Topic, key
 
 // findKeys opens the partition of m at the time of m and looks the sources up.
 func findKeys(t *testing.T, dataDir string, id model.Incarnation, m message, sources ...model.DedupID) []int64 {
-	clk, log := clock.NewFake(time.Unix(m.Time+1, 0)), slog.New(slog.DiscardHandler)
+	clk, log := clocktest.NewFake(time.Unix(m.Time+1, 0)), slog.New(slog.DiscardHandler)
 	positions := position.NewCommitter(position.Options{FS: disk.OS{}, Clock: clk, Logger: log})
 	defer positions.Close()
 	p, err := partition.Open(partition.Options{

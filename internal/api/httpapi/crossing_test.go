@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 	"github.com/narad-mq/narad/internal/cluster/peer"
 	"github.com/narad-mq/narad/internal/service/request"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 )
 
 // loop is the way from a node to itself: it calls the handlers of what is served.
@@ -45,7 +45,7 @@ func TestRefusalsCrossNodesUnchanged(t *testing.T) {
 		way := loop{}
 		peer.Server{RPC: way}.ServeCommits(failingOwner{err})
 		c := peer.NewClient(peer.Options{
-			RPC: way, Self: "narad-1", Clock: clock.NewFake(time.Unix(1, 0)), Logger: slog.New(slog.DiscardHandler),
+			RPC: way, Self: "narad-1", Clock: clocktest.NewFake(time.Unix(1, 0)), Logger: slog.New(slog.DiscardHandler),
 		})
 		_, got := c.Commit(t.Context(), "127.0.0.1:1", "t", 0, []model.Record{{}})
 		return got

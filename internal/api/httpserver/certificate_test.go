@@ -14,6 +14,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/config"
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/base/userfile"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
@@ -27,7 +28,7 @@ func TestTLS4TheCertificateFollowsItsFiles(t *testing.T) {
 	start := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	first, second := start.Add(time.Hour), start.Add(2*time.Hour)
 	files, renewed := certificateUntil(t, first), certificateUntil(t, second)
-	clk, log := clock.NewFake(start), &bytes.Buffer{}
+	clk, log := clocktest.NewFake(start), &bytes.Buffer{}
 	c, err := LoadCertificate(files, clk, slog.New(slog.NewTextHandler(log, nil)))
 	if err != nil {
 		t.Fatal(err)
@@ -64,7 +65,7 @@ func TestTLS4TheCertificateFollowsItsFiles(t *testing.T) {
 func TestTLS4AKeyThatStaysWithoutItsCertificateIsWarnedOf(t *testing.T) {
 	start := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	files, other := certificateUntil(t, start.Add(time.Hour)), certificateUntil(t, start.Add(time.Hour))
-	clk, log := clock.NewFake(start), &bytes.Buffer{}
+	clk, log := clocktest.NewFake(start), &bytes.Buffer{}
 	c, err := LoadCertificate(files, clk, slog.New(slog.NewTextHandler(log, nil)))
 	if err != nil {
 		t.Fatal(err)
@@ -96,7 +97,7 @@ func TestTLS4AnExpiredCertificateReplacesNoValidOne(t *testing.T) {
 	start := time.Date(2030, 1, 1, 0, 0, 0, 0, time.UTC)
 	valid, over := start.Add(time.Hour), start.Add(-time.Hour)
 	files, expired := certificateUntil(t, valid), certificateUntil(t, over)
-	clk, log := clock.NewFake(start), &bytes.Buffer{}
+	clk, log := clocktest.NewFake(start), &bytes.Buffer{}
 	logger := slog.New(slog.NewTextHandler(log, nil))
 	c, err := LoadCertificate(files, clk, logger)
 	if err != nil {

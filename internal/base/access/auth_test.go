@@ -11,9 +11,9 @@ import (
 
 	"golang.org/x/crypto/bcrypt"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
@@ -72,7 +72,7 @@ func TestPasswordsNobodyCanHaveCostNothing(t *testing.T) {
 
 func TestAUTH4RealCost(t *testing.T) {
 	users := newReplica()
-	a := New(Options{Users: users, Clock: clock.NewFake(time.Unix(0, 0)), Logger: telemetry.Discard()})
+	a := New(Options{Users: users, Clock: clocktest.NewFake(time.Unix(0, 0)), Logger: telemetry.Discard()})
 	defer a.Close()
 	hash, err := a.Hash(context.Background(), "s3cret")
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"go.uber.org/goleak"
 	"golang.org/x/crypto/bcrypt"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -87,7 +87,7 @@ func (r *replica) breakWith(err error) {
 type rig struct {
 	*Authenticator
 	users *replica
-	clock *clock.Fake
+	clock *clocktest.Fake
 	log   *logBuffer
 	runs  *runs
 }
@@ -126,7 +126,7 @@ func (r *runs) count() int { return len(r.begun()) }
 
 func newRig(t testing.TB) *rig {
 	t.Helper()
-	r := &rig{users: newReplica(), clock: clock.NewFake(time.Unix(1_700_000_000, 0)), log: &logBuffer{}, runs: &runs{}}
+	r := &rig{users: newReplica(), clock: clocktest.NewFake(time.Unix(1_700_000_000, 0)), log: &logBuffer{}, runs: &runs{}}
 	r.Authenticator = New(Options{Users: r.users, Clock: r.clock, Logger: slog.New(slog.NewTextHandler(r.log, nil)), Cost: bcrypt.MinCost})
 	r.verifier.compare = func(hash, password []byte) error {
 		r.runs.begin(string(password))

@@ -11,8 +11,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	promtest "github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
@@ -22,12 +22,12 @@ var large = []byte(`"` + strings.Repeat("x", freePayloadMax-1) + `"`)
 // rig is a validator whose slots the test holds.
 type rig struct {
 	*Validator
-	clk *clock.Fake
+	clk *clocktest.Fake
 	reg *prometheus.Registry
 }
 
 func newRig(procs int) *rig {
-	r := &rig{clk: clock.NewFake(time.Unix(1_700_000_000, 0)), reg: prometheus.NewRegistry()}
+	r := &rig{clk: clocktest.NewFake(time.Unix(1_700_000_000, 0)), reg: prometheus.NewRegistry()}
 	r.Validator = NewValidator(procs, r.clk, r.reg)
 	return r
 }

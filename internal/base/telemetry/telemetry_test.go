@@ -15,7 +15,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 )
 
 func logger(t *testing.T, level, format string) (*slog.Logger, *bytes.Buffer) {
@@ -175,7 +175,7 @@ func TestBuckets(t *testing.T) {
 }
 
 func TestLimiter(t *testing.T) {
-	clk := clock.NewFake(time.Unix(1000, 0))
+	clk := clocktest.NewFake(time.Unix(1000, 0))
 	l := NewLimiter(clk, time.Minute)
 	if !l.Allow("a") || l.Allow("a") || !l.Allow("b") {
 		t.Error("not one line per key")
@@ -192,7 +192,7 @@ func TestLimiter(t *testing.T) {
 
 // The bound: past it keys are forgotten, the ones whose period is over first.
 func TestLimiterForgets(t *testing.T) {
-	clk := clock.NewFake(time.Unix(1000, 0))
+	clk := clocktest.NewFake(time.Unix(1000, 0))
 	l := NewLimiter(clk, time.Minute)
 	for i := range limitKeysMax / 2 {
 		l.Allow("old" + strconv.Itoa(i))
@@ -225,7 +225,7 @@ func TestLimiterForgets(t *testing.T) {
 
 func TestLimiterWarn(t *testing.T) {
 	log, b := logger(t, "info", "json")
-	l := NewLimiter(clock.NewFake(time.Unix(1000, 0)), time.Minute)
+	l := NewLimiter(clocktest.NewFake(time.Unix(1000, 0)), time.Minute)
 	var wg sync.WaitGroup
 	for range 10 {
 		wg.Go(func() { l.Warn(log, "key", "it happens", "topic", "orders") })

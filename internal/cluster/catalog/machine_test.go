@@ -18,18 +18,18 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	"go.etcd.io/bbolt"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	narad "github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 const testWait = 10 * time.Second
 
 // refusingMachine is a machine on a fake clock whose disk refuses with why while told to.
-func refusingMachine(t *testing.T, why error) (*machine, *clock.Fake, *atomic.Bool, *bytes.Buffer) {
+func refusingMachine(t *testing.T, why error) (*machine, *clocktest.Fake, *atomic.Bool, *bytes.Buffer) {
 	t.Helper()
 	m := newMachine(t, t.TempDir())
-	clk := clock.NewFake(time.Unix(1000, 0))
+	clk := clocktest.NewFake(time.Unix(1000, 0))
 	var log bytes.Buffer
 	var refuse atomic.Bool
 	m.clock = clk

@@ -22,6 +22,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	narad "github.com/narad-mq/narad/internal/testing/testutil"
 )
 
@@ -36,7 +37,7 @@ type rig struct {
 	manual bool // balance, of the controllers that govern starts
 
 	t     testing.TB
-	clk   *clock.Fake
+	clk   *clocktest.Fake
 	nodes []*rigNode
 	stamp int64 // of the last heartbeat
 
@@ -69,7 +70,7 @@ type seam struct {
 
 	awaits bool // set before the controller starts
 
-	clk   *clock.Fake
+	clk   *clocktest.Fake
 	quiet map[string]time.Time // members that fell silent, and when
 	stand []string             // members whose replicas stand still
 
@@ -191,7 +192,7 @@ func must(t testing.TB, err error) {
 // controller runs.
 func newRig(t testing.TB, voters, running int) *rig {
 	t.Helper()
-	r := &rig{t: t, clk: clock.NewFake(time.Unix(1_700_000_000, 0)), volumes: map[string]model.ID{}}
+	r := &rig{t: t, clk: clocktest.NewFake(time.Unix(1_700_000_000, 0)), volumes: map[string]model.ID{}}
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(r.log.String())

@@ -11,19 +11,19 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 )
 
 // pulseWorld is a heartbeats, its clock and its log.
 type pulseWorld struct {
 	*heartbeats
-	clk *clock.Fake
+	clk *clocktest.Fake
 	log *syncBuffer
 }
 
 func newPulseWorld(reg prometheus.Registerer) *pulseWorld {
-	w := &pulseWorld{clk: clock.NewFake(time.Unix(1_000, 0)), log: &syncBuffer{}}
+	w := &pulseWorld{clk: clocktest.NewFake(time.Unix(1_000, 0)), log: &syncBuffer{}}
 	w.heartbeats = newHeartbeats("n0", w.clk, slog.New(slog.NewTextHandler(w.log, nil)), reg)
 	return w
 }

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 )
 
 func TestEightLeadersAreRememberedMostRecentFirst(t *testing.T) {
@@ -68,7 +68,7 @@ func see(addr string) peer.JoinAnswer {
 func staged() peer.JoinAnswer { return admitted(admissionStaged, "") }
 
 func testJoinClient(s *script, log *slog.Logger) *joinClient {
-	return &joinClient{client: s, self: Self{ID: "me", APIAddr: "me:1"}, log: log, lines: telemetry.NewLimiter(clock.NewFake(time.Unix(0, 0)), rejectedEvery)}
+	return &joinClient{client: s, self: Self{ID: "me", APIAddr: "me:1"}, log: log, lines: telemetry.NewLimiter(clocktest.NewFake(time.Unix(0, 0)), rejectedEvery)}
 }
 
 func TestWalk(t *testing.T) {
@@ -133,7 +133,7 @@ func TestWalkStopsWithItsContext(t *testing.T) {
 // minute. A node that starts, or has no leader either, is nothing odd.
 func TestOddAnswersAreLoggedOnce(t *testing.T) {
 	var log syncBuffer
-	clk := clock.NewFake(time.Unix(0, 0))
+	clk := clocktest.NewFake(time.Unix(0, 0))
 	s := &script{answers: map[string]peer.JoinAnswer{"a:1": status(400), "b:1": status(412), "c:1": status(421), "d:1": status(503)}}
 	w := testJoinClient(s, slog.New(slog.NewTextHandler(&log, nil)))
 	w.lines = telemetry.NewLimiter(clk, rejectedEvery)

@@ -8,10 +8,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 )
 
 func memberAt(id, build string, types int) model.Member {
@@ -61,11 +61,11 @@ func TestNewestOfLevels(t *testing.T) {
 }
 
 // gatedStore is a lone leader whose member list names another member.
-func gatedStore(t *testing.T, other model.Member) (*Store, *clock.Fake, *syncBuffer) {
+func gatedStore(t *testing.T, other model.Member) (*Store, *clocktest.Fake, *syncBuffer) {
 	t.Helper()
 	var log syncBuffer
 	s := openStore(t, t.TempDir(), func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
-	clk := clock.NewFake(time.Unix(1000, 0))
+	clk := clocktest.NewFake(time.Unix(1000, 0))
 	s.gate.lines = telemetry.NewLimiter(clk, gateLineEvery)
 	mustPropose(t, s, catalog.RegisterMember{ID: other.ID, At: 5, Build: other.Build, EntryTypes: other.EntryTypes})
 	return s, clk, &log

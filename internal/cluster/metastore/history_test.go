@@ -10,7 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
@@ -43,7 +43,7 @@ func (f *fullLog) StoreLogs(logs []*raft.Log) error {
 
 // H-16: a full disk is named until a write succeeds, or for a while where none is tried.
 func TestFullLogIsRemembered(t *testing.T) {
-	s, clk := openStore(t, t.TempDir()), clock.NewFake(time.Unix(1000, 0))
+	s, clk := openStore(t, t.TempDir()), clocktest.NewFake(time.Unix(1000, 0))
 	disk := &fullLog{LogStore: raft.NewInmemStore()}
 	log := &guardedLog{LogStore: disk, machine: s.machine, writing: s.transport.WritingLog, clock: clk}
 	for _, step := range []struct {

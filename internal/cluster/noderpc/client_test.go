@@ -14,6 +14,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
@@ -181,7 +182,7 @@ func TestCancelledCallerFailsAlone(t *testing.T) {
 
 // TestBackoff: a dial that fails is not tried again for 250 ms, doubling to 2 s.
 func TestBackoff(t *testing.T) {
-	clk := clock.NewFake(time.Unix(1000, 0))
+	clk := clocktest.NewFake(time.Unix(1000, 0))
 	c := dialler(t, func(o *ClientOptions) { o.Clock = clk })
 	const addr = "127.0.0.1:99999" // no port: fails at once
 	for _, wait := range []time.Duration{250, 500, 1000, 2000, 2000} {
@@ -414,7 +415,7 @@ func TestPingSparesWhatReceives(t *testing.T) {
 
 // TestPingRate: at most one ping a second on a connection.
 func TestPingRate(t *testing.T) {
-	clk := clock.NewFake(time.Unix(1000, 0))
+	clk := clocktest.NewFake(time.Unix(1000, 0))
 	s := serve(t, nil)
 	c := dialler(t, func(o *ClientOptions) { o.Clock = clk })
 	s.Handle(OpNodeStatus, echo, nil)

@@ -13,7 +13,7 @@ import (
 
 	"github.com/quic-go/quic-go"
 
-	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
@@ -176,7 +176,7 @@ func streamPair(t testing.TB) (client *quic.Stream, conn *quic.Conn, server *qui
 // TestDrainIsBounded: a request that does not end, or a peer that does not read, holds a
 // stop up for so long and no longer.
 func TestDrainIsBounded(t *testing.T) {
-	clk := clock.NewFake(time.Now())
+	clk := clocktest.NewFake(time.Now())
 	var log lines
 	s := serve(t, func(o *ServerOptions) { o.Clock, o.Logger = clk, testLogger(&log) })
 	b := newBlocker()
@@ -224,7 +224,7 @@ func TestStreamLearnsOfTheEndFirst(t *testing.T) {
 
 // A request that waits for a disk which hangs does not keep the node from stopping.
 func TestCloseIsBoundedWhileARequestHangs(t *testing.T) {
-	clk := clock.NewFake(time.Now())
+	clk := clocktest.NewFake(time.Now())
 	s := serve(t, func(o *ServerOptions) { o.Clock = clk })
 	hung, letGo := make(chan struct{}), make(chan struct{})
 	defer close(letGo)

@@ -11,8 +11,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 )
 
 // path is a relay that forwards the datagrams of one client to a server and back, on loopback.
@@ -83,7 +83,7 @@ func TestNET9AddressThatLeadsToAnotherNodeForAWhile(t *testing.T) {
 	for name, op := range map[string]Op{"data": OpGetTopic, "status": OpNodeStatus} {
 		t.Run(name, func(t *testing.T) {
 			right, wrong := named(t, "b"), named(t, "c")
-			r, clk := newPath(t, wrong, 1<<16), clock.NewFake(time.Now())
+			r, clk := newPath(t, wrong, 1<<16), clocktest.NewFake(time.Now())
 			var members []model.Member
 			c := dialler(t, func(o *ClientOptions) { o.Clock, o.Members = clk, func() []model.Member { return members } })
 			want := func(op Op, node string) {

@@ -16,8 +16,8 @@ import (
 
 	"github.com/quic-go/quic-go"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
@@ -481,7 +481,7 @@ func TestRogueServers(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			addr, after := rogueServer(t, answer)
-			c := dialler(t, func(o *ClientOptions) { o.Clock = clock.NewFake(time.Unix(1000, 0)) }) // the backoff lasts
+			c := dialler(t, func(o *ClientOptions) { o.Clock = clocktest.NewFake(time.Unix(1000, 0)) }) // the backoff lasts
 			_, err := c.Call(within(t, 5*time.Second), addr, OpAck, []byte("body"))
 			if !errors.Is(err, ErrUnreached) || !strings.Contains(fmt.Sprint(err), "cluster rpc: read server auth proof:") {
 				t.Errorf("got %v", err)

@@ -15,7 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/quic-go/quic-go"
 
-	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
@@ -276,7 +276,7 @@ func TestReplyTooLarge(t *testing.T) {
 
 // readClock counts how often it was read.
 type readClock struct {
-	*clock.Fake
+	*clocktest.Fake
 	reads atomic.Int64
 }
 
@@ -288,7 +288,7 @@ func (c *readClock) Now() time.Time {
 // TestUndelivered: an answer is taken back once if its requester gave up before it was
 // written, or within the grace after, and never later or without a cancel.
 func TestUndelivered(t *testing.T) {
-	clk := &readClock{Fake: clock.NewFake(time.Unix(1000, 0))}
+	clk := &readClock{Fake: clocktest.NewFake(time.Unix(1000, 0))}
 	s := serve(t, func(o *ServerOptions) { o.Clock = clk })
 	undone := make(chan uint64, 10)
 	proceed := make(chan struct{}, 10)

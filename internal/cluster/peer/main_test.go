@@ -14,6 +14,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -115,7 +116,7 @@ func (r *recorder) count(op noderpc.Op) (n int) {
 type caller struct {
 	*Client
 	wire  *recorder
-	clock *clock.Fake
+	clock *clocktest.Fake
 }
 
 func newCaller(t testing.TB, level model.ReleaseLevel) *caller {
@@ -131,7 +132,7 @@ func newCaller(t testing.TB, level model.ReleaseLevel) *caller {
 			t.Error(err)
 		}
 	})
-	c := &caller{wire: &recorder{to: rpc}, clock: clock.NewFake(time.UnixMilli(1_700_000_000_000))}
+	c := &caller{wire: &recorder{to: rpc}, clock: clocktest.NewFake(time.UnixMilli(1_700_000_000_000))}
 	c.Client = NewClient(Options{RPC: c.wire, Level: level, Self: "narad-1", Clock: c.clock, Logger: slog.New(slog.DiscardHandler)})
 	return c
 }

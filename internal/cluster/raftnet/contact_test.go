@@ -6,13 +6,13 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 )
 
 // A node that stood still is out of touch until it has caught up, also when the others have
 // been heard again meanwhile; one that never heard from any, or is cut off, asks nobody.
 func TestOutOfTouchUntilCaughtUp(t *testing.T) {
-	clk := clock.NewFake(time.Unix(1000, 0))
+	clk := clocktest.NewFake(time.Unix(1000, 0))
 	w := newTransport(Options{Clock: clk, Shows: func(uint64) bool { return true }})
 	s := w.Contact()
 	touch := func(want bool, when string) ContactGap {
@@ -51,7 +51,7 @@ func TestOutOfTouchUntilCaughtUp(t *testing.T) {
 
 // A follower has heard from its leader what its replica shows, however many requests arrive.
 func TestOutOfTouchWhileTheReplicaStandsStill(t *testing.T) {
-	clk := clock.NewFake(time.Unix(1000, 0))
+	clk := clocktest.NewFake(time.Unix(1000, 0))
 	shown := uint64(1)
 	w := newTransport(Options{Clock: clk, Shows: func(index uint64) bool { return index <= shown }})
 	hear := func(commit uint64) { w.observe(&raft.AppendEntriesRequest{LeaderCommitIndex: commit}) }
@@ -104,7 +104,7 @@ func TestOutOfTouchWhileTheReplicaStandsStill(t *testing.T) {
 // A process that stood still reads what came before that when it goes on: as a follower old requests, as
 // a leader old answers. Neither says that nobody took over from it.
 func TestRS8OldMessagesDoNotCount(t *testing.T) {
-	clk := clock.NewFake(time.Unix(1000, 0))
+	clk := clocktest.NewFake(time.Unix(1000, 0))
 	w := newTransport(Options{Clock: clk, Shows: func(uint64) bool { return true }})
 	const most = 2 * time.Second
 	follows := func(want bool, when string) {
@@ -138,7 +138,7 @@ func TestRS8OldMessagesDoNotCount(t *testing.T) {
 
 // Heartbeats may be back seconds before the entries that a node has missed.
 func TestIsolationEndsWithWordOfWhatWasMissed(t *testing.T) {
-	clk := clock.NewFake(time.Unix(1000, 0))
+	clk := clocktest.NewFake(time.Unix(1000, 0))
 	w := newTransport(Options{Clock: clk, Shows: func(index uint64) bool { return index <= 1 }})
 	w.observe(&raft.AppendEntriesRequest{LeaderCommitIndex: 1})
 	clk.Advance(2 * silenceMax)

@@ -8,12 +8,12 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 )
 
 // A heartbeat that failed counts for 12 s, unless a later one succeeds.
 func TestHeartbeatFailureCountsFor12Seconds(t *testing.T) {
-	clk := clock.NewFake(time.Unix(1000, 0))
+	clk := clocktest.NewFake(time.Unix(1000, 0))
 	tr := newTransport(Options{Clock: clk})
 	record := func(err error) { tr.recordHeartbeat("b", "b:1", clk.Now(), err) }
 	refused := errors.New("refused")
@@ -41,7 +41,7 @@ func TestHeartbeatFailureCountsFor12Seconds(t *testing.T) {
 // An answer counts from when its heartbeat was sent, for its server at its address, and
 // in the term it came in.
 func TestAnsweredSince(t *testing.T) {
-	clk := clock.NewFake(time.Unix(1_000, 0))
+	clk := clocktest.NewFake(time.Unix(1_000, 0))
 	tr := newTransport(Options{Clock: clk})
 	t0 := clk.Now()
 	if tr.RespondedSince("n", "a:1", t0) {
@@ -96,7 +96,7 @@ func TestAnswerOfANewerTermIsNoContact(t *testing.T) {
 
 // A follower whose replica has stood still for 10 s says so to its leader, until it moves again.
 func TestRS7AnswerSaysThatTheReplicaStandsStill(t *testing.T) {
-	clk := clock.NewFake(time.Unix(1000, 0))
+	clk := clocktest.NewFake(time.Unix(1000, 0))
 	var shown atomic.Uint64
 	leader := listen(t, Options{NodeID: "a"})
 	follower := listen(t, Options{NodeID: "b", Clock: clk, Shows: func(index uint64) bool { return index <= shown.Load() }})

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 )
 
 // closing is a pipeline that counts its closes.
@@ -151,7 +152,7 @@ func TestSenderFindsRoomWhenNobodyReadsAnswers(t *testing.T) {
 
 // Raft's last word is repeated only where heartbeats do not stand in for it.
 func TestWhatSaysNothingNewIsNotSentWhileHeartbeatsAreAnswered(t *testing.T) {
-	clk := clock.NewFake(time.Unix(1000, 0))
+	clk := clocktest.NewFake(time.Unix(1000, 0))
 	w := newTransport(Options{Clock: clk})
 	inner := &sent{requests: make(chan raft.AppendEntriesRequest, 16)}
 	p := newPipeline(w, "b", "b:1", inner)

@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
@@ -162,7 +162,7 @@ func TestCertificatesAreFollowed(t *testing.T) {
 	early, late := testutil.NewAuthority(t, start.Add(40*day)), testutil.NewAuthority(t, start.Add(400*day))
 	secure, err := loadTLS(filesOf(t, early, clusterName, start.Add(20*day), early, late))
 	must(t, err)
-	clk := clock.NewFake(start)
+	clk := clocktest.NewFake(start)
 	var log bytes.Buffer // read once done
 	quit := make(chan struct{})
 	done := make(chan struct{})
@@ -208,7 +208,7 @@ func TestCertificateNotValidYet(t *testing.T) {
 	var log bytes.Buffer
 	quit := make(chan struct{})
 	close(quit)
-	secure.watchCertificates(clock.NewFake(now), slog.New(slog.NewTextHandler(&log, nil)), quit)
+	secure.watchCertificates(clocktest.NewFake(now), slog.New(slog.NewTextHandler(&log, nil)), quit)
 	for _, text := range []string{"raft TLS certificate is not valid yet", "raft TLS CA certificate is not valid yet"} {
 		if !strings.Contains(log.String(), text) {
 			t.Errorf("not said: %q", text)

@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
@@ -37,8 +37,8 @@ func newVolume(seed int64) *disktest.Sim {
 	return sim
 }
 
-func openOn(sim *disktest.Sim, topics *metadata) (*Broker, *clock.Fake, error) {
-	clk := clock.NewFake(start)
+func openOn(sim *disktest.Sim, topics *metadata) (*Broker, *clocktest.Fake, error) {
+	clk := clocktest.NewFake(start)
 	b, err := Open(Options{FS: sim, DataDir: "/data", Node: node, Topics: topics, Clock: clk, Logger: slog.New(slog.DiscardHandler)})
 	return b, clk, err
 }
@@ -63,7 +63,7 @@ func (h *history) workload(sim *disktest.Sim, topics *metadata) (err error) {
 	return nil
 }
 
-func (h *history) load(b *Broker, clk *clock.Fake, n *int) error {
+func (h *history) load(b *Broker, clk *clocktest.Fake, n *int) error {
 	ctx := context.Background()
 	for round := range 3 {
 		var rs []model.Record

@@ -16,8 +16,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
@@ -68,7 +68,7 @@ type rig struct {
 	b     *Broker
 	sim   *disktest.Sim
 	topic *metadata
-	clk   *clock.Fake
+	clk   *clocktest.Fake
 	reg   *prometheus.Registry
 	log   *syncBuffer
 }
@@ -93,7 +93,7 @@ func (s *syncBuffer) String() string {
 func newRig(t testing.TB, tweak ...func(*Options)) *rig {
 	t.Helper()
 	r := &rig{
-		t: t, sim: disktest.NewSim(1), clk: clock.NewFake(start),
+		t: t, sim: disktest.NewSim(1), clk: clocktest.NewFake(start),
 		topic: &metadata{views: map[string]*model.TopicView{}},
 	}
 	r.open(tweak...)

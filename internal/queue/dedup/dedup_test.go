@@ -14,10 +14,10 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/memory"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
@@ -27,14 +27,14 @@ type rig struct {
 	*Index
 	t       *testing.T
 	sim     *disktest.Sim
-	clk     *clock.Fake
+	clk     *clocktest.Fake
 	budget  *Budget
 	log     *commitlog.Log
 	produce sync.Mutex
 }
 
 func newRig(t *testing.T, budget *Budget) *rig {
-	r := &rig{t: t, sim: disktest.NewSim(1), clk: clock.NewFake(time.Unix(1_700_000_000, 0)), budget: budget}
+	r := &rig{t: t, sim: disktest.NewSim(1), clk: clocktest.NewFake(time.Unix(1_700_000_000, 0)), budget: budget}
 	r.reopen()
 	t.Cleanup(func() { r.log.Close() })
 	return r

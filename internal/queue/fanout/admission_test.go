@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/memory"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/queue/commit"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
@@ -169,7 +169,7 @@ func TestFO18RemoteChildrenUseThePool(t *testing.T) {
 
 func TestCancelledAdmissionHoldsNothing(t *testing.T) {
 	pool := memory.NewPool("fanout", smallPool)
-	a, _ := newAdmissions(pool, clock.NewFake(epoch0))
+	a, _ := newAdmissions(pool, clocktest.NewFake(epoch0))
 	d := demand{records: DefaultMaxBatchRecords, bytes: DefaultMaxBatchBytes, commits: 3, retry: true}
 	first, second := a.admit(t.Context(), "a", d), a.admit(t.Context(), "b", d)
 	ctx, cancel := context.WithCancel(t.Context())

@@ -12,9 +12,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 	narad "github.com/narad-mq/narad/internal/testing/testutil"
 )
@@ -630,7 +630,7 @@ func TestSeriesGoWithTheCursor(t *testing.T) {
 // A torn read is read again.
 func TestTornReadIsRetried(t *testing.T) {
 	s := disktest.NewSim(1)
-	clk := clock.NewFake(epoch0)
+	clk := clocktest.NewFake(epoch0)
 	e := &Engine{opts: Options{FS: s, Clock: clk}}
 	must(t, s.Mkdir("d"))
 	c := &cursor{e: e, file: cursorFile{fs: s, name: "d/f"}, link: &link{}}

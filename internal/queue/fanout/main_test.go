@@ -15,7 +15,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
@@ -24,6 +23,7 @@ import (
 	"github.com/narad-mq/narad/internal/queue/commit"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
@@ -131,7 +131,7 @@ func (r *replica) set(f func()) {
 type rig struct {
 	t       testing.TB
 	fs      *disktest.Sim
-	clk     *clock.Fake
+	clk     *clocktest.Fake
 	rep     *replica
 	log     *slog.Logger
 	b       *broker.Broker
@@ -227,7 +227,7 @@ func newRig(t testing.TB, tweak ...func(*rig)) *rig {
 
 // prepare gives the rig everything but its engine and broker.
 func (r *rig) prepare(rep *replica) {
-	r.rep, r.clk, r.log = rep, clock.NewFake(epoch0), telemetry.Discard()
+	r.rep, r.clk, r.log = rep, clocktest.NewFake(epoch0), telemetry.Discard()
 	r.own.fail, r.own.calls = map[model.PartitionKey]error{}, map[model.PartitionKey]int{}
 	r.fs.SetNow(r.clk.Now)
 }

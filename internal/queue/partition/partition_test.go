@@ -16,13 +16,13 @@ import (
 	promtest "github.com/prometheus/client_golang/prometheus/testutil"
 	"go.uber.org/goleak"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/queue/lease"
 	"github.com/narad-mq/narad/internal/queue/replica"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 	"github.com/narad-mq/narad/internal/storage/position"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
@@ -36,7 +36,7 @@ type rig struct {
 	*Partition
 	t     testing.TB
 	sim   *disktest.Sim
-	clk   *clock.Fake
+	clk   *clocktest.Fake
 	com   *position.Committer
 	log   *bytes.Buffer
 	live  atomic.Value // model.Incarnation
@@ -47,7 +47,7 @@ type rig struct {
 
 func newRig(t testing.TB, tweak ...func(*Options)) *rig {
 	t.Helper()
-	r := &rig{t: t, sim: disktest.NewSim(1), clk: clock.NewFake(time.Unix(1_700_000_000, 0)), log: new(bytes.Buffer)}
+	r := &rig{t: t, sim: disktest.NewSim(1), clk: clocktest.NewFake(time.Unix(1_700_000_000, 0)), log: new(bytes.Buffer)}
 	r.live.Store(model.Incarnation(""))
 	r.com = position.NewCommitter(position.Options{FS: r.sim, Clock: r.clk, Logger: slog.New(slog.DiscardHandler)})
 	t.Cleanup(func() { r.com.Close() })

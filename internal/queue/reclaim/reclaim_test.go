@@ -21,6 +21,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/metastore"
 	"github.com/narad-mq/narad/internal/storage/datadir"
 	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
@@ -390,7 +391,7 @@ func TestPurgeCrashAtEveryCall(t *testing.T) {
 // What fails is retried by a sweep after a pause, and only then: an idle reclaimer
 // holds no timer.
 func TestFailedPurgeIsRetried(t *testing.T) {
-	clk := clock.NewFake(time.Unix(1000, 0))
+	clk := clocktest.NewFake(time.Unix(1000, 0))
 	sim := disktest.NewSim(1)
 	g := newRig(t, sim, "data", clk)
 	mkTopic(t, sim, path.Join(g.root, "orders"), string(idOld))

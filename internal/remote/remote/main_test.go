@@ -25,6 +25,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
@@ -63,7 +64,7 @@ func wantClass(t testing.TB, err error, want Class) {
 type rig struct {
 	*Registry
 	t     *testing.T
-	clk   *clock.Fake
+	clk   *clocktest.Fake
 	admin *access.Caller
 	dns   *dnsServer
 	ca    testutil.Authority
@@ -76,7 +77,7 @@ type rig struct {
 
 func newRig(t *testing.T) *rig {
 	t.Parallel()
-	g := &rig{t: t, clk: clock.NewFake(time.Now()), dns: newDNSServer(t), ca: testutil.NewAuthority(t, time.Now().Add(time.Hour))}
+	g := &rig{t: t, clk: clocktest.NewFake(time.Now()), dns: newDNSServer(t), ca: testutil.NewAuthority(t, time.Now().Add(time.Hour))}
 	g.serve(func(w http.ResponseWriter, _ *http.Request) { say(w, 202, `{"accepted":1}`) })
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		g.requests.Add(1)

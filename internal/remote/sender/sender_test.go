@@ -12,14 +12,14 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/remote/remote"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 )
 
 func TestRC25OneProbeForEachBackoff(t *testing.T) {
-	clk := clock.NewFake(time.Unix(1e9, 0))
+	clk := clocktest.NewFake(time.Unix(1e9, 0))
 	g := &gate{opts: &Options{Clock: clk}, probe: semaphore.NewWeighted(1)}
 	probes := func(asked bool, answer error) int32 { // of ten links at once
 		var n atomic.Int32
@@ -114,7 +114,7 @@ func TestRC8TheWorstStateIsShown(t *testing.T) {
 }
 
 func TestRC25OnlyAProbeThatTheRemoteAnswersOpensTheGate(t *testing.T) {
-	clk := clock.NewFake(time.Unix(1e9, 0))
+	clk := clocktest.NewFake(time.Unix(1e9, 0))
 	g := &gate{opts: &Options{Clock: clk}, probe: semaphore.NewWeighted(1), open: true}
 	g.ping = func(context.Context) error { return &remote.Failure{Class: remote.Edge} }
 	throttled := &remote.Failure{Class: remote.Throttled, RetryAfter: time.Minute}
@@ -135,7 +135,7 @@ func TestRC25OnlyAProbeThatTheRemoteAnswersOpensTheGate(t *testing.T) {
 func TestRC25AProbeTellsWhoseFailureACheckIs(t *testing.T) {
 	down := &remote.Failure{Class: remote.Unavailable}
 	for _, answer := range []error{nil, &remote.Failure{Class: remote.Edge}, down} {
-		g := &gate{opts: &Options{Clock: clock.NewFake(time.Unix(1e9, 0))}, probe: semaphore.NewWeighted(1), open: true}
+		g := &gate{opts: &Options{Clock: clocktest.NewFake(time.Unix(1e9, 0))}, probe: semaphore.NewWeighted(1), open: true}
 		g.ping = func(context.Context) error { return answer }
 		if _ = g.try(t.Context(), false, func() error { return down }); g.isOpen() == (answer == down) {
 			t.Errorf("open %t after a probe that ended with %v", g.isOpen(), answer)
@@ -144,7 +144,7 @@ func TestRC25AProbeTellsWhoseFailureACheckIs(t *testing.T) {
 }
 
 func TestRC25AProbeUndoesNoNewerRetryAfter(t *testing.T) {
-	g := &gate{opts: &Options{Clock: clock.NewFake(time.Unix(1e9, 0))}, probe: semaphore.NewWeighted(1)}
+	g := &gate{opts: &Options{Clock: clocktest.NewFake(time.Unix(1e9, 0))}, probe: semaphore.NewWeighted(1)}
 	g.ping = func(context.Context) error {
 		g.close(&remote.Failure{Class: remote.Throttled, RetryAfter: time.Minute})
 		return nil
@@ -157,7 +157,7 @@ func TestRC25AProbeUndoesNoNewerRetryAfter(t *testing.T) {
 func TestRC25OneCheckStandsInForEachBackoff(t *testing.T) {
 	down := &remote.Failure{Class: remote.Unavailable}
 	for _, class := range []remote.Class{remote.Unavailable, remote.AuthFailed} {
-		g := &gate{opts: &Options{Clock: clock.NewFake(time.Unix(1e9, 0))}, probe: semaphore.NewWeighted(1)}
+		g := &gate{opts: &Options{Clock: clocktest.NewFake(time.Unix(1e9, 0))}, probe: semaphore.NewWeighted(1)}
 		g.ping = func(context.Context) error { return &remote.Failure{Class: class, ByProxy: true} }
 		for _, g.open = range []bool{false, true} {
 			g.until = time.Time{}
@@ -179,7 +179,7 @@ func TestRC25AProxys401ForOneTopicLeavesTheGateOpen(t *testing.T) {
 		closes       bool
 	}{{foreign, nil, false}, {foreign, &remote.Failure{Class: remote.Edge, ByProxy: true}, false}, {foreign, foreign, true}, {narads, nil, true}} {
 		for _, open := range []bool{true, false} {
-			g := &gate{opts: &Options{Clock: clock.NewFake(time.Unix(1e9, 0)), Replica: noMembers{}}, probe: semaphore.NewWeighted(1), open: open}
+			g := &gate{opts: &Options{Clock: clocktest.NewFake(time.Unix(1e9, 0)), Replica: noMembers{}}, probe: semaphore.NewWeighted(1), open: open}
 			g.ping = func(context.Context) error { return c.probe }
 			_ = g.try(t.Context(), false, func() error { return c.check })
 			if _, cause := g.closedFor(); (cause != nil) != c.closes {
@@ -195,7 +195,7 @@ func (noMembers) Members() []model.Member { return nil }
 
 func TestRC25AProxyThatListsPathsHoldsUpOnlyTheUnlistedLink(t *testing.T) {
 	foreign := &remote.Failure{Class: remote.AuthFailed, ByProxy: true}
-	clk := clock.NewFake(time.Unix(1e9, 0))
+	clk := clocktest.NewFake(time.Unix(1e9, 0))
 	g := &gate{opts: &Options{Clock: clk, Replica: noMembers{}}, probe: semaphore.NewWeighted(1)}
 	for i, step := range []struct {
 		probe, check error

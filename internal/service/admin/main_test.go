@@ -21,6 +21,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
 	"github.com/narad-mq/narad/internal/service/request"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -74,13 +75,13 @@ type rig struct {
 	*Service
 	auth  *access.Authenticator
 	store *metastore.Store
-	clock *clock.Fake
+	clock *clocktest.Fake
 	log   *logBuffer
 }
 
 func newRig(t testing.TB, edit ...func(*metastore.Options)) *rig {
 	t.Helper()
-	r := &rig{clock: clock.NewFake(time.Unix(1_700_000_000, 0)), log: &logBuffer{}}
+	r := &rig{clock: clocktest.NewFake(time.Unix(1_700_000_000, 0)), log: &logBuffer{}}
 	logger := slog.New(slog.NewTextHandler(r.log, nil))
 	r.store = openStore(t, append(edit, func(o *metastore.Options) { o.Logger = logger })...)
 	r.auth = access.New(access.Options{Users: r.store, Clock: r.clock, Logger: logger, Cost: bcrypt.MinCost})

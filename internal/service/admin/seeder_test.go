@@ -23,6 +23,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
@@ -118,12 +119,12 @@ func newVolume() *disktest.Sim {
 // seedRig is a Seeder with a fake clock.
 type seedRig struct {
 	*Seeder
-	clock *clock.Fake
+	clock *clocktest.Fake
 	log   *logBuffer
 }
 
 func newSeed(fsys disk.FS, c SeederStore, password string) *seedRig {
-	r := &seedRig{clock: clock.NewFake(time.Unix(1_700_000_000, 42)), log: &logBuffer{}}
+	r := &seedRig{clock: clocktest.NewFake(time.Unix(1_700_000_000, 42)), log: &logBuffer{}}
 	r.Seeder = NewSeeder(SeederOptions{
 		Store: c, Hash: cheapHash, FS: fsys, DataDir: dataDir, Node: "narad-0", Password: password,
 		Clock: r.clock, Logger: slog.New(slog.NewTextHandler(r.log, nil)),

@@ -21,6 +21,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -56,7 +57,7 @@ func newRig(t testing.TB) *rig {
 // over is a manager like the rig's, over another view of the store.
 func (g *rig) over(s Store) *Manager {
 	return New(Options{
-		Store: s, Placer: inTurn{g.store}, Defaults: defaults, Node: node, Clock: clock.NewFake(time.Unix(1_700_000_000, 0)),
+		Store: s, Placer: inTurn{g.store}, Defaults: defaults, Node: node, Clock: clocktest.NewFake(time.Unix(1_700_000_000, 0)),
 		Logger: slog.New(slog.NewTextHandler(&g.log, nil)),
 		OnDeleted: func(name string, id model.Incarnation) {
 			g.mu.Lock()

@@ -6,9 +6,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
@@ -22,7 +22,7 @@ const (
 // driver runs a scripted life of a log and knows what it was promised.
 type driver struct {
 	fsys     *disktest.Sim
-	clk      *clock.Fake
+	clk      *clocktest.Fake
 	l        *Log
 	acked    int64 // every offset below was committed
 	swept    int64 // every offset at or above must still be there
@@ -31,7 +31,7 @@ type driver struct {
 }
 
 func newDriver(fsys *disktest.Sim) *driver {
-	d := &driver{fsys: fsys, clk: clock.NewFake(start)}
+	d := &driver{fsys: fsys, clk: clocktest.NewFake(start)}
 	fsys.SetNow(d.clk.Now)
 	return d
 }

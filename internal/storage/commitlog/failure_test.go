@@ -14,9 +14,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	promtest "github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
@@ -177,7 +177,7 @@ func TestFailedFsyncPoisons_F12(t *testing.T) {
 func TestAPoisonedLogGoesOnInAnotherFile_F12(t *testing.T) {
 	for _, confirmed := range []int{0, 4} {
 		for seed := range int64(20) {
-			fsys, clk := disktest.NewSim(seed), clock.NewFake(start)
+			fsys, clk := disktest.NewSim(seed), clocktest.NewFake(start)
 			l := openTest(t, fsys, func(o *Options) { o.Clock = clk })
 			if confirmed > 0 {
 				commit(t, l, confirmed, 50)

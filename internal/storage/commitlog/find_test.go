@@ -9,16 +9,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
 // Records are found by where they came from, in whichever segment, after a restart too, and only
 // as far back as is asked for.
 func TestFind(t *testing.T) {
-	fake := clock.NewFake(time.UnixMilli(1_000_000))
+	fake := clocktest.NewFake(time.UnixMilli(1_000_000))
 	fs := disktest.NewSim(1)
 	open := func() *Log {
 		return openTest(t, fs, func(o *Options) { o.Clock, o.SegmentBytes = fake, 4<<10 })
@@ -193,7 +193,7 @@ func (f slowFile) ReadAt(b []byte, at int64) (int, error) {
 }
 
 // badSectors is a log with records that the disk refuses, where a bisection begins, until they are mended.
-func badSectors(t *testing.T, fake *clock.Fake, rejectForeign func()) (l *Log, all []model.DedupID, mend func()) {
+func badSectors(t *testing.T, fake *clocktest.Fake, rejectForeign func()) (l *Log, all []model.DedupID, mend func()) {
 	const commits, size = 40, 10_000
 	fsys := disktest.NewSim(1)
 	l = openTest(t, fsys)
@@ -217,7 +217,7 @@ func badSectors(t *testing.T, fake *clock.Fake, rejectForeign func()) (l *Log, a
 // A quick refusal is not remembered; a slow one is, until the searches have ended.
 func TestDSP9WhenTheDiskIsAskedAgainForWhatItRefused(t *testing.T) {
 	for _, takes := range []time.Duration{0, slowReadFailure} {
-		fake := clock.NewFake(time.Unix(0, 0))
+		fake := clocktest.NewFake(time.Unix(0, 0))
 		l, all, mend := badSectors(t, fake, func() { fake.Advance(takes) })
 		find := func(whole bool) {
 			t.Helper()
@@ -237,7 +237,7 @@ func TestDSP9WhenTheDiskIsAskedAgainForWhatItRefused(t *testing.T) {
 
 // Each asker is gone after the first refusal, and a round of maintenance comes between two.
 func TestDSP9SearchEndsOnADiskThatIsSlowerThanItsAskers(t *testing.T) {
-	fake, leave := clock.NewFake(time.Unix(0, 0)), func() {}
+	fake, leave := clocktest.NewFake(time.Unix(0, 0)), func() {}
 	l, all, _ := badSectors(t, fake, func() { fake.Advance(time.Minute); leave() })
 	for range len(all) {
 		var ctx context.Context

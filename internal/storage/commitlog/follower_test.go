@@ -9,9 +9,9 @@ import (
 	"path"
 	"testing"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
@@ -148,7 +148,7 @@ func TestCutWithinAFrame(t *testing.T) {
 func TestRS4CrashOfACutOverSegments(t *testing.T) {
 	testutil.CrashPoints(t, func() *disktest.Sim { return newVolume(4) },
 		func(s *disktest.Sim) error {
-			l, err := Open(complete(Options{FS: s, Dir: testDir, Clock: clock.NewFake(start), Cache: testCache, SegmentBytes: scriptSegmentBytes, Copied: true}))
+			l, err := Open(complete(Options{FS: s, Dir: testDir, Clock: clocktest.NewFake(start), Cache: testCache, SegmentBytes: scriptSegmentBytes, Copied: true}))
 			if err != nil {
 				return err
 			}
@@ -226,7 +226,7 @@ func TestCutForgetsWhatWasRead(t *testing.T) {
 // can the leader's frames go.
 func TestPoisonedCopyGoesOnInTheSameSegment_F12(t *testing.T) {
 	for seed := range int64(20) {
-		a, b, clk := newVolume(1), newVolume(seed), clock.NewFake(start)
+		a, b, clk := newVolume(1), newVolume(seed), clocktest.NewFake(start)
 		leader, c := openTest(t, a, copied), openTest(t, b, copied, func(o *Options) { o.Clock = clk })
 		advanced(t, leader, 500, 1, 4)
 		caughtUp(t, leader, c, 1000)

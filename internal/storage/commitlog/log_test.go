@@ -17,6 +17,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
@@ -58,7 +59,7 @@ func complete(o Options) Options {
 
 func openTest(t testing.TB, fsys disk.FS, change ...func(*Options)) *Log {
 	t.Helper()
-	opt := Options{FS: fsys, Dir: testDir, Topic: "t", Clock: clock.NewFake(start), Cache: testCache}
+	opt := Options{FS: fsys, Dir: testDir, Topic: "t", Clock: clocktest.NewFake(start), Cache: testCache}
 	for _, f := range change {
 		f(&opt)
 	}

@@ -7,8 +7,8 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
@@ -22,7 +22,7 @@ type naive struct {
 // segments and caches, faults, restarts and power cuts, and compares every answer.
 func TestAgainstNaiveModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m := &machine{t: t, clk: clock.NewFake(start), fsys: newVolume(rapid.Int64().Draw(t, "seed"))}
+		m := &machine{t: t, clk: clocktest.NewFake(start), fsys: newVolume(rapid.Int64().Draw(t, "seed"))}
 		m.fsys.SetNow(m.clk.Now)
 		m.segment = rapid.Int64Range(200, 3000).Draw(t, "segment bytes")
 		m.cache = NewCache(rapid.SampledFrom([]int64{1, 2000, 1 << 20}).Draw(t, "cache bytes"), 0)
@@ -45,7 +45,7 @@ func TestAgainstNaiveModel(t *testing.T) {
 type machine struct {
 	t       *rapid.T
 	fsys    *disktest.Sim
-	clk     *clock.Fake
+	clk     *clocktest.Fake
 	cache   *Cache
 	codec   Codec
 	segment int64

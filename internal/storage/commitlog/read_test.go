@@ -9,9 +9,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
@@ -61,7 +61,7 @@ func TestReadersDuringCommits(t *testing.T) {
 // Readers while retention takes segments away under them: each read is right or
 // says what is the oldest offset, which never comes back above what is retained.
 func TestReadersDuringSweeps(t *testing.T) {
-	clk := clock.NewFake(start)
+	clk := clocktest.NewFake(start)
 	fsys := disktest.NewSim(1)
 	fsys.SetNow(clk.Now)
 	l := openTest(t, fsys, func(o *Options) {
@@ -130,7 +130,7 @@ func (f *hookFS) Open(name string, flag int) (disk.File, error) {
 // A segment swept, or a log closed, between a read's look-up and its open says so,
 // not that a file is missing (RET-4).
 func TestReadThatLosesARace(t *testing.T) {
-	clk := clock.NewFake(start)
+	clk := clocktest.NewFake(start)
 	build := func() (*Log, *hookFS) {
 		fsys := disktest.NewSim(1)
 		fsys.SetNow(clk.Now)

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"testing"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
@@ -42,7 +42,7 @@ func leaders(t *testing.T) (ls []*Log) {
 // follower is a copy that follows one leader after the other.
 type follower struct {
 	fsys    *disktest.Sim
-	clk     *clock.Fake
+	clk     *clocktest.Fake
 	leaders []*Log
 	at      int // leader it follows
 	l       *Log
@@ -144,7 +144,7 @@ func TestRS4CrashOfACopyAtEveryCall(t *testing.T) {
 	var f *follower
 	testutil.CrashPoints(t, func() *disktest.Sim { return newVolume(7) },
 		func(s *disktest.Sim) error {
-			f = &follower{fsys: s, clk: clock.NewFake(start), leaders: ls}
+			f = &follower{fsys: s, clk: clocktest.NewFake(start), leaders: ls}
 			return f.run()
 		},
 		func(crashed *disktest.Sim, _ int) { f.check(t, crashed) })
@@ -162,7 +162,7 @@ func TestRS4FailEveryCallOfACopy(t *testing.T) {
 			var f *follower
 			testutil.FailPoints(t, func() *disktest.Sim { return newVolume(3) }, rule,
 				func(s *disktest.Sim) error {
-					f = &follower{fsys: s, clk: clock.NewFake(start), leaders: ls, patient: true}
+					f = &follower{fsys: s, clk: clocktest.NewFake(start), leaders: ls, patient: true}
 					return f.run()
 				},
 				func(s *disktest.Sim, k int, failed error) {
@@ -182,7 +182,7 @@ func TestRS2CrashOfAppendAtEveryCall(t *testing.T) {
 	testutil.CrashPoints(t, func() *disktest.Sim { return newVolume(5) },
 		func(s *disktest.Sim) error {
 			acked, last = 0, 0
-			f := &follower{fsys: s, clk: clock.NewFake(start)}
+			f := &follower{fsys: s, clk: clocktest.NewFake(start)}
 			if err := f.open(); err != nil {
 				return err
 			}

@@ -7,15 +7,15 @@ import (
 
 	"pgregory.net/rapid"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
 // pair is a partition with two copies, of which either leads for a while. A record is committed
 // when both have it.
 type pair struct {
-	clk       *clock.Fake
+	clk       *clocktest.Fake
 	nodes     [2]*copyNode
 	lead      int
 	epoch     uint64
@@ -34,7 +34,7 @@ type copyNode struct {
 // same.
 func TestRS4AgainstModelOfTwoCopies(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		p := &pair{clk: clock.NewFake(start)}
+		p := &pair{clk: clocktest.NewFake(start)}
 		for i := range p.nodes {
 			p.nodes[i] = &copyNode{fsys: newVolume(rapid.Int64().Draw(t, "seed"))}
 			p.nodes[i].fsys.SetNow(p.clk.Now)

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
@@ -281,7 +281,7 @@ func TestFramesAtTheTailIsOneRead(t *testing.T) {
 }
 
 func TestFramesErrors(t *testing.T) {
-	clk := clock.NewFake(start)
+	clk := clocktest.NewFake(start)
 	l := openCopied(t, disktest.NewSim(1), func(o *Options) { o.Clock, o.Retention = clk, keep(time.Hour) })
 	advanced(t, l, 100, 9, 4)
 	clk.Advance(2 * time.Hour)

@@ -13,20 +13,20 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	promtest "github.com/prometheus/client_golang/prometheus/testutil"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
 // aged opens a log that keeps an hour, on a clock of its own.
-func aged(t *testing.T, fsys *disktest.Sim, clk *clock.Fake, change ...func(*Options)) *Log {
+func aged(t *testing.T, fsys *disktest.Sim, clk *clocktest.Fake, change ...func(*Options)) *Log {
 	fsys.SetNow(clk.Now)
 	base := func(o *Options) { o.Clock, o.Retention, o.SegmentBytes = clk, keep(time.Hour), 400 }
 	return openTest(t, fsys, append([]func(*Options){base}, change...)...)
 }
 
 func TestSweepDeletesExpiredSealedSegmentsOldestFirst(t *testing.T) {
-	fsys, clk := disktest.NewSim(1), clock.NewFake(start)
+	fsys, clk := disktest.NewSim(1), clocktest.NewFake(start)
 	m := NewMetrics(prometheus.NewRegistry())
 	l := aged(t, fsys, clk, func(o *Options) { o.Metrics = m; o.Cache = NewCache(0, 0) })
 	var sizes []int64
@@ -61,7 +61,7 @@ func TestSweepDeletesExpiredSealedSegmentsOldestFirst(t *testing.T) {
 }
 
 func TestSweepRotatesIdleLog(t *testing.T) {
-	fsys, clk := disktest.NewSim(1), clock.NewFake(start)
+	fsys, clk := disktest.NewSim(1), clocktest.NewFake(start)
 	l := aged(t, fsys, clk)
 	commit(t, l, 2, 50)
 	clk.Advance(time.Hour)
@@ -85,7 +85,7 @@ func TestSweepRotatesIdleLog(t *testing.T) {
 // A segment whose first record has expired takes no more, so that one that is written to
 // for ever can expire: a record is gone after twice the retention.
 func TestSweepSealsByAge(t *testing.T) {
-	fsys, clk := disktest.NewSim(1), clock.NewFake(start)
+	fsys, clk := disktest.NewSim(1), clocktest.NewFake(start)
 	l := aged(t, fsys, clk)
 	commit(t, l, 1, 50)
 	clk.Advance(50 * time.Minute)
@@ -118,7 +118,7 @@ func TestFailedSweepHidesNothing(t *testing.T) {
 	for _, op := range []disktest.Op{disktest.OpOpenDir, disktest.OpSyncDir, disktest.OpOpen, disktest.OpRename} {
 		for _, how := range []string{"close", "crash"} {
 			t.Run(op.String()+" "+how, func(t *testing.T) {
-				fsys, clk := disktest.NewSim(1), clock.NewFake(start)
+				fsys, clk := disktest.NewSim(1), clocktest.NewFake(start)
 				kept := time.Hour
 				l := aged(t, fsys, clk, func(o *Options) { o.Retention = func() time.Duration { return kept } })
 				commit(t, l, 2, 50)
@@ -149,7 +149,7 @@ func TestFailedSweepHidesNothing(t *testing.T) {
 // The retention that counts is the one at the time of the deletion, however long the
 // sweep had to wait for its turn.
 func TestSweepAsksForTheRetentionWhenItsTurnComes(t *testing.T) {
-	fsys, clk := disktest.NewSim(1), clock.NewFake(start)
+	fsys, clk := disktest.NewSim(1), clocktest.NewFake(start)
 	var kept atomic.Int64
 	kept.Store(int64(time.Hour))
 	l := aged(t, fsys, clk, func(o *Options) { o.Retention = func() time.Duration { return time.Duration(kept.Load()) } })
@@ -176,7 +176,7 @@ func TestSweepAsksForTheRetentionWhenItsTurnComes(t *testing.T) {
 // A file of another log under one of this log's names is not served, and outlives the
 // offsets that its name stands for.
 func TestSweepKeepsForeignSegments_F25(t *testing.T) {
-	fsys, clk := disktest.NewSim(1), clock.NewFake(start)
+	fsys, clk := disktest.NewSim(1), clocktest.NewFake(start)
 	l := aged(t, fsys, clk)
 	commit(t, l, 4, 100)
 	commit(t, l, 4, 100)
@@ -198,7 +198,7 @@ func TestSweepKeepsForeignSegments_F25(t *testing.T) {
 }
 
 func TestRetentionOffAndChanged(t *testing.T) {
-	fsys, clk := disktest.NewSim(1), clock.NewFake(start)
+	fsys, clk := disktest.NewSim(1), clocktest.NewFake(start)
 	kept := time.Duration(0)
 	l := aged(t, fsys, clk, func(o *Options) { o.Retention = func() time.Duration { return kept } })
 	commit(t, l, 4, 100)
@@ -231,7 +231,7 @@ func TestRetentionOffAndChanged(t *testing.T) {
 // F7: a segment that cannot be removed keeps those behind it, also from later sweeps: a start
 // finds one unbroken run of offsets.
 func TestFailedUnlinkLeavesNoHole(t *testing.T) {
-	fsys, clk := disktest.NewSim(1), clock.NewFake(start)
+	fsys, clk := disktest.NewSim(1), clocktest.NewFake(start)
 	l := aged(t, fsys, clk)
 	sweep := func() {
 		t.Helper()
@@ -260,7 +260,7 @@ func TestFailedUnlinkLeavesNoHole(t *testing.T) {
 
 // F7, O13: what cannot be unlinked is reported and found again by the next open.
 func TestFailedUnlink_F7(t *testing.T) {
-	fsys, clk := disktest.NewSim(1), clock.NewFake(start)
+	fsys, clk := disktest.NewSim(1), clocktest.NewFake(start)
 	m := NewMetrics(nil)
 	l := aged(t, fsys, clk, func(o *Options) { o.Metrics = m })
 	commit(t, l, 4, 100)

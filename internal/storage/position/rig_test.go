@@ -11,9 +11,9 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
 
@@ -95,7 +95,7 @@ func covers(a, b model.Position) bool {
 type rig struct {
 	t   testing.TB
 	fs  disk.FS
-	clk *clock.Fake
+	clk *clocktest.Fake
 	c   *Committer
 	log *bytes.Buffer
 }
@@ -103,7 +103,7 @@ type rig struct {
 const interval = 300 * time.Millisecond // D of the rigs: three turns
 
 func newRig(t testing.TB, fsys disk.FS) *rig {
-	r := &rig{t: t, fs: fsys, clk: clock.NewFake(time.Unix(1_767_225_600, 0)), log: &bytes.Buffer{}}
+	r := &rig{t: t, fs: fsys, clk: clocktest.NewFake(time.Unix(1_767_225_600, 0)), log: &bytes.Buffer{}}
 	r.c = newCommitter(r.options())
 	return r
 }

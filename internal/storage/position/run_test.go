@@ -13,6 +13,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
@@ -23,7 +24,7 @@ const patience = 20 * time.Second
 // while there is something to do, and none again when all is durable.
 func TestGoroutine(t *testing.T) {
 	sim := durableDir(t)()
-	clk := clock.NewFake(time.Unix(1_767_225_600, 0))
+	clk := clocktest.NewFake(time.Unix(1_767_225_600, 0))
 	c := NewCommitter(Options{FS: sim, Clock: clk, Logger: telemetry.Discard(), Interval: interval,
 		Registry: prometheus.NewRegistry()})
 	s := &shard{pos: model.NoPosition()}

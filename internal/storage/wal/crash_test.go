@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
@@ -20,7 +21,7 @@ type script struct {
 	segment  int64
 	l        *Log
 	sim      *disktest.Sim
-	clk      *clock.Fake
+	clk      *clocktest.Fake
 	tried    uint64 // last seq handed to the log
 	acked    uint64 // last seq that was answered with success
 	advanced uint64 // last checkpoint accepted
@@ -34,7 +35,7 @@ func (w *script) options(s *disktest.Sim) Options {
 
 func (w *script) open(s *disktest.Sim) (err error) {
 	w.sim = s
-	w.clk = clock.NewFake(time.Unix(1_700_000_000, 0))
+	w.clk = clocktest.NewFake(time.Unix(1_700_000_000, 0))
 	w.l, err = Open(w.options(s))
 	return err
 }

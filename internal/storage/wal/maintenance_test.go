@@ -11,15 +11,15 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/testing/clocktest"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
-func fakeOptions(s *disktest.Sim) (Options, *clock.Fake) {
-	clk := clock.NewFake(time.Unix(1_700_000_000, 0))
+func fakeOptions(s *disktest.Sim) (Options, *clocktest.Fake) {
+	clk := clocktest.NewFake(time.Unix(1_700_000_000, 0))
 	o := options(s, testDir)
 	o.Clock = clk
 	return o, clk
@@ -41,7 +41,7 @@ func storedCheckpoint(t *testing.T, s *disktest.Sim) int64 {
 
 // settle moves the clock until the log has nothing to do any more, and returns the
 // number of I/O calls so far.
-func settle(t *testing.T, s *disktest.Sim, clk *clock.Fake) (calls int) {
+func settle(t *testing.T, s *disktest.Sim, clk *clocktest.Fake) (calls int) {
 	t.Helper()
 	quiet := 0
 	testutil.Eventually(t, waitMax, func() bool {

@@ -82,8 +82,8 @@ var floors = map[string]floor{
 
 // beside are the directories that stand beside the house. What is in them may
 // import anything, unless a rule below says otherwise; of the house, only tests may
-// import internal/testing/testutil and internal/testing/disktest, and nothing else of these.
-var beside = []string{"client", "bench", "tests", "internal/testing/testutil", "internal/testing/disktest", "internal/testing/lint", "internal/deps"}
+// import testutil, disktest and clocktest of internal/testing, and nothing else of these.
+var beside = []string{"client", "bench", "tests", "internal/testing/testutil", "internal/testing/disktest", "internal/testing/clocktest", "internal/testing/lint", "internal/deps"}
 
 // groups are the folders of internal, lowest first. A package imports only from its own group and lower ones.
 var groups = []string{"base", "storage", "cluster", "remote", "queue", "service", "api", "node"}
@@ -136,7 +136,7 @@ func refuseImport(f *source, from floor, to string) string {
 	switch {
 	case f.dir() == "client" && !f.test():
 		return "client is a public package of its own: it imports nothing of this module; copy the few lines you need"
-	case to == "internal/testing/testutil" || to == "internal/testing/disktest":
+	case to == "internal/testing/testutil" || to == "internal/testing/disktest" || to == "internal/testing/clocktest":
 		if f.test() || isBeside(f.dir()) {
 			return ""
 		}

@@ -1,16 +1,18 @@
-package clock
+package clocktest
 
 import (
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/narad-mq/narad/internal/base/clock"
 )
 
 var start = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
 
 // fired returns the value a timer has ready, or zero.
-func fired(t Timer) time.Time {
+func fired(t clock.Timer) time.Time {
 	select {
 	case v := <-t.C():
 		return v
@@ -76,16 +78,16 @@ func TestFakeTimerDueAtOnce(t *testing.T) {
 func TestTimerAt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := NewFake(start)
-		sleep := func(d time.Duration) { Sleep(t.Context(), Real(), d) }
-		for c, advance := range map[Clock]func(time.Duration){f: f.Advance, Real(): sleep} {
+		sleep := func(d time.Duration) { clock.Sleep(t.Context(), clock.Real(), d) }
+		for c, advance := range map[clock.Clock]func(time.Duration){f: f.Advance, clock.Real(): sleep} {
 			at := c.Now().Add(time.Second)
 			advance(time.Second - 1)
-			tm := TimerAt(c, at)
+			tm := clock.TimerAt(c, at)
 			if !fired(tm).IsZero() {
 				t.Errorf("%T: fired early", c)
 			}
 			advance(1)
-			if fired(tm).IsZero() || fired(TimerAt(c, at)).IsZero() {
+			if fired(tm).IsZero() || fired(clock.TimerAt(c, at)).IsZero() {
 				t.Errorf("%T: did not fire at its deadline", c)
 			}
 		}
@@ -94,7 +96,7 @@ func TestTimerAt(t *testing.T) {
 
 // stopAndReset checks the promise both clocks make: no stale value after Stop or
 // Reset, and both report whether the timer was armed.
-func stopAndReset(t *testing.T, c Clock, advance func(time.Duration)) {
+func stopAndReset(t *testing.T, c clock.Clock, advance func(time.Duration)) {
 	t.Helper()
 	tm := c.NewTimer(time.Second)
 	if !tm.Stop() || tm.Stop() {
@@ -148,7 +150,7 @@ func TestFakeStopAndReset(t *testing.T) {
 // The real clock keeps the same promises; in a bubble its time is free.
 func TestRealStopAndReset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := Real()
+		c := clock.Real()
 		before := c.Now()
 		advance := func(d time.Duration) {
 			<-c.NewTimer(d).C()

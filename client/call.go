@@ -207,8 +207,7 @@ func (c *Client) open(ctx context.Context, base string, r *request) (*http.Respo
 	}
 	resp, err := c.http.Do(req)
 	if err != nil {
-		var u *url.Error // its text repeats the URL, which may hold a message key
-		if errors.As(err, &u) {
+		if u, ok := errors.AsType[*url.Error](err); ok { // its text repeats the URL, which may hold a message key
 			err = u.Err
 		}
 		return nil, &ConnError{Node: base, Sent: !unsent(err), Err: err}

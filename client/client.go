@@ -106,8 +106,7 @@ func (o *options) baseURL(addr string) (string, error) {
 	}
 	u, err := url.Parse(addr)
 	if err != nil {
-		var bad *url.Error // its text quotes the address, which may hold a password
-		if errors.As(err, &bad) {
+		if bad, ok := errors.AsType[*url.Error](err); ok { // its text quotes the address, which may hold a password
 			err = bad.Err
 		}
 		return "", fmt.Errorf("narad client: base URL: %w", err)

@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"slices"
 	"strconv"
 	"sync/atomic"
 	"time"
@@ -14,10 +15,8 @@ import (
 var knownMethods = [...]string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "CONNECT", "OPTIONS", "TRACE", "OTHER"}
 
 func methodIndex(method string) int {
-	for i, m := range knownMethods {
-		if m == method {
-			return i
-		}
+	if i := slices.Index(knownMethods[:], method); i >= 0 {
+		return i
 	}
 	return len(knownMethods) - 1
 }
@@ -25,14 +24,7 @@ func methodIndex(method string) int {
 // knownStatuses are those whose series are cached: all that this package returns.
 var knownStatuses = [...]int{202, 200, 204, 201, 400, 401, 403, 404, 405, 409, 410, 413, 415, 421, 429, 499, 500, 503}
 
-func statusIndex(status int) int {
-	for i, s := range knownStatuses {
-		if s == status {
-			return i
-		}
-	}
-	return -1
-}
+func statusIndex(status int) int { return slices.Index(knownStatuses[:], status) }
 
 // series are the request metrics of one (route, method, status), resolved once.
 type series struct {

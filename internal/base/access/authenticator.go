@@ -2,6 +2,7 @@ package access
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/rand"
@@ -79,9 +80,7 @@ type scratch struct {
 
 // New returns an Authenticator over the users of the local replica.
 func New(o Options) *Authenticator {
-	if o.Cost == 0 {
-		o.Cost = DefaultCost
-	}
+	o.Cost = cmp.Or(o.Cost, DefaultCost)
 	queued := telemetry.Gauge(o.Registry, "narad_auth_verify_queued",
 		"Password checks that are queued or running, including those whose client has gone.")
 	secret := make([]byte, sha256.BlockSize)

@@ -1,6 +1,10 @@
 package access
 
-import "github.com/narad-mq/narad/internal/base/model"
+import (
+	"slices"
+
+	"github.com/narad-mq/narad/internal/base/model"
+)
 
 // Caller is the user behind a request, with that user's permissions. It is immutable and shared. A nil Caller has no
 // permissions.
@@ -82,12 +86,7 @@ func (c *Caller) patterns(action model.Action) []string {
 }
 
 func matchAny(patterns []string, name string) bool {
-	for _, p := range patterns {
-		if Match(p, name) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(patterns, func(p string) bool { return Match(p, name) })
 }
 
 // owns reports whether the topic names the caller as its owner.

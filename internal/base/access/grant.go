@@ -2,6 +2,7 @@ package access
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/narad-mq/narad/internal/base/model"
@@ -114,10 +115,5 @@ func validateGrant(g model.Grant) error {
 
 // givesAdmin reports whether grants hold the action admin.
 func givesAdmin(grants []model.Grant) bool {
-	for _, g := range grants {
-		if g.Action == model.ActionAdmin {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(grants, func(g model.Grant) bool { return g.Action == model.ActionAdmin })
 }

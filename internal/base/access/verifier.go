@@ -2,6 +2,7 @@ package access
 
 import (
 	"context"
+	"maps"
 	"sync"
 	"time"
 
@@ -163,11 +164,7 @@ func (v *verifier) sweep(now time.Duration) {
 	if len(v.buckets) < v.sweepAt {
 		return
 	}
-	for name, b := range v.buckets {
-		if b.isFull(now) {
-			delete(v.buckets, name)
-		}
-	}
+	maps.DeleteFunc(v.buckets, func(_ string, b *failures) bool { return b.isFull(now) })
 	v.sweepAt = max(bucketsIdle, 2*len(v.buckets))
 }
 

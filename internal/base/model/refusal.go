@@ -131,8 +131,7 @@ func refuse(err error, node bool) (Refusal, bool) {
 		if r.own {
 			out.Text = ownText(err, r.is)
 		}
-		var throttled *AuthThrottledError
-		if errors.As(err, &throttled) {
+		if throttled, ok := errors.AsType[*AuthThrottledError](err); ok {
 			out.RetryAfter = strconv.Itoa(throttled.RetryAfter)
 		}
 		return out, true

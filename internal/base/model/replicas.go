@@ -74,12 +74,7 @@ func (s *ReplicaSet) Settled() bool {
 	if len(s.InSync) != len(s.Replicas) || len(s.Eligible) > 0 || len(s.Replicas) > 0 && s.Leader != s.Replicas[0] {
 		return false
 	}
-	for _, v := range s.InSync {
-		if !slices.Contains(s.Replicas, v.Node) {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(s.InSync, func(v Volume) bool { return !slices.Contains(s.Replicas, v.Node) })
 }
 
 // WithInSync returns the set with new in-sync volumes. A volume that left stays eligible while fewer than the given

@@ -39,8 +39,7 @@ func (b *patternBudget) compile(src string) (*regexp.Regexp, error) {
 	}
 	parsed, err := syntax.Parse(src, syntax.Perl)
 	if err != nil {
-		var at *syntax.Error
-		if errors.As(err, &at) {
+		if at, ok := errors.AsType[*syntax.Error](err); ok {
 			return nil, fmt.Errorf("not an RE2 expression: %s", at.Code)
 		}
 		return nil, errors.New("not an RE2 expression")

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"maps"
 	"runtime"
 	"strings"
 	"sync"
@@ -127,11 +128,7 @@ func (l *Limiter) Allow(key string) bool {
 
 // forget makes room as limitKeysMax says. Caller holds mu.
 func (l *Limiter) forget(now time.Time) {
-	for k, t := range l.last {
-		if now.Sub(t) >= l.period {
-			delete(l.last, k)
-		}
-	}
+	maps.DeleteFunc(l.last, func(_ string, t time.Time) bool { return now.Sub(t) >= l.period })
 	for k := range l.last {
 		if len(l.last) <= limitKeysMax/2 {
 			return

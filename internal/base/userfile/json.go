@@ -2,6 +2,7 @@ package userfile
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -93,9 +94,7 @@ func DecodeJSON(name string, text []byte, into any) error {
 		return err
 	}
 	what, want := wrong.Field, "a number"
-	if what == "" {
-		what = "the document"
-	}
+	what = cmp.Or(what, "the document")
 	switch wrong.Type.Kind() {
 	case reflect.String:
 		want = "a string"

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/narad-mq/narad/internal/base/model"
@@ -23,9 +24,7 @@ func MovesOf(topic string, partition int, s *model.ReplicaSet) (moves []Move) {
 		return nil
 	}
 	m := Move{Topic: topic, Partition: partition, Reason: s.Reason, Since: s.Since}
-	if m.Reason == "" {
-		m.Reason = model.MoveRepair
-	}
+	m.Reason = cmp.Or(m.Reason, model.MoveRepair)
 	var from, to []string
 	for _, v := range s.InSync {
 		if !slices.Contains(s.Replicas, v.Node) {

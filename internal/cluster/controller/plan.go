@@ -224,12 +224,8 @@ func (p *planner) repair(short bool) {
 
 // asWanted reports whether a partition's target needs no repair, which is the common case.
 func (p *planner) asWanted(c *part) bool {
-	for _, h := range c.target {
-		if !p.receives(h) || p.isStuck(c, h) {
-			return false
-		}
-	}
-	return len(c.target) == c.view.Copies()
+	unfit := func(h int) bool { return !p.receives(h) || p.isStuck(c, h) }
+	return len(c.target) == c.view.Copies() && !slices.ContainsFunc(c.target, unfit)
 }
 
 // repairedTarget returns the closest target that has as many replicas as the topic wants, each on a member that may

@@ -1,6 +1,7 @@
 package metastore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -95,9 +96,7 @@ func supportByNode(servers []Server, members []model.Member, self string, own ca
 		}
 		recorded[m.ID] = true
 		build := m.Build
-		if build == "" {
-			build = "not reported"
-		}
+		build = cmp.Or(build, "not reported")
 		out = append(out, nodeSupport{m.ID, fmt.Sprintf("member %q (build %s) applies entry types up to %d", m.ID, build, reported(m)), reported(m)})
 	}
 	for _, server := range servers {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"sync"
 	"time"
@@ -176,11 +177,7 @@ func (c *Client) peer(addr string) (*peer, error) {
 		return p, nil
 	}
 	if len(c.peers) >= peersMax {
-		for a, p := range c.peers {
-			if p.idle() {
-				delete(c.peers, a)
-			}
-		}
+		maps.DeleteFunc(c.peers, func(_ string, p *peer) bool { return p.idle() })
 	}
 	if len(c.peers) >= peersMax {
 		return nil, fmt.Errorf("%w: %d", errTooMany, peersMax)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"net/http"
 	"strings"
@@ -124,11 +125,7 @@ func (o *unsupportedCache) remember(addr string, f feature) {
 
 // evict makes room by removing expired entries, then arbitrary ones if needed. The caller holds mu.
 func (o *unsupportedCache) evict(now time.Time) {
-	for k, until := range o.until {
-		if !now.Before(until) {
-			delete(o.until, k)
-		}
-	}
+	maps.DeleteFunc(o.until, func(_ unsupportedKey, until time.Time) bool { return !now.Before(until) })
 	for k := range o.until {
 		if len(o.until) < unsupportedCacheMax {
 			return

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -230,9 +231,7 @@ func (a *JoinAnswer) response(leader func() (id, addr string)) noderpc.Response 
 		return jsonResponse(a.Status, joinAnswer{a.Admission, a.Reason})
 	}
 	e := StatusError{Status: a.Status, Text: a.Reason, Code: a.Code, LeaderID: a.LeaderID, LeaderAddr: a.LeaderAddr}
-	if e.Text == "" {
-		e.Text = joinText(a.Status)
-	}
+	e.Text = cmp.Or(e.Text, joinText(a.Status))
 	if a.Status == http.StatusMisdirectedRequest {
 		e.Code = codeNotLeader
 		if e.LeaderID == "" && e.LeaderAddr == "" && leader != nil {

@@ -3,6 +3,7 @@ package fanout
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -121,12 +122,8 @@ func (c *cursor) awaitRestart(ctx context.Context, err error) bool {
 
 // isStopError reports whether an error only reflects a change that the reconciler is about to handle.
 func isStopError(err error) bool {
-	for _, is := range []error{errGone, model.ErrTopicNotFound, model.ErrTopicChanged, model.ErrNotOwner, model.ErrShuttingDown} {
-		if errors.Is(err, is) {
-			return true
-		}
-	}
-	return false
+	stops := []error{errGone, model.ErrTopicNotFound, model.ErrTopicChanged, model.ErrNotOwner, model.ErrShuttingDown}
+	return slices.ContainsFunc(stops, func(stop error) bool { return errors.Is(err, stop) })
 }
 
 // run copies until ctx ends (nil) or the cursor cannot go on.
@@ -285,13 +282,11 @@ func (c *cursor) finishBatch(slab commitlog.Slab, next int64) (pauseKind, error)
 
 // readFailed deals with the error of a read at next.
 func (c *cursor) readFailed(err error, next int64) (pauseKind, error) {
-	var failed *commitlog.ReadError
-	if errors.As(err, &failed) && failed.Unreadable() {
+	if failed, ok := errors.AsType[*commitlog.ReadError](err); ok && failed.Unreadable() {
 		return c.unreadable(failed, next)
 	}
 	c.rereading = false
-	var aged *model.AgedOutError
-	if errors.As(err, &aged) && aged.Oldest > next {
+	if aged, ok := errors.AsType[*model.AgedOutError](err); ok && aged.Oldest > next {
 		if c.stream != nil {
 			c.e.log.Error("fanout: remote child lost records the remote never received", c.attrs("remote", c.link.stub.Remote.Name, "from", next, "to", aged.Oldest)...)
 		}

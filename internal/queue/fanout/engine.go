@@ -1,6 +1,7 @@
 package fanout
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -127,13 +128,9 @@ func build(o Options) (*Engine, error) {
 	if o.FS == nil || o.Replica == nil || o.Leader == nil || o.Parents == nil || o.Placement == nil || o.Clock == nil || o.Logger == nil || o.Node == "" {
 		return nil, fmt.Errorf("%w: fan-out needs a file system, replica, leader, parents, placement, clock, logger and node id", model.ErrInvalid)
 	}
-	if o.MaxBatchRecords == 0 {
-		o.MaxBatchRecords = DefaultMaxBatchRecords
-	}
+	o.MaxBatchRecords = cmp.Or(o.MaxBatchRecords, DefaultMaxBatchRecords)
 	o.MaxBatchRecords = min(o.MaxBatchRecords, batchRecordsMax)
-	if o.MaxBatchBytes == 0 {
-		o.MaxBatchBytes = DefaultMaxBatchBytes
-	}
+	o.MaxBatchBytes = cmp.Or(o.MaxBatchBytes, DefaultMaxBatchBytes)
 	e := &Engine{
 		opts: o, log: o.Logger, limiter: telemetry.NewLimiter(o.Clock, warnEvery),
 		starts: make(chan struct{}, startsAtOnce),

@@ -1,6 +1,7 @@
 package fanout
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -66,9 +67,7 @@ func remoteStatus(parent, stub *model.TopicView, reports []*peer.CursorLag) *Rem
 		}
 		s.State = sender.Worse(s.State, part.State)
 		s.SourceDrained = s.SourceDrained && part.AckFrontier != nil && *part.AckFrontier >= min(part.StartOffset, *part.NextOffset) // FO-16
-		if s.BlockedAt == nil {
-			s.BlockedAt = part.BlockedAt
-		}
+		s.BlockedAt = cmp.Or(s.BlockedAt, part.BlockedAt)
 		s.Partitions = append(s.Partitions, part)
 	}
 	s.NeedsAttention, s.Advice, s.HeadroomSeconds = s.State.NeedsOperator(), s.State.Advice(), headroom(parent, s.LagSeconds)

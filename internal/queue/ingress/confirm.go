@@ -1,6 +1,7 @@
 package ingress
 
 import (
+	"maps"
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
@@ -80,11 +81,7 @@ func (c *confirmations) forget(now time.Time) {
 		return
 	}
 	c.forgetAt = now.Add(unconfirmedFor)
-	for k, until := range c.pending {
-		if !until.IsZero() && !now.Before(until) {
-			delete(c.pending, k)
-		}
-	}
+	maps.DeleteFunc(c.pending, func(_ identity, until time.Time) bool { return !until.IsZero() && !now.Before(until) })
 }
 
 // discard drops a record whose topic incarnation is not the current one, if the Raft leader has confirmed

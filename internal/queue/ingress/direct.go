@@ -3,6 +3,7 @@ package ingress
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -174,11 +175,7 @@ func (d *direct) send(key model.PartitionKey, c *directBatch) {
 // forget drops the lanes that are idle and not backing off. Caller holds mu.
 func (d *direct) forget() {
 	now := d.in.clock.Now()
-	for key, l := range d.lanes {
-		if !l.busy && !now.Before(l.backoffUntil) {
-			delete(d.lanes, key)
-		}
-	}
+	maps.DeleteFunc(d.lanes, func(_ model.PartitionKey, l *lane) bool { return !l.busy && !now.Before(l.backoffUntil) })
 }
 
 // run sends one commit after another until no batch waits.

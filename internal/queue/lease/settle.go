@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"maps"
 	"math"
 	"slices"
 	"time"
@@ -112,11 +113,7 @@ func (t *Table) Jump(oldest int64) (from int64, moved bool, ev Event) {
 	if oldest <= from {
 		return from, false, Event{}
 	}
-	for offset := range t.leases {
-		if offset < oldest {
-			delete(t.leases, offset)
-		}
-	}
+	maps.DeleteFunc(t.leases, func(offset int64, _ lease) bool { return offset < oldest })
 	t.waiting.cut(0, oldest, nil)
 	t.unread = slices.DeleteFunc(t.unread, func(a deferredStretch) bool { return a.End <= oldest })
 	for i := range t.unread {

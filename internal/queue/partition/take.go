@@ -222,8 +222,7 @@ func (p *Partition) handleReadError(sc *scratch, leases []lease.Lease, err error
 		return leases, nil
 	case errors.Is(err, model.ErrDamaged):
 		end := leases[0].Offset + 1
-		var damage *commitlog.DamageError
-		if errors.As(err, &damage) {
+		if damage, ok := errors.AsType[*commitlog.DamageError](err); ok {
 			end = max(end, min(damage.Next, p.log.HighWatermark())) // skip the whole damaged range at once
 		}
 		mine := upTo(leases, end)

@@ -335,12 +335,8 @@ func (l *Leader) Busy() bool {
 	if l.ended != nil {
 		return false
 	}
-	for _, f := range l.followers {
-		if f.busy {
-			return true
-		}
-	}
-	return l.proposed != nil || l.transferring || l.updateScheduled.Load() || !l.lead.Set.Settled()
+	busy := slices.ContainsFunc(l.followers, func(f *follower) bool { return f.busy })
+	return busy || l.proposed != nil || l.transferring || l.updateScheduled.Load() || !l.lead.Set.Settled()
 }
 
 // Leads reports whether this node may grant and settle leases. It may not while a change in flight may name another

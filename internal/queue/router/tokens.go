@@ -306,12 +306,7 @@ func (t *tokens) tokenless(topic string, w *waiting, now time.Time) bool {
 	if len(others) > 0 && t.r.Table.member(t.r.Table.node).Addr == "" {
 		return true
 	}
-	for _, o := range others {
-		if o.Alive && t.refuses(o.ID, now) {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(others, func(o Target) bool { return o.Alive && t.refuses(o.ID, now) })
 }
 
 func (t *tokens) refuses(owner string, now time.Time) bool {

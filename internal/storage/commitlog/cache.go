@@ -50,9 +50,7 @@ func NewPooledCache(pool *memory.Pool, files int) *Cache {
 }
 
 func newCache(limit int64, pool *memory.Pool, files int) *Cache {
-	if files == 0 {
-		files = FilesMax
-	}
+	files = cmp.Or(files, FilesMax)
 	return &Cache{limit: limit, pool: pool, sources: memory.NewLRU(pool, limit/2), filesMax: int64(files)}
 }
 

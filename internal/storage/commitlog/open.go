@@ -1,6 +1,7 @@
 package commitlog
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,9 +16,7 @@ import (
 // Open recovers a log. It reads the newest segment and stats the others; it creates
 // nothing, and a missing directory is an empty log.
 func Open(opt Options) (*Log, error) {
-	if opt.SegmentBytes == 0 {
-		opt.SegmentBytes = SegmentBytesDefault
-	}
+	opt.SegmentBytes = cmp.Or(opt.SegmentBytes, SegmentBytesDefault)
 	l := &Log{opt: opt, fs: disk.Watched{FS: opt.FS}}
 	l.opt.FS = &l.fs
 	l.sources.memory = opt.Cache.sources.NewEntry(l.sources.evict)

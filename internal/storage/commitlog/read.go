@@ -186,8 +186,7 @@ func (l *Log) readable(offset, end int64) error {
 // segment expired in the meantime, it reports that instead of the file system error. Next is capped at
 // end, because uncommitted records may still be replaced.
 func (l *Log) readFailed(offset, end int64, err error) error {
-	var d *DamageError
-	if errors.As(err, &d) {
+	if d, ok := errors.AsType[*DamageError](err); ok {
 		d.Next = min(d.Next, end)
 		return err
 	}

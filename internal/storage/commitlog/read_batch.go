@@ -32,8 +32,7 @@ func (l *Log) Slab(dst []Stored, from int64, lim SlabLimit) (Slab, error) {
 	for {
 		err := l.read(&r)
 		s := Slab{Records: r.dst, Next: r.next, Skipped: skipped, Gated: r.gated}
-		var d *DamageError
-		if errors.As(err, &d) {
+		if d, ok := errors.AsType[*DamageError](err); ok {
 			skipped += d.Next - r.next
 			r.next, r.bad = d.Next, false
 			continue

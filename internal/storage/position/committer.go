@@ -5,6 +5,8 @@ import (
 	"errors"
 	"hash/crc32"
 	"log/slog"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -240,10 +242,7 @@ func (c *Committer) room() bool {
 // releaseAll closes every held descriptor but those of files that hang.
 func (c *Committer) releaseAll() {
 	c.mu.Lock()
-	held := make([]*Tracked, 0, len(c.shared.held))
-	for t := range c.shared.held {
-		held = append(held, t)
-	}
+	held := slices.Collect(maps.Keys(c.shared.held))
 	c.mu.Unlock()
 	for _, t := range held {
 		if t.mu.TryLock() {

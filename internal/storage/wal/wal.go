@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -108,9 +109,7 @@ func Open(o Options) (*Log, error) {
 	if o.SegmentBytes < 0 || o.ReserveBytes < 0 {
 		return nil, fmt.Errorf("%w: WAL segment bytes %d, reserve bytes %d: neither may be negative", model.ErrInvalid, o.SegmentBytes, o.ReserveBytes)
 	}
-	if o.SegmentBytes == 0 {
-		o.SegmentBytes = segmentBytesDefault
-	}
+	o.SegmentBytes = cmp.Or(o.SegmentBytes, segmentBytesDefault)
 	o.Dir = path.Clean(o.Dir)
 	if err := disk.MkdirDurable(o.FS, o.Dir); err != nil {
 		return nil, fmt.Errorf("ingress WAL: %w", err)

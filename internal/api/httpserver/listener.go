@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/workers"
 )
 
 // idleMin is how long a connection must be idle before it may be evicted. Until then the first request
@@ -143,10 +144,7 @@ func (c *limitConn) Close() error {
 	c.in.mu.Lock()
 	delete(c.in.open, c)
 	c.in.mu.Unlock()
-	select {
-	case c.in.freed <- struct{}{}:
-	default:
-	}
+	workers.Wake(c.in.freed)
 	return err
 }
 

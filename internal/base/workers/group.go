@@ -1,4 +1,4 @@
-// Package workers provides a group of goroutines that is safe to add to while its owner is closing.
+// Package workers runs and wakes background goroutines.
 package workers
 
 import "sync"
@@ -27,4 +27,14 @@ func (g *Group) Close() {
 	g.closed = true
 	g.mu.Unlock()
 	g.running.Wait()
+}
+
+// Wake puts a token into a channel of capacity 1 without blocking. The receiver reads the shared state
+// after taking the token, so it never misses state set before Wake: either this token is new, or an
+// earlier one has not been taken yet.
+func Wake(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
 }

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"sync"
+
+	"github.com/narad-mq/narad/internal/base/workers"
 )
 
 // notifier delivers the names of changed topics to subscribers on one goroutine. Repeated changes
@@ -34,10 +36,7 @@ func (n *notifier) push(names []string) {
 			n.queue = append(n.queue, name)
 		}
 	}
-	select {
-	case n.wake <- struct{}{}:
-	default:
-	}
+	workers.Wake(n.wake)
 }
 
 // subscribe returns the function that ends the subscription; a call already begun

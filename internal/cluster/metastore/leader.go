@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/workers"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 )
 
@@ -75,10 +76,7 @@ func (s *Store) prepareToLead() {
 		if err == nil && s.raft.State() == raft.Leader && s.raft.CurrentTerm() == term {
 			s.term.Store(term)
 			s.caughtUpOnce.Do(func() { close(s.caughtUp) })
-			select {
-			case s.elected <- struct{}{}:
-			default:
-			}
+			workers.Wake(s.elected)
 			return
 		}
 		s.log.Debug("metastore: new leader is not ready to write yet", "term", term, "err", err)

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/workers"
 )
 
 // silenceMax is how long a node trusts its metadata without hearing from other nodes. A leader
@@ -50,10 +51,7 @@ func (c *Contact) noteContact(at int64) {
 	last := c.last.Load()
 	if last != 0 && at-last > int64(silenceMax) {
 		c.silences.Add(1) // before last, so that a reader of the new last also sees this
-		select {
-		case c.silent <- struct{}{}:
-		default:
-		}
+		workers.Wake(c.silent)
 	}
 	c.last.Store(max(last, at))
 	c.lastHeard.Store(max(c.lastHeard.Load(), at))

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/workers"
 )
 
 // beatsPerTimeout is the number of heartbeats per heartbeat timeout. The leader's lease and
@@ -76,10 +77,7 @@ func (p *pacer) await(r leader, to raft.ServerID, term uint64) bool {
 	p.due[to] = next
 	if next.Sub(p.prompted) > every/2 {
 		p.prompted = next
-		select {
-		case p.prompt <- struct{}{}:
-		default:
-		}
+		workers.Wake(p.prompt)
 	}
 	return true
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/narad-mq/narad/internal/base/workers"
 )
 
 // repeatUnanswered is how long a follower may go without responding before a redundant request is
@@ -203,10 +204,7 @@ func (t *Transport) AnnounceCommit(index, term uint64) {
 	defer t.mu.Unlock()
 	t.committed = entryID{index, term}
 	for p := range t.pipelines {
-		select {
-		case p.wake <- struct{}{}:
-		default: // a wakeup is already pending
-		}
+		workers.Wake(p.wake)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/cluster/peer"
@@ -311,12 +312,7 @@ func (t *taker) retry(ctx context.Context, try func() error) error {
 			errors.Is(err, model.ErrFormatVersion) || t.Clock.Now().After(until) {
 			return err
 		}
-		pause := t.Clock.NewTimer(retryPause)
-		select {
-		case <-pause.C():
-		case <-ctx.Done():
-			pause.Stop()
-		}
+		clock.Sleep(ctx, t.Clock, retryPause)
 	}
 	return ctx.Err()
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/workers"
 	"github.com/narad-mq/narad/internal/queue/partition"
 )
 
@@ -47,10 +48,7 @@ func (g *expirer) schedule(p *partition.Partition, at int64) {
 	g.due[p] = at
 	if at < g.first {
 		g.first = at
-		select {
-		case g.poke <- struct{}{}:
-		default:
-		}
+		workers.Wake(g.poke)
 	}
 }
 

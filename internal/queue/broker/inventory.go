@@ -5,6 +5,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/workers"
 )
 
 // inventoryEvery is the shortest time between two inventory passes.
@@ -24,10 +25,7 @@ func newInventory(b *Broker) *inventory {
 }
 
 func (i *inventory) poke() {
-	select {
-	case i.ask <- struct{}{}:
-	default:
-	}
+	workers.Wake(i.ask)
 }
 
 func (i *inventory) run() {

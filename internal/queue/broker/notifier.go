@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/workers"
 )
 
 // notifier sends announcements to other nodes on behalf of the pump, and releases
@@ -54,10 +55,7 @@ func (n *notifier) announce(t *topic, tk *token) *announcement {
 		n.b.workers.Go(func() { n.send(tk.node, o) })
 	}
 	if len(n.due) == 1 {
-		select {
-		case n.poke <- struct{}{}:
-		default:
-		}
+		workers.Wake(n.poke)
 	}
 	return a
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
+	"github.com/narad-mq/narad/internal/base/workers"
 )
 
 // pumpWarnEvery rate-limits the warnings that are logged through pump.warn.
@@ -36,10 +37,7 @@ func (p *pump) kick(t *topic) {
 	p.mu.Lock()
 	p.topic = append(p.topic, t)
 	p.mu.Unlock()
-	select {
-	case p.wake <- struct{}{}:
-	default:
-	}
+	workers.Wake(p.wake)
 }
 
 func (p *pump) run(b *Broker) {

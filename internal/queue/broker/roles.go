@@ -7,6 +7,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/workers"
 	"github.com/narad-mq/narad/internal/queue/partition"
 	"github.com/narad-mq/narad/internal/queue/replica"
 )
@@ -33,10 +34,7 @@ func (r *roles) enqueue(topic string) {
 	r.mu.Lock()
 	r.names[topic] = struct{}{}
 	r.mu.Unlock()
-	select {
-	case r.wake <- struct{}{}:
-	default:
-	}
+	workers.Wake(r.wake)
 }
 
 func (r *roles) run() {

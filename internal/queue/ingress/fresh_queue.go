@@ -3,6 +3,7 @@ package ingress
 import (
 	"sync"
 
+	"github.com/narad-mq/narad/internal/base/workers"
 	"github.com/narad-mq/narad/internal/storage/wal"
 )
 
@@ -62,10 +63,7 @@ func (h *freshQueue) push(first uint64, entries []wal.Entry) {
 		h.next = h.end
 	}
 	h.mu.Unlock()
-	select {
-	case h.wake <- struct{}{}:
-	default:
-	}
+	workers.Wake(h.wake)
 }
 
 // take returns the group that contains seq frontier. If there is none, the records from frontier up to

@@ -29,6 +29,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
+	"github.com/narad-mq/narad/internal/base/workers"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
 	"github.com/narad-mq/narad/internal/storage/datadir"
 	"github.com/narad-mq/narad/internal/storage/disk"
@@ -153,19 +154,13 @@ func (r *Reclaimer) Deleted(name string, id model.Incarnation) {
 
 // SweepSoon asks for a sweep in the background.
 func (r *Reclaimer) SweepSoon() {
-	select {
-	case r.sweepC <- struct{}{}:
-	default:
-	}
+	workers.Wake(r.sweepC)
 }
 
 // TopicChanged is for the metastore's subscription. A delete or recreate whose purge this
 // node missed is found by a sweep that follows within 30 s. It never blocks.
 func (r *Reclaimer) TopicChanged(string, *model.TopicView) {
-	select {
-	case r.changedC <- struct{}{}:
-	default:
-	}
+	workers.Wake(r.changedC)
 }
 
 // Close stops the goroutine, even in the middle of a removal, and waits for it unless the disk hangs. It

@@ -7,6 +7,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/workers"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 )
 
@@ -59,10 +60,7 @@ func (w *ownerless) join() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.waiting++; w.waiting == 1 {
-		select {
-		case w.poke <- struct{}{}:
-		default:
-		}
+		workers.Wake(w.poke)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/workers"
 	"github.com/narad-mq/narad/internal/cluster/peer"
 )
 
@@ -131,10 +132,7 @@ func (t *tokens) renew(topic string) {
 // markDirty makes run check a topic before the next round. Caller holds mu.
 func (t *tokens) markDirty(topic string) {
 	t.dirty[topic] = struct{}{}
-	select {
-	case t.poke <- struct{}{}:
-	default:
-	}
+	workers.Wake(t.poke)
 }
 
 // spent notes that an owner has used up its token.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/workers"
 	"github.com/narad-mq/narad/internal/remote/remote"
 )
 
@@ -101,7 +102,7 @@ func (l *link) withdrawRoute(r *route) {
 	defer l.mu.Unlock()
 	if l.now.route == r {
 		l.now.route = nil
-		signal(l.withdrawn)
+		workers.Wake(l.withdrawn)
 	}
 }
 

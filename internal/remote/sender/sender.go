@@ -13,6 +13,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
+	"github.com/narad-mq/narad/internal/base/workers"
 	"github.com/narad-mq/narad/internal/remote/remote"
 )
 
@@ -60,7 +61,7 @@ func (s *Sender) TopicChanged(_ string, v *model.TopicView) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if l := s.links[v.AttachEpoch]; l != nil {
-		signal(l.edited)
+		workers.Wake(l.edited)
 	}
 }
 
@@ -119,12 +120,4 @@ func (s *Sender) gateOf(name string) (*gate, error) {
 		s.gates[name] = newGate(&s.opts, client)
 	}
 	return s.gates[name], nil
-}
-
-// signal leaves a wake-up in a channel of one slot.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

@@ -110,14 +110,7 @@ func (s *Seeder) run() {
 		if s.failed {
 			pause = seedRetry
 		}
-		timer := s.Clock.NewTimer(pause)
-		select {
-		case <-timer.C():
-		case <-s.ctx.Done():
-			timer.Stop()
-			return
-		}
-		if s.attempt() {
+		if !clock.Sleep(s.ctx, s.Clock, pause) || s.attempt() {
 			return
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
+	"github.com/narad-mq/narad/internal/base/workers"
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
@@ -199,10 +200,7 @@ func (c *Committer) dirty(t *Tracked) {
 	}
 	c.mu.Unlock()
 	if first {
-		select {
-		case c.wake <- struct{}{}:
-		default: // one is pending already
-		}
+		workers.Wake(c.wake)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/workers"
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
@@ -73,7 +74,7 @@ func (l *Log) Advance(seq uint64) error {
 	c.value = c.asked
 	if !c.dirty {
 		c.dirty = true
-		wake(l.signals.maintenance)
+		workers.Wake(l.signals.maintenance)
 	}
 	return nil
 }

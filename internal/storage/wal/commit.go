@@ -3,6 +3,7 @@ package wal
 import (
 	"fmt"
 
+	"github.com/narad-mq/narad/internal/base/workers"
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
@@ -28,7 +29,6 @@ type tail struct {
 // commitLoop is the committer goroutine. It waits only on its wake channel and needs no timer: a batch is
 // staged before its wake-up is sent, and after every wake-up the loop takes batches until none is left.
 func (l *Log) commitLoop() {
-	defer l.running.Done()
 	for {
 		b, last := l.stage.take()
 		if b != nil {
@@ -170,7 +170,7 @@ func (l *Log) roll() error {
 	}
 	l.catalog.push(t.seg, t.file)
 	l.tail = t
-	wake(l.signals.maintenance)
+	workers.Wake(l.signals.maintenance)
 	return nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/workers"
 )
 
 // rotateBytes is the size above which a fully dispatched active segment is replaced.
@@ -14,7 +15,6 @@ const rotateBytes = 1 << 20
 // maintain is the maintenance goroutine. A timer is armed only while the checkpoint is not synced,
 // the free space is low, or something that failed is to be tried again.
 func (l *Log) maintain() {
-	defer l.running.Done()
 	timer := clock.Stopped(l.opt.Clock)
 	defer timer.Stop()
 	for {
@@ -52,7 +52,7 @@ func (l *Log) retire(now time.Time) (again time.Time) {
 	}
 	if l.check.synced == l.next.Load() && l.catalog.activeEnd() > rotateBytes {
 		l.signals.rotate.Store(true)
-		wake(l.signals.committer)
+		workers.Wake(l.signals.committer)
 	}
 	return time.Time{}
 }

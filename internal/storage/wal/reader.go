@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/workers"
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
@@ -41,7 +42,7 @@ func (s *source) ReadAt(b []byte, off int64) (int, error) {
 	}
 	n, err := f.ReadAt(b, off)
 	if s.log.catalog.unpin(s.seg) {
-		wake(s.log.signals.maintenance)
+		workers.Wake(s.log.signals.maintenance)
 	}
 	return n, err
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/workers"
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
@@ -58,7 +59,7 @@ func (l *Log) noteWritten(n int64) {
 		return
 	}
 	l.space.asked.Store(true)
-	wake(l.signals.maintenance)
+	workers.Wake(l.signals.maintenance)
 }
 
 // watchSpace checks the free space if that was requested or while appends are being rejected.
@@ -93,7 +94,7 @@ func (l *Log) takeSpace(n int64) error {
 		l.readSpace()
 		if !l.space.take(n) {
 			if l.space.low.Load() {
-				wake(l.signals.maintenance) // to check again
+				workers.Wake(l.signals.maintenance) // to check again
 			}
 			return l.noRoom(n)
 		}

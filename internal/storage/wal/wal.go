@@ -17,6 +17,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
+	"github.com/narad-mq/narad/internal/base/workers"
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
@@ -136,9 +137,8 @@ func Open(o Options) (*Log, error) {
 		return nil, errors.Join(fmt.Errorf("ingress WAL: %w", err), l.release())
 	}
 	l.readSpace()
-	l.running.Add(2)
-	go l.commitLoop()
-	go l.maintain()
+	l.running.Go(l.commitLoop)
+	l.running.Go(l.maintain)
 	return l, nil
 }
 
@@ -187,7 +187,7 @@ func (l *Log) append(ctx context.Context, es []Entry) error {
 	if err != nil {
 		return err
 	}
-	wake(l.signals.committer)
+	workers.Wake(l.signals.committer)
 	return at.wait()
 }
 
@@ -234,7 +234,7 @@ func (l *Log) Close() error {
 
 func (l *Log) close() error {
 	l.stage.close()
-	wake(l.signals.committer)
+	workers.Wake(l.signals.committer)
 	close(l.signals.stop)
 	l.running.Wait()
 
@@ -255,14 +255,4 @@ func (l *Log) close() error {
 // release closes what the log holds open.
 func (l *Log) release() error {
 	return errors.Join(l.check.close(), l.releaseActive(), l.catalog.home.Close())
-}
-
-// wake puts a token into a channel of capacity 1 without blocking. The receiver reads the shared state
-// after taking the token, so it never misses state set before wake: either this token is new, or an
-// earlier one has not been taken yet.
-func wake(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

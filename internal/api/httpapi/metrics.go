@@ -48,22 +48,18 @@ type routeMetrics struct {
 }
 
 func newMetrics(reg prometheus.Registerer) *metrics {
-	counter := func(name, help string, labels ...string) *prometheus.CounterVec {
-		return telemetry.Register(reg, prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels))
-	}
 	m := &metrics{
-		requests: counter("narad_http_requests_total", "HTTP requests answered.", "route", "method", "status"),
+		requests: telemetry.CounterVec(reg, "narad_http_requests_total", "HTTP requests answered.", "route", "method", "status"),
 		duration: telemetry.Register(reg, prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "narad_http_request_duration_seconds", Help: "Time from the headers of a request to its answer.",
 			Buckets: telemetry.BucketsHTTP, NativeHistogramBucketFactor: 1.1, NativeHistogramMaxBucketNumber: 100,
 		}, []string{"route", "method", "status"})),
-		inFlight: telemetry.Register(reg, prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "narad_http_requests_in_flight", Help: "HTTP requests being served."})),
+		inFlight:     telemetry.Gauge(reg, "narad_http_requests_in_flight", "HTTP requests being served."),
 		serverErrors: telemetry.Errors(reg).WithLabelValues("http", "5xx"),
 		routes:       map[*route]*routeMetrics{},
 	}
-	in := counter("narad_http_request_bytes_in_total", "Declared bytes of request bodies.", "route")
-	out := counter("narad_http_response_bytes_out_total", "Bytes of response bodies.", "route")
+	in := telemetry.CounterVec(reg, "narad_http_request_bytes_in_total", "Declared bytes of request bodies.", "route")
+	out := telemetry.CounterVec(reg, "narad_http_response_bytes_out_total", "Bytes of response bodies.", "route")
 	add := func(r *route) {
 		m.routes[r] = &routeMetrics{bytesIn: in.WithLabelValues(r.label()), bytesOut: out.WithLabelValues(r.label())}
 	}

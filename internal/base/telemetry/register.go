@@ -45,6 +45,19 @@ func CounterVec(reg prometheus.Registerer, name, help string, labels ...string) 
 	return Register(reg, prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels))
 }
 
+// GaugeFunc returns an unregistered gauge that calls read at each scrape.
+func GaugeFunc(name, help string, read func() float64) prometheus.Collector {
+	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, read)
+}
+
+// Flag is the value of a gauge for a condition: 1 or 0.
+func Flag(on bool) float64 {
+	if on {
+		return 1
+	}
+	return 0
+}
+
 // RegisterAll registers the collectors of a part that may be reopened in this process. It registers all of them,
 // until unregister is called, or none. A nil registry registers none.
 func RegisterAll(reg prometheus.Registerer, all ...prometheus.Collector) (unregister func(), err error) {

@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -22,36 +23,25 @@ type metrics struct {
 
 func newMetrics(applied *atomic.Uint64) *metrics {
 	m := &metrics{
-		applyErrors: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "narad_metastore_apply_errors_total", Help: "Failed attempts to apply a Raft entry, by cause.",
-		}, []string{"kind"}),
-		snapshotFailures: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "narad_metastore_snapshot_failures_total", Help: "Snapshots of the metadata database that failed.",
-		}),
+		applyErrors:      telemetry.CounterVec(nil, "narad_metastore_apply_errors_total", "Failed attempts to apply a Raft entry, by cause.", "kind"),
+		snapshotFailures: telemetry.Counter(nil, "narad_metastore_snapshot_failures_total", "Snapshots of the metadata database that failed."),
 	}
 	for _, kind := range []string{"storage", "unknown_entry_type", "undecodable", "newer_database", "another_history", "other_cluster"} {
 		m.applyErrors.WithLabelValues(kind)
 	}
 	m.all = []prometheus.Collector{m.applyErrors, m.snapshotFailures}
 	gauge := func(name, help string, read func() float64) {
-		m.all = append(m.all, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, read))
+		m.all = append(m.all, telemetry.GaugeFunc(name, help, read))
 	}
 	gauge("narad_metastore_fsm_bytes", "Size of fsm.db in bytes; a snapshot needs this much free space.", func() float64 { return float64(m.fsmBytes.Load()) })
 	gauge("narad_metastore_applied_index", "Highest index whose effects are stored.", func() float64 { return float64(applied.Load()) })
-	gauge("narad_metastore_apply_stalled", "1 while retrying a failed disk write.", func() float64 { return flag(&m.applyStalled) })
-	gauge("narad_metastore_apply_stopped", "1 once this node stopped applying entries.", func() float64 { return flag(&m.applyStopped) })
+	gauge("narad_metastore_apply_stalled", "1 while retrying a failed disk write.", func() float64 { return telemetry.Flag(m.applyStalled.Load()) })
+	gauge("narad_metastore_apply_stopped", "1 once this node stopped applying entries.", func() float64 { return telemetry.Flag(m.applyStopped.Load()) })
 	gauge("narad_metastore_snapshot_bytes", "Size of the last snapshot written here.", func() float64 { return float64(m.snapshotBytes.Load()) })
 	gauge("narad_metastore_snapshot_duration_seconds", "Duration of the last snapshot written here, copy included.", func() float64 {
 		return time.Duration(m.snapshotNanos.Load()).Seconds()
 	})
 	return m
-}
-
-func flag(b *atomic.Bool) float64 {
-	if b.Load() {
-		return 1
-	}
-	return 0
 }
 
 // Describe implements prometheus.Collector.

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/hashicorp/raft"
+	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -27,7 +28,7 @@ func newCollector(s *Store) *collector {
 		others: []prometheus.Collector{s.machine},
 	}
 	add := func(name, help string, read func() float64) {
-		c.others = append(c.others, prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, read))
+		c.others = append(c.others, telemetry.GaugeFunc(name, help, read))
 	}
 	add("narad_raft_term", "Current Raft term.", func() float64 { return float64(s.raft.CurrentTerm()) })
 	add("narad_raft_last_log_index", "Last index in the Raft log or snapshot.", func() float64 { return float64(s.raft.LastIndex()) })
@@ -36,20 +37,13 @@ func newCollector(s *Store) *collector {
 	add("narad_raft_fsm_pending", "Batches waiting for the state machine.", s.fsmPending)
 	add("narad_raft_has_leader", "1 while a leader is known.", func() float64 {
 		_, addr := s.Leader()
-		return flag(addr != "")
+		return telemetry.Flag(addr != "")
 	})
 	add("narad_raft_last_contact_seconds", "Time since contact with the leader; 0 on the leader.", s.contactSeconds)
 	add("narad_raft_voters", "Voters in the latest configuration.", func() float64 { return s.servers(true) })
 	add("narad_raft_nonvoters", "Non-voters in the latest configuration.", func() float64 { return s.servers(false) })
-	add("narad_raft_may_vote", "1 once this node has caught up with its cluster; until then it does not vote.", func() float64 { return flag(s.Votes()) })
+	add("narad_raft_may_vote", "1 once this node has caught up with its cluster; until then it does not vote.", func() float64 { return telemetry.Flag(s.Votes()) })
 	return c
-}
-
-func flag(b bool) float64 {
-	if b {
-		return 1
-	}
-	return 0
 }
 
 // Describe implements prometheus.Collector.
@@ -66,7 +60,7 @@ func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 func (c *collector) Collect(ch chan<- prometheus.Metric) {
 	now := c.store.raft.State()
 	for _, state := range []raft.RaftState{raft.Follower, raft.Candidate, raft.Leader, raft.Shutdown} {
-		ch <- prometheus.MustNewConstMetric(c.state, prometheus.GaugeValue, flag(state == now), strings.ToLower(state.String()))
+		ch <- prometheus.MustNewConstMetric(c.state, prometheus.GaugeValue, telemetry.Flag(state == now), strings.ToLower(state.String()))
 	}
 	if leaf, ca, ok := c.store.transport.CertificateExpiry(); ok {
 		ch <- prometheus.MustNewConstMetric(c.expiry, prometheus.GaugeValue, float64(leaf.Unix()), "leaf")

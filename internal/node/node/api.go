@@ -3,8 +3,6 @@ package node
 import (
 	"context"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/narad-mq/narad/internal/api/httpapi"
 	"github.com/narad-mq/narad/internal/api/httpserver"
 	"github.com/narad-mq/narad/internal/base/access"
@@ -49,9 +47,7 @@ func (n *Node) loadCertificate() (*httpserver.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	return cert, n.reg.Register(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "narad_http_tls_cert_not_after_seconds", Help: "Unix time at which the certificate of the API port expires.",
-	}, func() float64 { return float64(cert.NotAfter().Unix()) }))
+	return cert, n.reg.Register(telemetry.GaugeFunc("narad_http_tls_cert_not_after_seconds", "Unix time at which the certificate of the API port expires.", func() float64 { return float64(cert.NotAfter().Unix()) }))
 }
 
 // openAccess starts the authenticator. On a secured node it also creates the first user,

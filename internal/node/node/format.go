@@ -9,10 +9,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/cluster/peer"
 	"github.com/narad-mq/narad/internal/storage/disk"
@@ -125,9 +124,7 @@ func (n *Node) proposeFormat(ctx context.Context, raise catalog.RaiseFormat) err
 // there: by the log, a snapshot or a restore. Once the mark is the newest format, nothing runs.
 func (n *Node) followFormat(context.Context) error {
 	mark := n.replica.mark
-	n.reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "narad_data_format", Help: "Data format that this node's data directory is marked with.",
-	}, func() float64 { return float64(mark.get()) }))
+	n.reg.MustRegister(telemetry.GaugeFunc("narad_data_format", "Data format that this node's data directory is marked with.", func() float64 { return float64(mark.get()) }))
 	if err := mark.raise(n.store.Format()); err != nil || mark.get() == model.NewestDataFormat {
 		return err
 	}

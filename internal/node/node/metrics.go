@@ -24,9 +24,7 @@ func registerProcess(reg *prometheus.Registry, b Build) {
 // registerBoot adds the series that exist once the node has come up.
 func registerBoot(reg prometheus.Registerer, took interface{ Seconds() float64 }, ready func() error) {
 	telemetry.Gauge(reg, "narad_boot_duration_seconds", "Time from process start to the \"http listening\" log line; set once.").Set(took.Seconds())
-	reg.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "narad_ready", Help: "1 while /readyz returns 200.",
-	}, func() float64 {
+	reg.MustRegister(telemetry.GaugeFunc("narad_ready", "1 while /readyz returns 200.", func() float64 {
 		if ready() != nil {
 			return 0
 		}
@@ -37,8 +35,8 @@ func registerBoot(reg prometheus.Registerer, took interface{ Seconds() float64 }
 // registerRenamed exports a gauge under its name and, for existing dashboards, its deprecated name.
 func registerRenamed(reg prometheus.Registerer, name, deprecated, help string, value func() float64) {
 	reg.MustRegister(
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, value),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: deprecated, Help: "Deprecated: use " + name + ". " + help}, value),
+		telemetry.GaugeFunc(name, help, value),
+		telemetry.GaugeFunc(deprecated, "Deprecated: use "+name+". "+help, value),
 	)
 }
 

@@ -33,9 +33,6 @@ type metrics struct {
 }
 
 func newMetrics(b *Broker) *metrics {
-	counter := func(name, help string) prometheus.Counter {
-		return prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
-	}
 	reg := b.opts.Registry
 	m := &metrics{
 		reg:     reg,
@@ -46,22 +43,19 @@ func newMetrics(b *Broker) *metrics {
 			Buckets:                     telemetry.BucketsWait,
 			NativeHistogramBucketFactor: 1.1, NativeHistogramMaxBucketNumber: 100, NativeHistogramMinResetDuration: time.Hour,
 		}, []string{"topic", "outcome"}),
-		empty: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "narad_consume_empty_total", Help: "Consumes that returned nothing."}, []string{"topic"}),
-		rejected: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "narad_ack_rejected_total", Help: "Acks, extends and nacks that were rejected or failed."}, []string{"reason"}),
-		evicted:    counter("narad_idle_logs_evicted_total", "Partition logs closed for idleness."),
-		handedOver: counter("narad_handovers_total", "Partition leadership transfers from this node to another replica."),
-		coldSwept:  counter("narad_cold_retention_swept_total", "Closed partitions opened to delete expired data."),
-		panics:     counter("narad_retention_panics_total", "Recovered panics in retention; the partition is then skipped for 30 minutes."),
-		coldPanics: counter("narad_cold_retention_panics_total", "Deprecated: use narad_retention_panics_total."),
+		empty:      telemetry.CounterVec(reg, "narad_consume_empty_total", "Consumes that returned nothing.", "topic"),
+		rejected:   telemetry.CounterVec(reg, "narad_ack_rejected_total", "Acks, extends and nacks that were rejected or failed.", "reason"), // shared with the router
+		evicted:    telemetry.Counter(reg, "narad_idle_logs_evicted_total", "Partition logs closed for idleness."),
+		handedOver: telemetry.Counter(reg, "narad_handovers_total", "Partition leadership transfers from this node to another replica."),
+		coldSwept:  telemetry.Counter(reg, "narad_cold_retention_swept_total", "Closed partitions opened to delete expired data."),
+		panics:     telemetry.Counter(reg, "narad_retention_panics_total", "Recovered panics in retention; the partition is then skipped for 30 minutes."),
+		coldPanics: telemetry.Counter(reg, "narad_cold_retention_panics_total", "Deprecated: use narad_retention_panics_total."),
 		state:      newCollector(b),
 	}
 	m.passedOver = telemetry.Errors(reg).WithLabelValues("storage", "partition_unusable")
-	m.rejected = telemetry.Register(reg, m.rejected) // shared with the router
 	m.noLease = m.rejected.WithLabelValues(RejectNoLease)
 	if reg != nil {
-		reg.MustRegister(m.waited, m.empty, m.evicted, m.handedOver, m.coldSwept, m.panics, m.coldPanics, m.state)
+		reg.MustRegister(m.waited, m.state)
 	}
 	return m
 }

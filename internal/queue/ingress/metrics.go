@@ -27,22 +27,10 @@ const (
 
 func newMetrics() *metrics {
 	m := &metrics{
-		rejections: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "narad_produce_rejections_total",
-			Help: "Produce requests rejected before storing, by topic and reason.",
-		}, []string{"topic", "reason"}),
-		rerouted: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "narad_produce_rerouted_records_total",
-			Help: "Records rerouted to another partition because their partition's leader is unavailable.",
-		}, []string{"topic"}),
-		discarded: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "narad_produce_discarded_records_total",
-			Help: "Accepted records dropped because the Raft leader confirmed that their topic is deleted.",
-		}, []string{"reason"}),
-		damaged: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "narad_ingress_damaged_records_total",
-			Help: "Accepted records that could not be read from the ingress WAL in two attempts; their remains are in *.damaged files in the WAL's directory.",
-		}),
+		rejections: telemetry.CounterVec(nil, "narad_produce_rejections_total", "Produce requests rejected before storing, by topic and reason.", "topic", "reason"),
+		rerouted:   telemetry.CounterVec(nil, "narad_produce_rerouted_records_total", "Records rerouted to another partition because their partition's leader is unavailable.", "topic"),
+		discarded:  telemetry.CounterVec(nil, "narad_produce_discarded_records_total", "Accepted records dropped because the Raft leader confirmed that their topic is deleted.", "reason"),
+		damaged:    telemetry.Counter(nil, "narad_ingress_damaged_records_total", "Accepted records that could not be read from the ingress WAL in two attempts; their remains are in *.damaged files in the WAL's directory."),
 		committed: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "narad_produce_commit_wait_seconds",
 			Help: "Time that produces waited for the commit of their messages.", Buckets: telemetry.BucketsWait,
@@ -55,17 +43,14 @@ func newMetrics() *metrics {
 
 // collectors are the series and the gauges, which are read at collection.
 func (in *Ingress) collectors() []prometheus.Collector {
-	gauge := func(name, help string, f func() float64) prometheus.Collector {
-		return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, f)
-	}
 	return []prometheus.Collector{
 		in.metrics.rejections, in.metrics.rerouted, in.metrics.discarded, in.metrics.damaged, in.metrics.committed,
-		gauge("narad_ingress_dispatch_backlog_records", "Durable next sequence minus stored checkpoint: what a restart would replay.",
+		telemetry.GaugeFunc("narad_ingress_dispatch_backlog_records", "Durable next sequence minus stored checkpoint: what a restart would replay.",
 			func() float64 { return float64(in.Backlog()) }),
-		gauge("narad_ingress_dispatch_oldest_age_seconds", "Age of the oldest accepted record that is not done, 0 when there is none.", in.oldestAge),
-		gauge("narad_ingress_throttled_produces", "Produce requests that wait because their topic's messages arrive faster than they are committed.",
+		telemetry.GaugeFunc("narad_ingress_dispatch_oldest_age_seconds", "Age of the oldest accepted record that is not done, 0 when there is none.", in.oldestAge),
+		telemetry.GaugeFunc("narad_ingress_throttled_produces", "Produce requests that wait because their topic's messages arrive faster than they are committed.",
 			func() float64 { return float64(in.admission.throttled()) }),
-		gauge("narad_ingress_unreadable_records", "Accepted records that cannot be read from the ingress WAL; they are kept and retried.",
+		telemetry.GaugeFunc("narad_ingress_unreadable_records", "Accepted records that cannot be read from the ingress WAL; they are kept and retried.",
 			func() float64 { return float64(in.disp.unread.Load()) }),
 	}
 }

@@ -3,6 +3,7 @@ package partition
 import (
 	"strconv"
 
+	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/prometheus/client_golang/prometheus"
 )
 
@@ -30,32 +31,22 @@ type Counters struct {
 // NewMetrics makes the counters and registers them; a nil registry leaves them
 // unregistered and usable.
 func NewMetrics(reg prometheus.Registerer) *Metrics {
-	vec := func(name, help string, labels ...string) *prometheus.CounterVec {
-		v := prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels)
-		if reg != nil {
-			reg.MustRegister(v)
-		}
-		return v
-	}
 	firstDelivery := prometheus.NewHistogramVec(prometheus.HistogramOpts{
 		Name: "narad_time_to_first_delivery_seconds", Help: "From the commit of a message to its first delivery.",
 		Buckets: []float64{.005, .025, .1, .5, 2.5, 10, 60, 600, 3600},
 	}, []string{"topic"})
-	if reg != nil {
-		reg.MustRegister(firstDelivery)
-	}
 	return &Metrics{
-		firstDelivery: firstDelivery,
-		produced:      vec("narad_messages_produced_total", "Messages appended to a partition log, on its leader.", "topic", "partition"),
-		producedBytes: vec("narad_bytes_produced_total", "Payload bytes appended to a partition log.", "topic", "partition"),
-		consumed:      vec("narad_messages_consumed_total", "Messages handed to queue consumers; redeliveries count again, replays never.", "topic", "partition"),
-		consumedBytes: vec("narad_bytes_consumed_total", "Payload bytes handed to queue consumers.", "topic", "partition"),
-		corrupt:       vec("narad_consumer_corrupt_skipped_total", "Damaged records skipped: each is a lost message.", "topic", "partition"),
-		unread:        vec("narad_consumer_read_errors_total", "Reads that failed with an I/O error; their messages are retried every 30 seconds.", "topic", "partition"),
-		extended:      vec("narad_ack_extended_total", "Leases extended.", "topic"),
-		nacked:        vec("narad_nack_total", "Leases released, including records dropped from a batch response.", "topic"),
-		repeats:       vec("narad_repeats_total", "Duplicate messages that were not stored again because their partition already had them.", "topic"),
-		duplicates:    vec("narad_duplicates_refused_total", "Messages that were not stored again because of their idempotency key.", "topic"),
+		firstDelivery: telemetry.Register(reg, firstDelivery),
+		produced:      telemetry.CounterVec(reg, "narad_messages_produced_total", "Messages appended to a partition log, on its leader.", "topic", "partition"),
+		producedBytes: telemetry.CounterVec(reg, "narad_bytes_produced_total", "Payload bytes appended to a partition log.", "topic", "partition"),
+		consumed:      telemetry.CounterVec(reg, "narad_messages_consumed_total", "Messages handed to queue consumers; redeliveries count again, replays never.", "topic", "partition"),
+		consumedBytes: telemetry.CounterVec(reg, "narad_bytes_consumed_total", "Payload bytes handed to queue consumers.", "topic", "partition"),
+		corrupt:       telemetry.CounterVec(reg, "narad_consumer_corrupt_skipped_total", "Damaged records skipped: each is a lost message.", "topic", "partition"),
+		unread:        telemetry.CounterVec(reg, "narad_consumer_read_errors_total", "Reads that failed with an I/O error; their messages are retried every 30 seconds.", "topic", "partition"),
+		extended:      telemetry.CounterVec(reg, "narad_ack_extended_total", "Leases extended.", "topic"),
+		nacked:        telemetry.CounterVec(reg, "narad_nack_total", "Leases released, including records dropped from a batch response.", "topic"),
+		repeats:       telemetry.CounterVec(reg, "narad_repeats_total", "Duplicate messages that were not stored again because their partition already had them.", "topic"),
+		duplicates:    telemetry.CounterVec(reg, "narad_duplicates_refused_total", "Messages that were not stored again because of their idempotency key.", "topic"),
 	}
 }
 

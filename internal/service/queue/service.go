@@ -79,11 +79,10 @@ type Service struct {
 // New returns a service.
 func New(o Options) *Service {
 	return &Service{
-		opts:       o,
-		consumeCap: identityCap{max: o.Config.MaxConsumeInFlightPerID, what: "consume", held: map[string]int{}},
-		produceCap: identityCap{max: o.Config.MaxProduceInFlightPerID, what: "produce", held: map[string]int{}},
-		batchRejections: telemetry.Register(o.Registry, prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "narad_http_batch_body_budget_rejections_total", Help: "Batch bodies over 1 MiB rejected for lack of budget."})),
+		opts:            o,
+		consumeCap:      identityCap{max: o.Config.MaxConsumeInFlightPerID, what: "consume", held: map[string]int{}},
+		produceCap:      identityCap{max: o.Config.MaxProduceInFlightPerID, what: "produce", held: map[string]int{}},
+		batchRejections: telemetry.Counter(o.Registry, "narad_http_batch_body_budget_rejections_total", "Batch bodies over 1 MiB rejected for lack of budget."),
 	}
 }
 

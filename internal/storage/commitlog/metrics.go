@@ -36,19 +36,16 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			NativeHistogramBucketFactor: 1.1, NativeHistogramMaxBucketNumber: nativeBucketsMax,
 		}, labels))
 	}
-	count := func(name, help string, labels ...string) *prometheus.CounterVec {
-		return telemetry.Register(reg, prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, labels))
-	}
 	return &Metrics{
 		fsync: hist("narad_storage_fsync_duration_seconds", "Partition file syncs.").WithLabelValues(),
 		flush: hist("narad_storage_flush_duration_seconds", "Buffered writes to segments.").WithLabelValues(),
 		sweep: hist("narad_storage_retention_run_duration_seconds", "One retention pass over a partition.").WithLabelValues(),
 		hwmPersist: hist("narad_storage_high_watermark_persist_duration_seconds",
 			"High watermark file writes: at most one per log open and one per close.", "outcome"),
-		flushBytes: count("narad_storage_flush_bytes_total", "Bytes written to segments.", part...),
-		deletedBytes: count("narad_storage_retention_bytes_deleted_total",
+		flushBytes: telemetry.CounterVec(reg, "narad_storage_flush_bytes_total", "Bytes written to segments.", part...),
+		deletedBytes: telemetry.CounterVec(reg, "narad_storage_retention_bytes_deleted_total",
 			"Bytes deleted by retention.", append(part, "reason")...),
-		deletedMessages: count("narad_storage_retention_messages_deleted_total",
+		deletedMessages: telemetry.CounterVec(reg, "narad_storage_retention_messages_deleted_total",
 			"Messages deleted by retention.", append(part, "reason")...),
 		errors: telemetry.Errors(reg),
 		open:   map[*series]struct{}{},

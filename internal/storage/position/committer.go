@@ -119,10 +119,7 @@ func newCommitter(opts Options) *Committer {
 				Help:    "Duration of one sync of a partition's consumer position.",
 				Buckets: telemetry.BucketsDisk,
 			}),
-			stranded: prometheus.NewGauge(prometheus.GaugeOpts{
-				Name: "narad_consumer_offset_stranded_partitions",
-				Help: "Partitions whose directory vanished under their consumer position: their acks are not persisted.",
-			}),
+			stranded: telemetry.Gauge(nil, "narad_consumer_offset_stranded_partitions", "Partitions whose directory vanished under their consumer position: their acks are not persisted."),
 		},
 		work:  work{scratch: new(workspace)},
 		stuck: make(chan struct{}, stuckMax),

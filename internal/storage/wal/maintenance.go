@@ -6,6 +6,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/narad-mq/narad/internal/base/clock"
+	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/base/workers"
 )
 
@@ -60,18 +61,7 @@ func (l *Log) retire(now time.Time) (again time.Time) {
 // metrics makes the log's gauges.
 func (l *Log) metrics() []prometheus.Collector {
 	return []prometheus.Collector{
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "narad_ingress_wal_failed",
-			Help: "1 once a write or sync of the ingress WAL failed; produce is refused until restart.",
-		}, func() float64 {
-			if l.Failed() != nil {
-				return 1
-			}
-			return 0
-		}),
-		prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-			Name: "narad_ingress_wal_bytes",
-			Help: "Bytes of the ingress WAL's files, spares included.",
-		}, func() float64 { return float64(l.catalog.bytes() + l.spares.bytes.Load()) }),
+		telemetry.GaugeFunc("narad_ingress_wal_failed", "1 once a write or sync of the ingress WAL failed; produce is refused until restart.", func() float64 { return telemetry.Flag(l.Failed() != nil) }),
+		telemetry.GaugeFunc("narad_ingress_wal_bytes", "Bytes of the ingress WAL's files, spares included.", func() float64 { return float64(l.catalog.bytes() + l.spares.bytes.Load()) }),
 	}
 }

@@ -20,11 +20,6 @@ func invalid(format string, args ...any) error {
 	return fmt.Errorf("%w: %w", model.ErrInvalid, fmt.Errorf(format, args...))
 }
 
-// nameByte reports whether c may be in a username, topic name or pattern.
-func nameByte(c byte) bool {
-	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '.' || c == '_' || c == '-'
-}
-
 // ValidateUsername accepts 1 to 64 of A-Z a-z 0-9 . _ - but not "." and "..".
 func ValidateUsername(name string) error {
 	if len(name) < 1 || len(name) > UsernameMax {
@@ -34,7 +29,7 @@ func ValidateUsername(name string) error {
 		return invalid("username %q is reserved", name)
 	}
 	for i := range len(name) {
-		if !nameByte(name[i]) {
+		if !model.NameByte(name[i]) {
 			return invalid("username %q: character %d is not one of A-Z a-z 0-9 . _ -", name, i)
 		}
 	}
@@ -61,7 +56,7 @@ func ValidatePattern(p string) error {
 	}
 	for i := range len(p) {
 		switch {
-		case nameByte(p[i]), p[i] == '*' && i == len(p)-1:
+		case model.NameByte(p[i]), p[i] == '*' && i == len(p)-1:
 		case p[i] == '*':
 			return invalid("pattern %q: * is allowed as the last character only", p)
 		default:

@@ -175,14 +175,15 @@ func ValidateTopicName(name string) error {
 		return fmt.Errorf("%w %q is not allowed", errName, name)
 	}
 	for i := range len(name) {
-		if !nameByte(name[i]) {
+		if !NameByte(name[i]) {
 			return fmt.Errorf("%w %q: byte %d is not one of A-Z a-z 0-9 . _ -", errName, name, i)
 		}
 	}
 	return nil
 }
 
-func nameByte(c byte) bool {
+// NameByte reports whether c may be in a username, topic name or pattern.
+func NameByte(c byte) bool {
 	return c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '.' || c == '_' || c == '-'
 }
 

@@ -37,7 +37,7 @@ func (m *Machine) Snapshot() (raft.FSMSnapshot, error) {
 	if err := m.copyTo(path); err != nil {
 		m.metrics.snapshotFailures.Inc()
 		m.opts.Logger.Error("metastore: could not copy the database for a raft snapshot", "err", err)
-		return nil, errors.Join(err, removeIfThere(path))
+		return nil, errors.Join(err, disk.RemoveIfExists(volume, path))
 	}
 	return &imageCopy{path: path, start: start, clock: m.clock, metrics: m.metrics}, nil
 }
@@ -93,14 +93,7 @@ func Stream(to io.Writer, path string) (int64, error) {
 }
 
 // Release implements raft.FSMSnapshot. A copy that it cannot delete is removed at the next start.
-func (c *imageCopy) Release() { _ = removeIfThere(c.path) }
-
-func removeIfThere(path string) error {
-	if err := volume.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	return nil
-}
+func (c *imageCopy) Release() { _ = disk.RemoveIfExists(volume, c.path) }
 
 // Restore implements raft.FSM: the image is streamed to fsm.db.restore, synced,
 // checked, and renamed over fsm.db. Until the rename the old database is untouched.
@@ -111,7 +104,7 @@ func (m *Machine) Restore(image io.ReadCloser) error {
 		m.Stop("newer_database", facts.Index, 0, err)
 	}
 	if err != nil {
-		return errors.Join(fmt.Errorf("restore snapshot: %w", err), removeIfThere(path))
+		return errors.Join(fmt.Errorf("restore snapshot: %w", err), disk.RemoveIfExists(volume, path))
 	}
 	if err := m.install(path); err != nil {
 		m.Stop("storage", facts.Index, 0, err)

@@ -8,6 +8,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
+	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
 // reconciler starts and stops cursors so that the running ones match the wanted ones. One goroutine owns all its state.
@@ -236,7 +237,7 @@ func (r *reconciler) remove(k cursorKey, answers map[linkQuery]metastore.Confirm
 	default:
 		return false
 	}
-	if err := r.e.opts.FS.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := disk.RemoveIfExists(r.e.opts.FS, name); err != nil {
 		r.e.limiter.Warn(r.e.log, "remove/"+name, "fanout: cursor file could not be removed", "path", name, "err", err)
 		return false
 	}

@@ -117,7 +117,7 @@ func (r *Reclaimer) removeEntries(ctx context.Context, dir string, depth int) (b
 		default:
 			bytes += e.Size
 		}
-		if err := r.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := disk.RemoveIfExists(r.fs, name); err != nil {
 			return bytes, err
 		}
 	}

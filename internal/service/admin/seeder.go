@@ -231,7 +231,7 @@ func isHashOf(hash, password string) bool {
 // removes it if it does not.
 func (s *Seeder) finishFile(hash string, haveRoot bool) error {
 	pending := s.path(pendingFile)
-	if err := s.remove(pending + ".tmp"); err != nil { // of a write that a crash cut off
+	if err := disk.RemoveIfExists(s.FS, pending+".tmp"); err != nil { // of a write that a crash cut off
 		return err
 	}
 	b, err := disk.ReadFile(s.FS, pending, passwordFileMax)
@@ -248,7 +248,7 @@ func (s *Seeder) finishFile(hash string, haveRoot bool) error {
 		}
 	}
 	if !matches {
-		return s.remove(pending)
+		return disk.RemoveIfExists(s.FS, pending)
 	}
 	final, err := s.freeName()
 	if err != nil {
@@ -261,13 +261,6 @@ func (s *Seeder) finishFile(hash string, haveRoot bool) error {
 	if err := disk.SyncDir(s.FS, s.DataDir); err != nil {
 		// A crash may bring the pending name back; the next start renames it again.
 		s.report("could not sync the directory of the root admin's password file", err)
-	}
-	return nil
-}
-
-func (s *Seeder) remove(name string) error {
-	if err := s.FS.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
 	}
 	return nil
 }

@@ -127,7 +127,7 @@ func (l *Log) removeSurplus(again bool) error {
 			}
 			_ = f.Close() // nothing was written
 		}
-		if err := l.opt.FS.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := disk.RemoveIfExists(l.opt.FS, name); err != nil {
 			return err
 		}
 	}

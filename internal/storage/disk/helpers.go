@@ -115,3 +115,11 @@ func WriteFileAtomic(fsys FS, name string, data []byte) error {
 	}
 	return SyncDir(fsys, path.Dir(name))
 }
+
+// RemoveIfExists removes a file that may be gone already.
+func RemoveIfExists(fsys FS, name string) error {
+	if err := fsys.Remove(name); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}

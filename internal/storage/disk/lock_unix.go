@@ -11,9 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// ErrLocked means that another process holds the lock.
-var ErrLocked = errors.New("locked by another process")
-
 // Lock takes the exclusive lock of a file, created if missing, and holds it until the
 // returned release is called or the process ends, however it ends. It does not wait:
 // a held lock is ErrLocked.
@@ -31,4 +28,12 @@ func Lock(name string) (release func() error, err error) {
 		return nil, fmt.Errorf("lock %s: %w", name, err)
 	}
 	return release, nil
+}
+
+func lockShared(f *os.File) error {
+	err := unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB)
+	if errors.Is(err, unix.EWOULDBLOCK) {
+		return ErrLocked
+	}
+	return err
 }

@@ -9,9 +9,6 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// ErrLocked means that another process holds the lock.
-var ErrLocked = errors.New("locked by another process")
-
 // Lock takes the exclusive lock of a file, created if missing, and holds it until the
 // returned release is called or the process ends, however it ends. It does not wait:
 // a held lock is ErrLocked.
@@ -30,4 +27,12 @@ func Lock(name string) (release func() error, err error) {
 		return nil, fmt.Errorf("lock %s: %w", name, err)
 	}
 	return release, nil
+}
+
+func lockShared(f *os.File) error {
+	err := windows.LockFileEx(windows.Handle(f.Fd()), windows.LOCKFILE_FAIL_IMMEDIATELY, 0, 1, 0, &windows.Overlapped{})
+	if errors.Is(err, windows.ERROR_LOCK_VIOLATION) {
+		return ErrLocked
+	}
+	return err
 }

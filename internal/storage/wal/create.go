@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
 // sparesMax is how many fully dispatched segments are kept for recycling.
@@ -123,7 +125,7 @@ func (l *Log) trim(n int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for len(s.files) > n && l.Failed() == nil {
-		if err := l.catalog.remove(s.files[0].path); err != nil {
+		if err := disk.RemoveIfExists(l.catalog.fs, s.files[0].path); err != nil {
 			return err
 		}
 		if err := l.catalog.home.Sync(); err != nil {

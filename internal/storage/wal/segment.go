@@ -2,10 +2,8 @@ package wal
 
 import (
 	"encoding/hex"
-	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"path"
 	"slices"
@@ -264,11 +262,3 @@ func (c *catalog) retire(seq uint64) (*segment, error) {
 
 // pathOf is the path of a file of this log.
 func (c *catalog) pathOf(name string) string { return path.Join(c.dir, name) }
-
-// remove removes a file that may be gone already.
-func (c *catalog) remove(name string) error {
-	if err := c.fs.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	return nil
-}

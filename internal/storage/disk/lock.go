@@ -1,9 +1,13 @@
 package disk
 
 import (
+	"errors"
 	"fmt"
 	"os"
 )
+
+// ErrLocked means that another process holds the lock.
+var ErrLocked = errors.New("locked by another process")
 
 // LockShared makes Lock fail on a file until release is called. It needs only read access and
 // does not create the file. It returns ErrLocked if a process holds Lock.

@@ -173,7 +173,7 @@ func (a *API) handle(c *call, ops bool) error {
 	case be == nil && !r.ops:
 		return request.ErrNotReady
 	}
-	if err := a.rejectUnsupported(c, be); err != nil {
+	if err := c.rejectUnsupported(); err != nil {
 		return err
 	}
 	return r.handle(a, c, be)

@@ -33,7 +33,7 @@ const (
 
 // rejectUnsupported holds a request to its row in the table of routes, so that no handler can
 // ignore a parameter or a body that asks for something else than it does (BODY-11 to BODY-13).
-func (a *API) rejectUnsupported(c *call, be *Backends) error {
+func (c *call) rejectUnsupported() error {
 	if c.query != "" {
 		if err := c.checkParams(); err != nil {
 			return err

@@ -21,16 +21,10 @@ type TopicView struct {
 	Targets       []string      // member id a move takes the partition to; nil when none moves
 	Sets          []*ReplicaSet // by partition, see SetOf; nil if no partition ever had a second replica
 	SchemaVersion int           // newest schema version, 0 = no schema
-	Versions      ViewVersions  // of this node only
-}
-
-// ViewVersions are this node's change counters for one topic name. Each grows with every change of
-// its part, and never repeats, even if the topic is deleted and created again. They mean nothing on
-// another node or after a restart.
-type ViewVersions struct {
-	Topic      uint64 // the record: settings, owner, links
-	Assignment uint64 // leaders and move targets
-	Schema     uint64 // the schema history: the key of a loaded schema
+	// SchemaCounter is the key of a loaded schema. It grows with every change of the schema history, and
+	// never repeats, even if the topic is deleted and created again. It means nothing on another node or
+	// after a restart.
+	SchemaCounter uint64
 }
 
 // OwnerOf returns the member that leads partition p, "" when p is out of range or

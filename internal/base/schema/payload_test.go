@@ -234,7 +234,7 @@ func TestDeepestEvaluation(t *testing.T) {
 	if err := s.Validate([]byte(strings.Repeat("[", 256) + strings.Repeat("]", 256))); err != nil {
 		t.Error(err)
 	}
-	if !s.Costly() {
+	if !s.costly {
 		t.Error("254 subschemas on one value, not costly")
 	}
 }

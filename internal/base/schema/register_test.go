@@ -196,7 +196,7 @@ func TestCompileOfDamage(t *testing.T) {
 
 func TestSchemaDescribesItself(t *testing.T) {
 	s := mustRegister(t, `{}`)
-	if s.Topic() != "orders" || s.Version() != 3 || s.Costly() {
-		t.Errorf("%q %d %v", s.Topic(), s.Version(), s.Costly())
+	if s.topic != "orders" || s.version != 3 || s.costly {
+		t.Errorf("%q %d %v", s.topic, s.version, s.costly)
 	}
 }

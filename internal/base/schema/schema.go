@@ -131,16 +131,6 @@ func (g *graph) scoped() bool {
 	return false
 }
 
-// Topic is the topic the schema was compiled for.
-func (s *Schema) Topic() string { return s.topic }
-
-// Version is its number in the topic's history, from 1.
-func (s *Schema) Version() int { return s.version }
-
-// Costly reports whether every payload needs a slot of a Validator, whatever its
-// size (SV-9).
-func (s *Schema) Costly() bool { return s.costly }
-
 // Validate checks one payload (SV-1 to SV-8). The error wraps model.ErrInvalid; its
 // text is what the client gets.
 func (s *Schema) Validate(payload []byte) error {

@@ -61,7 +61,7 @@ func TestSV9CostlySchemas(t *testing.T) {
 		`{"oneOf":[` + branches(64) + `]}`:                                                                                 true,
 		`{"properties":{` + repeat(500, ",", func(i int) string { return fmt.Sprintf(`"p%d":{"type":"null"}`, i) }) + `}}`: false,
 	} {
-		if got := mustRegister(t, doc).Costly(); got != costly {
+		if got := mustRegister(t, doc).costly; got != costly {
 			t.Errorf("%s: costly %v", short(doc), got)
 		}
 	}

@@ -289,37 +289,36 @@ func TestSchemaBudgets(t *testing.T) {
 	m.ok(PutSchema{Topic: "small", Version: 2, Schema: doc(2)}) // type 4 knows no budgets
 }
 
-// The per-name counters move with their own part only, and never repeat.
+// A topic's schema counter moves with its schema history only, and never repeats.
 func TestViewVersions(t *testing.T) {
 	m := newMachine(t, t.TempDir())
 	s := m.Catalog
 	seen := map[uint64]bool{}
-	last := model.ViewVersions{}
-	check := func(what string, topic, assignment, schema bool) {
+	var last uint64
+	check := func(what string, schema bool) {
 		t.Helper()
 		v, _ := m.Topic("t")
-		got := [3]bool{v.Versions.Topic != last.Topic, v.Versions.Assignment != last.Assignment, v.Versions.Schema != last.Schema}
-		if got != [3]bool{topic, assignment, schema} {
+		if got := v.SchemaCounter != last; got != schema {
 			t.Errorf("%s moved %v", what, got)
 		}
-		if schema && seen[v.Versions.Schema] {
-			t.Errorf("%s: schema counter %d repeats", what, v.Versions.Schema)
+		if schema && seen[v.SchemaCounter] {
+			t.Errorf("%s: schema counter %d repeats", what, v.SchemaCounter)
 		}
-		seen[v.Versions.Schema] = true
-		last = v.Versions
+		seen[v.SchemaCounter] = true
+		last = v.SchemaCounter
 	}
 	m.ok(linked("t", idA, nil, nil))
-	check("create", true, true, true)
+	check("create", true)
 	m.ok(PutSchema{Topic: "t", Version: 1, Schema: schema(1)})
-	check("schema", false, false, true)
+	check("schema", true)
 	m.ok(AssignPartition{Topic: "t", Partition: 0, Owner: "z"})
-	check("assign", false, true, false)
+	check("assign", false)
 	m.ok(AlterTopic{Name: "t", ID: idA, MaxInFlight: ptr(3)})
-	check("alter", true, false, false)
+	check("alter", false)
 	m.ok(DropSchemas{Topic: "t"})
-	check("drop", false, false, true)
+	check("drop", true)
 	m.ok(RemoveTopic{Name: "t", ID: idA}, linked("t", idA, schema(1), nil))
-	check("recreate", true, true, true)
+	check("recreate", true)
 
 	moved := func(what string, c Command, want ...Domain) {
 		t.Helper()

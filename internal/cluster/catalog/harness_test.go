@@ -126,7 +126,7 @@ func (m *machine) sameViews() {
 			n++
 			plain := *v // without the counters, which no database holds
 			if want := ch.topics[v.Name]; want != nil {
-				plain.Versions = want.Versions
+				plain.SchemaCounter = want.SchemaCounter
 			}
 			if want := ch.topics[v.Name]; want == nil || !reflect.DeepEqual(*want, plain) {
 				m.t.Errorf("view of %q is %+v, the database says %+v", v.Name, v, want)

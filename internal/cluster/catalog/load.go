@@ -44,32 +44,20 @@ func (t *txn) readView(name string, what touch) (*model.TopicView, error) {
 	v := newView(rec)
 	v.SchemaVersion = latestSchema(t.tx, name)
 	old, _ := t.before.Topic(name)
-	v.Versions = t.before.nextVersions(old, what)
+	v.SchemaCounter = t.before.schemaCounter(old, what)
 	err = rows(t.tx, bucketAssignments, name, func(p int, key, value []byte) error {
 		return setPlacement(v, p, key, value, t.before.intern)
 	})
 	return v, err
 }
 
-// nextVersions returns the version counters for a view that replaces old. They are the domain
-// versions at the time the view is published, so a later incarnation of the name never repeats one.
-func (vs *views) nextVersions(old *model.TopicView, what touch) model.ViewVersions {
-	var v model.ViewVersions
-	if old != nil {
-		v = old.Versions
-	} else {
-		what = touchAll
+// schemaCounter returns the SchemaCounter for a view that replaces old. A new value is the domain's
+// version at the time the view is published, so a later incarnation of the name never repeats one.
+func (vs *views) schemaCounter(old *model.TopicView, what touch) uint64 {
+	if old != nil && what&touchSchema == 0 {
+		return old.SchemaCounter
 	}
-	if what&touchRecord != 0 {
-		v.Topic = vs.domains[DomainTopics].Load() + 1
-	}
-	if what&touchPlacement != 0 {
-		v.Assignment = vs.domains[DomainAssignments].Load() + 1
-	}
-	if what&touchSchema != 0 {
-		v.Schema = vs.domains[DomainSchemas].Load() + 1
-	}
-	return v
+	return vs.domains[DomainSchemas].Load() + 1
 }
 
 func newView(rec model.Topic) *model.TopicView {
@@ -119,7 +107,7 @@ func readAll(tx *bbolt.Tx, vs *views) (changes, error) {
 		if err != nil {
 			return err
 		}
-		view.Versions = vs.nextVersions(nil, touchAll)
+		view.SchemaCounter = vs.schemaCounter(nil, touchAll)
 		ch.topics[view.Name] = view
 		if err := placements.forTopic(k, func(p int, key, value []byte) error {
 			return setPlacement(view, p, key, value, vs.intern)

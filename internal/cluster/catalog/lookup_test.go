@@ -18,7 +18,7 @@ func TestLookupsAllocateNothing(t *testing.T) {
 	must(t, m.db.Close())
 	s := m.Catalog
 	for name, ask := range map[string]func() bool{
-		"topic":          func() bool { v, ok := s.Topic("t"); return ok && v.OwnerOf(0) == "a" && v.Versions.Schema > 0 },
+		"topic":          func() bool { v, ok := s.Topic("t"); return ok && v.OwnerOf(0) == "a" && v.SchemaCounter > 0 },
 		"absent topic":   func() bool { _, ok := s.Topic("nope"); return !ok },
 		"topics version": func() bool { return s.TopicsVersion() > 0 },
 		"domain version": func() bool { return s.Version(DomainSchemas) > 0 },

@@ -164,7 +164,7 @@ func contents(t testing.TB, c *catalog.Catalog) []any {
 	topics, _ := c.ListTopics("", math.MaxInt)
 	for _, v := range topics {
 		plain := *v
-		plain.Versions = model.ViewVersions{} // each node counts for itself
+		plain.SchemaCounter = 0 // each node counts for itself
 		all = append(all, plain)
 		add(c.Schemas(v.Name))
 	}

@@ -58,11 +58,11 @@ func (s *scheduler) reroute(f *task, now time.Time) (limit uint64) {
 		return 1
 	}
 	if d.reroutedCommit == nil {
-		if s.pickAlternative(f, now, (*health).healthy) {
+		if s.pickAlternative(f, (*health).healthy) {
 			s.report.rerouting(f)
 			return ^uint64(0)
 		}
-		if s.pickAlternative(f, now, func(h *health) bool { return h.retriable(now) }) {
+		if s.pickAlternative(f, func(h *health) bool { return h.retriable(now) }) {
 			f.budget = probeBudget
 			return 1
 		}
@@ -76,7 +76,7 @@ func (s *scheduler) reroute(f *task, now time.Time) (limit uint64) {
 
 // pickAlternative points f at the next partition, counting up and wrapping around, whose leader is alive
 // and whose health satisfies able.
-func (s *scheduler) pickAlternative(f *task, now time.Time, able func(*health) bool) bool {
+func (s *scheduler) pickAlternative(f *task, able func(*health) bool) bool {
 	t, count := f.from.topic, f.from.topic.view.Partitions
 	for i := 1; i < count; i++ {
 		p := int32((int(f.from.partition) + i) % count)

@@ -68,7 +68,7 @@ func (c *Schemas) Check(ctx context.Context, view *model.TopicView, payload []by
 func (c *Schemas) load(ctx context.Context, view *model.TopicView) (*schema.Schema, error) {
 	c.mu.Lock()
 	l := c.known[view.Name]
-	if l == nil || l.counter < view.Versions.Schema {
+	if l == nil || l.counter < view.SchemaCounter {
 		l = c.begin(view)
 		c.mu.Unlock()
 		c.finish(view.Name, l)
@@ -91,9 +91,9 @@ func (c *Schemas) load(ctx context.Context, view *model.TopicView) (*schema.Sche
 // begin registers a load in place of an older one. The caller holds mu. The counter is read before the document,
 // so the document is at least as new as the counter.
 func (c *Schemas) begin(view *model.TopicView) *loadedSchema {
-	l := &loadedSchema{counter: view.Versions.Schema, done: make(chan struct{})}
+	l := &loadedSchema{counter: view.SchemaCounter, done: make(chan struct{})}
 	if now, ok := c.source.Topic(view.Name); ok {
-		l.counter = max(l.counter, now.Versions.Schema)
+		l.counter = max(l.counter, now.SchemaCounter)
 	}
 	c.remove(view.Name)
 	c.known[view.Name] = l

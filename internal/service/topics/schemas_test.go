@@ -43,7 +43,7 @@ func (r *replica) put(topic, doc string) *model.TopicView {
 		*v = *old
 	}
 	v.SchemaVersion++
-	v.Versions.Schema++
+	v.SchemaCounter++
 	r.views[topic], r.docs[topic] = v, []byte(doc)
 	return v
 }

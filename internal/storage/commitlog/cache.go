@@ -64,13 +64,6 @@ func (c *Cache) keepFile() bool {
 	return false
 }
 
-// Used is the bytes of decoded records cached now.
-func (c *Cache) Used() int64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.used
-}
-
 // block is a run of consecutive records of one log. It grows at its end only, and
 // only under the cache's lock.
 type block struct {

@@ -67,3 +67,10 @@ func TestCacheDoesNotReferToTheCallersBuffer(t *testing.T) {
 		t.Errorf("read %q, %q: %v", s.Key, s.Payload, err)
 	}
 }
+
+// Used is the bytes of decoded records cached now.
+func (c *Cache) Used() int64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.used
+}

@@ -384,3 +384,10 @@ func TestRecoveryReadsOnce(t *testing.T) {
 	}
 	wantRecs(t, l, 4201, 4203)
 }
+
+// oldest is the base of the first segment.
+func (c *catalog) oldest() uint64 {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.list[0].base
+}

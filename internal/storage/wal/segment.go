@@ -134,13 +134,6 @@ func (c *catalog) find(seq uint64) *segment {
 	return c.list[i-1]
 }
 
-// oldest is the base of the first segment.
-func (c *catalog) oldest() uint64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.list[0].base
-}
-
 // activeEnd is the durable end of the last segment, a file position.
 func (c *catalog) activeEnd() int64 {
 	c.mu.Lock()

@@ -47,7 +47,8 @@ func (n *Node) loadCertificate() (*httpserver.Certificate, error) {
 	if err != nil {
 		return nil, err
 	}
-	return cert, n.reg.Register(telemetry.GaugeFunc("narad_http_tls_cert_not_after_seconds", "Unix time at which the certificate of the API port expires.", func() float64 { return float64(cert.NotAfter().Unix()) }))
+	return cert, n.reg.Register(telemetry.GaugeFunc("narad_http_tls_cert_not_after_seconds", "Unix time at which the certificate of the API port expires.",
+		func() float64 { return float64(cert.NotAfter().Unix()) }))
 }
 
 // openAccess starts the authenticator. On a secured node it also creates the first user,

@@ -124,7 +124,8 @@ func (n *Node) proposeFormat(ctx context.Context, raise catalog.RaiseFormat) err
 // there: by the log, a snapshot or a restore. Once the mark is the newest format, nothing runs.
 func (n *Node) followFormat(context.Context) error {
 	mark := n.replica.mark
-	n.reg.MustRegister(telemetry.GaugeFunc("narad_data_format", "Data format that this node's data directory is marked with.", func() float64 { return float64(mark.get()) }))
+	n.reg.MustRegister(telemetry.GaugeFunc("narad_data_format", "Data format that this node's data directory is marked with.",
+		func() float64 { return float64(mark.get()) }))
 	if err := mark.raise(n.store.Format()); err != nil || mark.get() == model.NewestDataFormat {
 		return err
 	}

@@ -27,10 +27,14 @@ const (
 
 func newMetrics() *metrics {
 	m := &metrics{
-		rejections: telemetry.CounterVec(nil, "narad_produce_rejections_total", "Produce requests rejected before storing, by topic and reason.", "topic", "reason"),
-		rerouted:   telemetry.CounterVec(nil, "narad_produce_rerouted_records_total", "Records rerouted to another partition because their partition's leader is unavailable.", "topic"),
-		discarded:  telemetry.CounterVec(nil, "narad_produce_discarded_records_total", "Accepted records dropped because the Raft leader confirmed that their topic is deleted.", "reason"),
-		damaged:    telemetry.Counter(nil, "narad_ingress_damaged_records_total", "Accepted records that could not be read from the ingress WAL in two attempts; their remains are in *.damaged files in the WAL's directory."),
+		rejections: telemetry.CounterVec(nil, "narad_produce_rejections_total",
+			"Produce requests rejected before storing, by topic and reason.", "topic", "reason"),
+		rerouted: telemetry.CounterVec(nil, "narad_produce_rerouted_records_total",
+			"Records rerouted to another partition because their partition's leader is unavailable.", "topic"),
+		discarded: telemetry.CounterVec(nil, "narad_produce_discarded_records_total",
+			"Accepted records dropped because the Raft leader confirmed that their topic is deleted.", "reason"),
+		damaged: telemetry.Counter(nil, "narad_ingress_damaged_records_total",
+			"Accepted records that could not be read from the ingress WAL in two attempts; their remains are in *.damaged files in the WAL's directory."),
 		committed: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "narad_produce_commit_wait_seconds",
 			Help: "Time that produces waited for the commit of their messages.", Buckets: telemetry.BucketsWait,

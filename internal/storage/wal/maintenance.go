@@ -61,7 +61,9 @@ func (l *Log) retire(now time.Time) (again time.Time) {
 // metrics makes the log's gauges.
 func (l *Log) metrics() []prometheus.Collector {
 	return []prometheus.Collector{
-		telemetry.GaugeFunc("narad_ingress_wal_failed", "1 once a write or sync of the ingress WAL failed; produce is refused until restart.", func() float64 { return telemetry.Flag(l.Failed() != nil) }),
-		telemetry.GaugeFunc("narad_ingress_wal_bytes", "Bytes of the ingress WAL's files, spares included.", func() float64 { return float64(l.catalog.bytes() + l.spares.bytes.Load()) }),
+		telemetry.GaugeFunc("narad_ingress_wal_failed", "1 once a write or sync of the ingress WAL failed; produce is refused until restart.",
+			func() float64 { return telemetry.Flag(l.Failed() != nil) }),
+		telemetry.GaugeFunc("narad_ingress_wal_bytes", "Bytes of the ingress WAL's files, spares included.",
+			func() float64 { return float64(l.catalog.bytes() + l.spares.bytes.Load()) }),
 	}
 }

@@ -14,7 +14,7 @@ import (
 func TestFMT27EveryFormOfABatchCarriesUserData(t *testing.T) {
 	rec := commitlog.Stored{Content: model.Content{Key: []byte("the-key"), Payload: []byte("\x00\x00\x00"), Attrs: model.Attributes("\x02\x01a")}}
 	sent := map[string]string{"Key": `"key":"the-key"`, "Payload": `"payload":"AAAA"`, "Attrs": `"attributes":"AgFh"`}
-	local := map[string]bool{"Offset": true, "CommittedAt": true, "Source": true} // the target assigns its own
+	local := map[string]bool{"Offset": true, "CommittedAt": true, "DedupID": true} // the target assigns its own
 	for _, b := range []batch{{}, {opaque: true}, {origin: "o", topicID: "id"}} {
 		b.encode([]*commitlog.Stored{&rec}, 1<<20)
 		for _, field := range reflect.VisibleFields(reflect.TypeOf(rec)) {

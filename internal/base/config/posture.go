@@ -28,10 +28,10 @@ func (c *Config) CheckPosture(secret bool) error {
 		fenced := c.RaftTLS() || sec.AllowPlaintextRaft
 		p.check(fenced || several || loopback(cl.Addr),
 			"security is enabled and the raft transport has no TLS, but cluster.addr %s is not a loopback address: "+
-				"set the security.cluster_tls files, bind it to 127.0.0.1, or fence the port and set security.allow_plaintext_raft (NARAD_SECURITY_ALLOW_PLAINTEXT_RAFT=true)", cl.Addr)
+				"set the security.cluster_tls files, bind it to 127.0.0.1, or block the port with a firewall and set security.allow_plaintext_raft (NARAD_SECURITY_ALLOW_PLAINTEXT_RAFT=true)", cl.Addr)
 		p.check(fenced || !several,
 			"security is enabled and the raft transport has no TLS, but cluster.peers has %d nodes: "+
-				"set the security.cluster_tls files, or fence the port and set security.allow_plaintext_raft (NARAD_SECURITY_ALLOW_PLAINTEXT_RAFT=true)", len(cl.Peers))
+				"set the security.cluster_tls files, or block the port with a firewall and set security.allow_plaintext_raft (NARAD_SECURITY_ALLOW_PLAINTEXT_RAFT=true)", len(cl.Peers))
 		p.check(secret || !several, "security is enabled and cluster.peers has %d nodes, but NARAD_CLUSTER_SECRET is not set: "+
 			"give every node the same secret", len(cl.Peers))
 	} else {

@@ -80,7 +80,7 @@ func (n *Node) setClusterSecret() error {
 	case n.secrets.Cluster != "":
 		return nil
 	case !n.cfg.Security.Enabled:
-		n.log.Warn("node RPC plane is unauthenticated: security is off and NARAD_CLUSTER_SECRET is not set; fence the port",
+		n.log.Warn("node RPC plane is unauthenticated: security is off and NARAD_CLUSTER_SECRET is not set; keep the port unreachable from untrusted hosts",
 			"component", "audit", "addr", n.cfg.HTTP.Addr)
 		return nil
 	}

@@ -17,8 +17,7 @@ import (
 // The delay runs.
 const (
 	dueDelay = 3 * time.Second
-	// dueLateMax is the lateness that 99 of 100 stay under on a busy machine; a healthy one
-	// is in BENCHMARKS.md.
+	// dueLateMax is the lateness that 99 of 100 stay under on a busy machine.
 	dueLateMax = 10 * time.Second
 	// dueAtStart is what the first delivery may take after a start.
 	dueAtStart = 20 * time.Second

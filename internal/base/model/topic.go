@@ -31,9 +31,11 @@ type Topic struct {
 	VisibilityTimeoutMS int64       `json:"visibility_timeout_ms"`
 	MaxInFlight         int         `json:"max_in_flight_per_partition"`
 	MaxAckedAhead       int         `json:"max_acked_ahead_per_partition"`
-	CreatedAt           int64       `json:"created_at"`            // Unix seconds
-	Replicas            int         `json:"replicas,omitempty"`    // of each partition; 0 means 1
-	MinInSync           int         `json:"min_in_sync,omitempty"` // replicas that a commit needs; 0 = a majority
+	CreatedAt           int64       `json:"created_at"`               // Unix seconds
+	Replicas            int         `json:"replicas,omitempty"`       // of each partition; 0 means 1
+	MinInSync           int         `json:"min_in_sync,omitempty"`    // replicas that a commit needs; 0 = a majority
+	MaxDeliveries       int         `json:"max_deliveries,omitempty"` // 0 = no limit
+	DeadLetterTopic     string      `json:"dead_letter_topic,omitempty"`
 	Owner               string      `json:"owner,omitempty"`
 	Role                Role        `json:"role,omitempty"`
 	Children            []string    `json:"children,omitempty"`
@@ -49,12 +51,14 @@ type Topic struct {
 // Each field points to a value for the Topic field of the same name; nil means not given. To clear
 // a list or a map, point to an empty one: JSON turns a nil one into null, which also means not given.
 type TopicSettings struct {
-	RetentionMS         *int64 `json:"retention_ms,omitempty"`
-	VisibilityTimeoutMS *int64 `json:"visibility_timeout_ms,omitempty"`
-	MaxInFlight         *int   `json:"max_in_flight_per_partition,omitempty"`
-	MaxAckedAhead       *int   `json:"max_acked_ahead_per_partition,omitempty"`
-	Replicas            *int   `json:"replicas,omitempty"`
-	MinInSync           *int   `json:"min_in_sync,omitempty"`
+	RetentionMS         *int64  `json:"retention_ms,omitempty"`
+	VisibilityTimeoutMS *int64  `json:"visibility_timeout_ms,omitempty"`
+	MaxInFlight         *int    `json:"max_in_flight_per_partition,omitempty"`
+	MaxAckedAhead       *int    `json:"max_acked_ahead_per_partition,omitempty"`
+	Replicas            *int    `json:"replicas,omitempty"`
+	MinInSync           *int    `json:"min_in_sync,omitempty"`
+	MaxDeliveries       *int    `json:"max_deliveries,omitempty"`
+	DeadLetterTopic     *string `json:"dead_letter_topic,omitempty"`
 }
 
 // topicSettings has the rules of each setting, in the order in which they are checked (TV-4 to TV-9).
@@ -66,6 +70,8 @@ var topicSettings = []topicSetting{
 	{field: "MaxAckedAhead", group: "caps", min: 1, max: math.MaxInt32},
 	{field: "Replicas", group: "replicas", min: 1, max: ReplicasMax, check: checkMinInSync},
 	{field: "MinInSync", group: "replicas", check: checkMinInSync, show: showMinInSync},
+	{field: "MaxDeliveries", format: DataFormat3, min: 1, max: MaxDeliveriesMax, zero: "no limit"},
+	{field: "DeadLetterTopic", format: DataFormat3, max: TopicNameStoredMax, check: checkDeadLetterName},
 }
 
 func checkMinInSync(t *Topic) error {

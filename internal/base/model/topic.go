@@ -36,6 +36,7 @@ type Topic struct {
 	MinInSync           int         `json:"min_in_sync,omitempty"`    // replicas that a commit needs; 0 = a majority
 	MaxDeliveries       int         `json:"max_deliveries,omitempty"` // 0 = no limit
 	DeadLetterTopic     string      `json:"dead_letter_topic,omitempty"`
+	Ordering            string      `json:"ordering,omitempty"` // OrderingKey; "" = no order
 	Owner               string      `json:"owner,omitempty"`
 	Role                Role        `json:"role,omitempty"`
 	Children            []string    `json:"children,omitempty"`

@@ -10,13 +10,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 func TestFMT27AttributesArriveOrStopTheLink(t *testing.T) {
 	t.Parallel()
 	p := newPair(t, 1)
-	attrs := model.Attributes(nil).With(model.TagTest, []byte("a value"))
+	attrs := testutil.HeaderAttributes("name", "a value")
 	produce := func(n int) {
 		body := fmt.Sprintf(`{"origin":"o","messages":[{"source_offset":%d,"source_time_ms":0,"payload":%[1]d,"attributes":%q}]}`, n, base64.StdEncoding.EncodeToString(attrs))
 		req := must(http.NewRequestWithContext(t.Context(), "POST", p.source.urls[0]+"/v1/topics/"+topic+"/produce/batch", strings.NewReader(body)))(t)

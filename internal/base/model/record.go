@@ -51,7 +51,8 @@ type Message struct {
 	Partition int
 	Offset    int64
 	Content
-	CommittedAt int64 // Unix milliseconds, stamped by the partition leader
+	CommittedAt int64     // Unix milliseconds, stamped by the partition leader
+	ID          MessageID `json:",omitzero"` // zero if a leader of an older release served the message
 }
 
 // Delivery is one lease of a message.

@@ -197,7 +197,10 @@ func (p *Partition) delivery(r *commitlog.Stored, l *lease.Lease) model.Delivery
 }
 
 func (p *Partition) message(r *commitlog.Stored) model.Message {
-	return model.Message{Topic: p.key.Topic, Partition: p.key.Partition, Offset: r.Offset, Content: r.Content, CommittedAt: r.CommittedAt}
+	return model.Message{
+		Topic: p.key.Topic, Partition: p.key.Partition, Offset: r.Offset, Content: r.Content, CommittedAt: r.CommittedAt,
+		ID: r.MessageID(r.DedupID, p.opts.Log.Incarnation, p.key.Partition, r.Offset),
+	}
 }
 
 // consecutive counts the leases at the head whose offsets follow each other.

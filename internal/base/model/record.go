@@ -58,8 +58,9 @@ type Message struct {
 // Delivery is one lease of a message.
 type Delivery struct {
 	Message
-	Handle Handle
-	Count  int // 1 for the first delivery of the record by this leader's process
+	Handle  Handle
+	Count   int   // 1 for the first delivery of the record
+	FirstAt int64 // time of the first delivery, in Unix ms; 0 = the leader did not say
 }
 
 // Handle is a receipt handle: it identifies one delivery, not one message. Its text

@@ -129,3 +129,23 @@ func (s *runs) shrink() {
 		s.buf, s.head = slices.Clone(s.live()), 0
 	}
 }
+
+func (s *runs) has(offset int64) bool { return s.skip(offset) != offset }
+
+// delete removes an offset that is in the set.
+func (s *runs) delete(offset int64) {
+	i := s.after(offset) - 1
+	r := &s.live()[i]
+	s.size--
+	switch end := r.End; {
+	case r.Start == offset && end == offset+1:
+		s.remove(i)
+	case r.Start == offset:
+		r.Start++
+	case end == offset+1:
+		r.End--
+	default:
+		r.End = offset
+		s.insert(i+1, model.Run{Start: offset + 1, End: end})
+	}
+}

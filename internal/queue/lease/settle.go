@@ -17,11 +17,17 @@ const keptEntries = 64
 // and settles nothing, if no live lease matches. Due leases are expired first, so a
 // lease that is due at now can no longer be settled. The event is valid in both
 // cases, because a consumer may be waiting for a record whose lease just expired
-// (LSE-5).
+// (LSE-5). A settlement by offset needs no lease, and fails only if the record is
+// settled.
 func (t *Table) Settle(now int64, s model.Settlement) (Event, bool) {
 	offset := s.Handle.Offset
 	was := t.blocked()
 	expired := t.expire(now)
+	if s.ByOffset {
+		ev, ok := t.settleOffset(now, s)
+		ev.Wake = ev.Wake || expired
+		return ev, ok
+	}
 	l, ok := t.find(offset, s.Handle.Nonce)
 	if !ok {
 		return Event{Wake: expired}, false
@@ -32,13 +38,17 @@ func (t *Table) Settle(now int64, s model.Settlement) (Event, bool) {
 		t.resolve(&t.ahead, offset)
 		return Event{Dirty: true, Wake: expired || was && !t.blocked()}, true
 	case model.Extend:
-		t.start(now, offset, l)
+		length := max(t.caps.Visibility, time.Duration(l.lengthMS)*time.Millisecond)
+		if s.Timed {
+			length = s.After
+		}
+		t.start(now, offset, l, length)
 		t.compact()
 		return Event{Wake: expired}, true
 	case model.Nack:
 		t.drop(offset)
-		t.waiting.pushBack(single(offset, l.count, t.hwm))
-		return Event{Wake: true}, true
+		ready := t.nack(now, l, s)
+		return Event{Wake: ready || expired || was && !t.blocked()}, true
 	}
 	return Event{Wake: expired}, false
 }
@@ -50,8 +60,7 @@ func (t *Table) Settle(now int64, s model.Settlement) (Event, bool) {
 func (t *Table) Release(leases []Lease) (n int) {
 	for _, r := range slices.Backward(leases) {
 		if l, ok := t.find(r.Offset, r.Nonce); ok {
-			t.drop(r.Offset)
-			t.waiting.pushFront(single(r.Offset, l.count-1, 0))
+			t.waiting.pushFront(single(r.Offset, t.undo(r.Offset, l), 0))
 			n++
 		}
 	}
@@ -67,6 +76,9 @@ func (t *Table) Corrupt(leases []Lease, to int64) (n int64, ev Event) {
 	was, committed := t.blocked(), t.committed
 	t.take(leases, to, func(s stretch) {
 		t.corrupt.addRun(s.Run)
+		for offset := s.Start; s.count > 0 && offset < s.End; offset++ {
+			t.forget(offset)
+		}
 		n += s.End - s.Start
 	})
 	t.advance()
@@ -119,6 +131,7 @@ func (t *Table) Jump(oldest int64) (from int64, moved bool, ev Event) {
 	for i := range t.unread {
 		t.unread[i].Start = max(t.unread[i].Start, oldest)
 	}
+	t.forgetBelow(oldest)
 	t.ahead.trim(oldest)
 	t.corrupt.trim(oldest)
 	t.committed = oldest - 1
@@ -158,6 +171,9 @@ func (t *Table) NextExpiry() (at int64, ok bool) {
 	if len(t.unread) > 0 {
 		at, ok = min(at, t.unread[0].until), true
 	}
+	if retry, found := t.nextRetry(); found {
+		at, ok = min(at, retry), true
+	}
 	return at, ok
 }
 
@@ -172,9 +188,10 @@ func (t *Table) expire(now int64) bool {
 		}
 		l := t.leases[d.offset]
 		delete(t.leases, d.offset)
-		t.waiting.pushBack(single(d.offset, l.count, t.hwm))
+		t.giveBack(now, d.offset, l, 0)
 		t.noteExpiration(d.expires)
 	}
+	t.endDelays(now)
 	rested := 0
 	for rested < len(t.unread) && t.unread[rested].until <= now {
 		t.noteExpiration(t.unread[rested].until)
@@ -234,6 +251,7 @@ func (t *Table) compact() {
 // resolve marks an offset as settled or skipped. It advances the frontier if the
 // offset is the frontier, and otherwise adds the offset to set.
 func (t *Table) resolve(set *runs, offset int64) {
+	t.forget(offset)
 	if offset != t.Frontier() {
 		set.add(offset)
 		return
@@ -262,6 +280,10 @@ func (t *Table) shrink() {
 	if cap(t.due) > keptEntries {
 		t.leases, t.due = nil, nil
 	}
+	if len(t.notes) == 0 {
+		t.notes, t.retries = nil, nil
+	}
+	t.dying.shrink()
 	t.waiting.shrink()
 	t.ahead.shrink()
 	t.corrupt.shrink()

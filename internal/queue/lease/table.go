@@ -7,7 +7,7 @@
 // # State
 //
 // An offset is resolved once it is settled or skipped. The frontier is the oldest
-// unresolved offset. Every offset from the frontier on is in exactly one of six
+// unresolved offset. Every offset from the frontier on is in exactly one of eight
 // states:
 //
 //	ahead      settled out of order
@@ -15,24 +15,30 @@
 //	leases     leased to a consumer
 //	unread     deferred, because it cannot be read at the moment
 //	waiting    leased before and available again
+//	delayed    nacked, and waiting for the time of its retry
+//	dying      waiting to be moved to the dead-letter topic
 //	untouched  never leased (from next on)
+//
+// A message that came back from a consumer, or is dying, also has a note with its
+// history. A message that is acked at its first delivery never gets one.
 //
 // # Order
 //
 // Records are delivered in offset order. After a nack or an expired lease, a record
 // goes behind all records that were available at that moment, so a message that
-// always fails blocks no other. A reserved record that never reached a consumer
+// always fails blocks no other. A delayed record does so when its delay ends. A reserved record that never reached a consumer
 // keeps its position.
 //
 // # Bounds
 //
 // An unsettled record below a settled one leaves a gap between the settled runs.
 // Caps.MaxAckedAhead limits both the number of gaps and the number of waiting
-// records plus deferred ranges. When either reaches the limit, only waiting records
+// and delayed records plus deferred ranges. When either reaches the limit, only waiting records
 // and records in gaps are delivered. Acks are never rejected, so each of the
 // MaxInFlight leases can still add one more: a table holds at most MaxAckedAhead +
 // MaxInFlight settled runs, and as many waiting records. (The exception is a
 // deferred range, which returns whole, with the records of one log frame.)
+// The first DyingMax dying records count against no cap.
 //
 // # Cost
 //
@@ -55,6 +61,10 @@ type Caps struct {
 	MaxInFlight   int           // concurrent leases
 	MaxAckedAhead int           // at this many gaps, only records left behind are delivered; see Table.Gaps
 	Visibility    time.Duration // duration of a lease from its start or last extension
+	Backoff       []int64       // delays in ms after the 1st, 2nd, … nack that names none; the last one repeats
+	// DeadLetters says that the topic has a dead-letter topic. Without one nothing dies.
+	DeadLetters   bool
+	MaxDeliveries int // a record dies after this many deliveries; 0 = never
 }
 
 // Lease is one reservation of one record.
@@ -63,6 +73,7 @@ type Lease struct {
 	Nonce   int64 // identifies this delivery; see model.Handle
 	Expires int64 // first instant it is no longer live, in the caller's monotonic nanoseconds
 	Count   int   // deliveries of this record so far, this one included
+	FirstAt int64 // time of the first of them, in Unix ms; see Table.SetWall
 }
 
 // Event tells the caller what to do after a change to the table.
@@ -87,6 +98,14 @@ type Table struct {
 	ahead     runs              // settled, above the frontier
 	corrupt   runs              // skipped as damaged, above the frontier; never persisted
 
+	notes   map[int64]*note // of the records that came back from a consumer, or are dying
+	retries heap            // one live deadline per delayed record; the others are stale
+	delayed int             // delayed records
+	dying   runs
+	onDying func()
+	wall    wallTime
+	changes changeLog
+
 	lapsed expirations
 }
 
@@ -104,9 +123,12 @@ type deferredStretch struct {
 }
 
 type lease struct {
-	nonce int64
-	due   uint64 // id of the deadline that ends it
-	count int
+	nonce    int64
+	due      uint64 // id of the deadline that ends it
+	count    int
+	firstAt  int64  // Unix ms
+	lengthMS uint32 // the length that the consume chose; 0 = none
+	marks    model.LeaseMarks
 }
 
 // New returns a table that continues from pos, with nothing leased. pos.Ahead is
@@ -126,10 +148,15 @@ func (t *Table) Grow(hwm int64) { t.hwm = max(t.hwm, hwm) }
 // Reserve leases up to limit records below hwm, but at most model.ScanMessagesMax,
 // and appends them to dst. The package comment describes the order.
 func (t *Table) Reserve(dst []Lease, now, hwm int64, limit int) []Lease {
+	return t.ReserveOn(model.LeaseTerms{}, dst, now, hwm, limit)
+}
+
+// ReserveOn is Reserve with the terms that a consumer chose.
+func (t *Table) ReserveOn(terms model.LeaseTerms, dst []Lease, now, hwm int64, limit int) []Lease {
 	t.Grow(hwm)
 	t.expire(now)
 	for range min(limit, model.ScanMessagesMax) {
-		l, ok := t.reserve(now, hwm)
+		l, ok := t.reserve(now, hwm, terms)
 		if !ok {
 			break
 		}
@@ -138,36 +165,46 @@ func (t *Table) Reserve(dst []Lease, now, hwm int64, limit int) []Lease {
 	return dst
 }
 
-func (t *Table) reserve(now, hwm int64) (Lease, bool) {
-	if len(t.leases) >= t.caps.MaxInFlight {
-		return Lease{}, false
-	}
-	fresh := t.fresh()
-	open := fresh < hwm && t.mayDeliverFresh(fresh)
-	switch {
-	case t.waiting.size > 0 && (!open || t.waiting.live()[0].after <= fresh):
-		offset, count := t.waiting.pop()
-		return t.lease(now, offset, count), true
-	case open:
-		t.next = fresh + 1
-		return t.lease(now, fresh, 0), true
+func (t *Table) reserve(now, hwm int64, terms model.LeaseTerms) (Lease, bool) {
+	for len(t.leases) < t.caps.MaxInFlight {
+		fresh := t.fresh()
+		open := fresh < hwm && t.mayDeliverFresh(fresh)
+		switch {
+		case t.waiting.size > 0 && (!open || t.waiting.live()[0].after <= fresh):
+			if offset, count := t.waiting.pop(); !t.dies(now, offset, count) {
+				return t.deliver(now, offset, count, terms), true
+			}
+		case open:
+			t.next = fresh + 1
+			return t.deliver(now, fresh, 0, terms), true
+		default:
+			return Lease{}, false
+		}
 	}
 	return Lease{}, false
 }
 
-// lease leases an offset that has been delivered count times before.
-func (t *Table) lease(now, offset int64, count int) Lease {
+// deliver leases an offset that is in no state and has been delivered count times
+// before.
+func (t *Table) deliver(now, offset int64, count int, terms model.LeaseTerms) Lease {
+	l := lease{nonce: t.nonce(), count: count + 1, firstAt: t.wall.unixMS, marks: terms.Marks}
+	if count > 0 {
+		l.firstAt = t.note(offset).firstAt
+	}
+	length := t.caps.Visibility
+	if terms.Chosen {
+		length, l.lengthMS = terms.Length, uint32(terms.Length.Milliseconds())
+	}
+	t.changed(offset)
+	return Lease{Offset: offset, Nonce: l.nonce, Expires: t.start(now, offset, l, length), Count: l.count, FirstAt: l.firstAt}
+}
+
+// start starts or restarts a lease, and returns its expiry time.
+func (t *Table) start(now, offset int64, l lease, length time.Duration) (expires int64) {
 	if t.leases == nil {
 		t.leases = make(map[int64]lease)
 	}
-	l := lease{nonce: t.nonce(), count: count + 1}
-	return Lease{Offset: offset, Nonce: l.nonce, Expires: t.start(now, offset, l), Count: l.count}
-}
-
-// start starts or restarts a lease's visibility timeout and returns its expiry
-// time.
-func (t *Table) start(now, offset int64, l lease) (expires int64) {
-	expires = t.expiry(now)
+	expires = later(now, length)
 	t.dueID++
 	l.due = t.dueID
 	t.leases[offset] = l
@@ -187,10 +224,12 @@ func (t *Table) fresh() int64 {
 }
 
 // Gaps returns the value that Caps.MaxAckedAhead limits: the number of gaps below
-// settled runs, or the number of waiting records plus deferred stretches, whichever
-// is larger.
+// settled runs, or the number of waiting and delayed records plus deferred stretches,
+// whichever is larger.
 func (t *Table) Gaps() int {
-	return max(len(t.ahead.live()), int(min(t.waiting.size, math.MaxInt32))+len(t.unread))
+	exempt := min(t.dying.size, DyingMax)
+	behind := int(min(t.waiting.size+t.dying.size-exempt, math.MaxInt32)) + t.delayed + len(t.unread)
+	return max(len(t.ahead.live())-min(len(t.dying.live()), DyingMax), behind)
 }
 
 // mayDeliverFresh reports whether fresh, the lowest offset that was never leased,
@@ -218,8 +257,9 @@ func (t *Table) blocked() bool {
 	return len(t.leases) >= t.caps.MaxInFlight || t.waiting.size == 0 && t.Held(math.MaxInt64)
 }
 
-func (t *Table) expiry(now int64) int64 {
-	if v := int64(t.caps.Visibility); now <= math.MaxInt64-v {
+// later returns now + d, or the last instant if that overflows.
+func later(now int64, d time.Duration) int64 {
+	if v := int64(d); now <= math.MaxInt64-v {
 		return now + v
 	}
 	return math.MaxInt64
@@ -227,11 +267,13 @@ func (t *Table) expiry(now int64) int64 {
 
 // SetCaps replaces the limits. It revokes no lease, and the new visibility timeout
 // applies to leases that are taken or extended from now on. Wake is set if the
-// change unblocks deliveries.
+// change unblocks deliveries. Dying records that the new limits would not kill are
+// delivered again.
 func (t *Table) SetCaps(caps Caps) Event {
 	was := t.blocked()
 	t.caps = caps
-	return Event{Wake: was && !t.blocked()}
+	revived := t.reviveSpared()
+	return Event{Wake: revived || was && !t.blocked()}
 }
 
 // Frontier returns the oldest unresolved offset.
@@ -250,7 +292,8 @@ func (t *Table) InFlight() int { return len(t.leases) }
 
 // Available returns a lower bound on how many records below hwm could be reserved
 // now, not counting leases that are due but not yet expired. It is above zero
-// exactly when Reserve would return a record.
+// exactly when Reserve would return a record or find one that has used up its
+// deliveries.
 func (t *Table) Available(hwm int64) int64 {
 	room := int64(t.caps.MaxInFlight - len(t.leases))
 	if room <= 0 {

@@ -37,7 +37,7 @@ func (s *queue) gauges(g *Gauges) {
 	g.Depth = s.table.Depth(g.OldestOffset, g.HighWatermark)
 	if g.Frontier < g.OldestOffset {
 		deleted := s.table.Depth(g.Frontier, g.OldestOffset)
-		g.Dropped = deleted.Ready + deleted.Leased
+		g.Dropped = deleted.Ready + deleted.Leased + deleted.Delayed + deleted.Dying
 	}
 }
 
@@ -49,7 +49,7 @@ func GaugesAt(st commitlog.Stats, pos model.Position) Gauges {
 }
 
 // Idle reports whether the partition could be closed without waiting or losing
-// anything: no commit is running, no record is leased, and the position on disk
+// anything: no commit is running, no record is leased or delayed, and the position on disk
 // includes every settled record.
 func (p *Partition) Idle() bool {
 	if !p.produce.TryLock() {
@@ -61,7 +61,7 @@ func (p *Partition) Idle() bool {
 		return true
 	}
 	s.mu.Lock()
-	out := s.table.InFlight()
+	out := s.table.InFlight() + s.table.Retrying()
 	s.mu.Unlock()
 	return out == 0 && s.tracked.Saved()
 }

@@ -188,7 +188,7 @@ func (p *Partition) Close() error {
 }
 
 // CloseIdle closes the partition unless it is in use: a commit is running, a record
-// is leased, an ack is not on disk yet, followers are catching up, or messages
+// is leased, delayed or dying, an ack is not on disk yet, followers are catching up, or messages
 // remain and waited reports a waiting consumer. It calls leaving with the final
 // state, when that can no longer change and the log is still open.
 func (p *Partition) CloseIdle(waited func() bool, leaving func(Gauges)) (closed bool, err error) {
@@ -203,7 +203,7 @@ func (p *Partition) CloseIdle(waited func() bool, leaving func(Gauges)) (closed 
 	if s := p.queue.Load(); s != nil {
 		s.mu.Lock()
 		s.gauges(&g)
-		used := g.InFlight > 0 || !s.tracked.Saved() || g.Frontier < g.HighWatermark && waited()
+		used := g.InFlight > 0 || g.Delayed > 0 || g.Dying > 0 || !s.tracked.Saved() || g.Frontier < g.HighWatermark && waited()
 		s.gone = s.gone || !used
 		s.mu.Unlock()
 		if used {

@@ -101,6 +101,7 @@ func (p *Partition) initQueue(pos model.Position, from *lease.State) error {
 	} else {
 		s.table = lease.New(p.opts.Caps, pos, nonces)
 	}
+	p.tell(s)
 	s.transferState = p.transferState
 	p.queue.Store(s)
 	if resumed {
@@ -122,6 +123,15 @@ func (p *Partition) EndQueue() {
 		s.ended = true
 		s.mu.Unlock()
 	}
+}
+
+// tell passes the high watermark and the wall clock to the table, and returns the time
+// for its next call. The caller holds the queue lock.
+func (p *Partition) tell(s *queue) (now int64) {
+	now = p.opts.Now()
+	s.table.Grow(p.log.HighWatermark())
+	s.table.SetWall(now, p.clk.Now().UnixMilli())
+	return now
 }
 
 // change applies f to the lease table, unless the queue was dropped, and applies
@@ -179,8 +189,7 @@ func (p *Partition) Expire() (next int64, ok bool) {
 	n := 0
 	s.mu.Lock()
 	if !s.gone {
-		s.table.Grow(p.log.HighWatermark())
-		n = s.table.Expire(p.opts.Now())
+		n = s.table.Expire(p.tell(s))
 		s.scheduledAt = never
 		if next, ok = s.table.NextExpiry(); ok {
 			s.scheduledAt = next

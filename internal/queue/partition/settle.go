@@ -30,8 +30,8 @@ func (p *Partition) Settle(ctx context.Context, req model.Settlement) error {
 		if ev.Dirty {
 			s.tracked.Dirty() // must precede the return of EndQueue, after which the committer accepts no changes
 		}
-		if req.Op == model.Extend {
-			at = s.nextExpire() // the lease may end earlier than before: visibility can be shortened
+		if req.Op != model.Ack {
+			at = s.nextExpire() // a shortened lease or a retry may be due before anything else
 		}
 	}
 	s.mu.Unlock()

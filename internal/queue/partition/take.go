@@ -36,7 +36,7 @@ func (p *Partition) Reserve(dst []lease.Lease, limit int) ([]lease.Lease, error)
 	if s == nil {
 		return dst, nil
 	}
-	now, hwm := p.opts.Now(), p.log.HighWatermark()
+	now, hwm, wall := p.opts.Now(), p.log.HighWatermark(), p.clk.Now().UnixMilli()
 	s.mu.Lock()
 	if s.gone {
 		s.mu.Unlock()
@@ -46,6 +46,7 @@ func (p *Partition) Reserve(dst []lease.Lease, limit int) ([]lease.Lease, error)
 		s.mu.Unlock()
 		return dst, nil
 	}
+	s.table.SetWall(now, wall)
 	dst = s.table.Reserve(dst, now, hwm, limit)
 	at, held := s.nextExpire(), s.table.Held(hwm)
 	frontier, gaps := s.table.Frontier(), s.table.Gaps()
@@ -193,6 +194,7 @@ func (p *Partition) delivery(r *commitlog.Stored, l *lease.Lease) model.Delivery
 		Message: p.message(r),
 		Handle:  model.Handle{Partition: p.key.Partition, Offset: l.Offset, Nonce: l.Nonce},
 		Count:   l.Count,
+		FirstAt: l.FirstAt,
 	}
 }
 

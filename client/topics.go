@@ -28,6 +28,8 @@ type Topic struct {
 	Replicas  int `json:"replicas,omitempty"`    // of each partition; 0 = one
 	MinInSync int `json:"min_in_sync,omitempty"` // replicas that must store a message before it is visible; 0 = one
 
+	Paused bool `json:"paused,omitempty"` // consumers get no messages; see PauseTopic
+
 	Children      []string      `json:"children,omitempty"`       // of a parent, in the order they were attached
 	Parent        string        `json:"parent,omitempty"`         // of a child
 	AttachEpoch   string        `json:"attach_epoch,omitempty"`   // of a child; new on each attach
@@ -92,6 +94,7 @@ type CreateTopic struct {
 	MaxAckedAhead     int             `json:"max_acked_ahead_per_partition,omitempty"`
 	Replicas          int             `json:"replicas,omitempty"`    // of each partition, each on a different node
 	MinInSync         int             `json:"min_in_sync,omitempty"` // replicas that must store a message; 0 = a majority
+	Paused            bool            `json:"paused,omitempty"`      // deliver nothing until ResumeTopic
 	Schema            json.RawMessage `json:"schema,omitempty"`      // JSON Schema every payload must match
 	Parent            string          `json:"parent,omitempty"`      // make it a child of this topic
 	FanoutDelay       time.Duration   `json:"-"`                     // of a child
@@ -114,6 +117,7 @@ type AlterTopic struct {
 	MaxAckedAhead     *int          `json:"max_acked_ahead_per_partition,omitempty"`
 	Replicas          *int          `json:"replicas,omitempty"`    // can grow or shrink
 	MinInSync         *int          `json:"min_in_sync,omitempty"` // 0 = a majority
+	Paused            *bool         `json:"paused,omitempty"`
 
 	// Deprecated: Use Retention. Here nil means unchanged and 0 forever.
 	RetentionMS *int64 `json:"-"`

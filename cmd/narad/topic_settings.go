@@ -25,6 +25,7 @@ var topicSettings = []struct {
 	{flag: "max-acked-ahead", field: "MaxAckedAhead", usage: "maximum gaps between the acked messages of a partition (0 = server default)"},
 	{flag: "replicas", field: "Replicas", usage: "replicas of each partition, each on a different node (0 = server default)"},
 	{flag: "min-in-sync", field: "MinInSync", usage: "replicas that must store a message before it is visible (0 = a majority)"},
+	{flag: "paused", field: "Paused", label: "Paused", usage: "deliver no messages until 'narad topic resume'"},
 	{flag: "parent", field: "Parent", usage: "create it as a child of this topic; it receives a copy of each message produced there from now on"},
 	{flag: "delay", field: "FanoutDelay", usage: "with --parent: copy each message this long after the parent committed it"},
 }

@@ -57,6 +57,7 @@ func checks() map[string]check {
 		batchProduceChecks, consumeChecks, batchConsumeChecks, replayChecks, ackChecks, backlogChecks,
 		remoteChecks, accessChecks, userChecks, schemaChecks, compatibilityChecks, linkChecks,
 		remoteChildChecks,
+		pauseChecks,
 	} {
 		for id, c := range part {
 			if all[id] != nil {

@@ -58,6 +58,9 @@ func (a *API) consume(c *call, be *Backends) error {
 	case err != nil:
 		return err
 	case len(got) == 0:
+		if consumer.Paused() {
+			c.resp.Header().Set("X-Narad-Paused", "true")
+		}
 		c.empty(204)
 	default:
 		a.sendDeliveries(c, &consumer, got, batch)

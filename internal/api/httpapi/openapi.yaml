@@ -937,6 +937,10 @@ paths:
               description: Same as for 200.
               schema:
                 type: string
+            X-Narad-Paused:
+              description: Present, with the value true, if the topic is paused.
+              schema:
+                type: string
         "400":
           $ref: "#/components/responses/Refused"
         "401":
@@ -2514,6 +2518,9 @@ components:
           type: integer
           format: int32
           description: Number of replicas that must have a message before it is visible. Omitted if the topic has one replica.
+        paused:
+          type: boolean
+          description: Consumers get no messages. Omitted if false.
         owner:
           type: string
         role:
@@ -3014,6 +3021,9 @@ components:
           type: integer
           format: int32
           description: Number of replicas that must have a message before it is visible. 0 means a majority.
+        paused:
+          type: boolean
+          description: Deliver no messages until an alter sets this to false.
         schema:
           type: [object, boolean]
           description: A JSON Schema, or true.
@@ -3051,6 +3061,9 @@ components:
           type: integer
           format: int32
           description: 0 means a majority of the replicas.
+        paused:
+          type: boolean
+          description: True stops deliveries and false resumes them. Produces, acks and fan-out continue.
         partitions:
           type: integer
           format: int32

@@ -37,6 +37,7 @@ type Topic struct {
 	MaxDeliveries       int         `json:"max_deliveries,omitempty"` // 0 = no limit
 	DeadLetterTopic     string      `json:"dead_letter_topic,omitempty"`
 	Ordering            string      `json:"ordering,omitempty"` // OrderingKey; "" = no order
+	Paused              bool        `json:"paused,omitempty"`   // nothing is delivered (Q-14)
 	Owner               string      `json:"owner,omitempty"`
 	Role                Role        `json:"role,omitempty"`
 	Children            []string    `json:"children,omitempty"`
@@ -58,6 +59,7 @@ type TopicSettings struct {
 	MaxAckedAhead       *int    `json:"max_acked_ahead_per_partition,omitempty"`
 	Replicas            *int    `json:"replicas,omitempty"`
 	MinInSync           *int    `json:"min_in_sync,omitempty"`
+	Paused              *bool   `json:"paused,omitempty"`
 	MaxDeliveries       *int    `json:"max_deliveries,omitempty"`
 	DeadLetterTopic     *string `json:"dead_letter_topic,omitempty"`
 }
@@ -71,6 +73,7 @@ var topicSettings = []topicSetting{
 	{field: "MaxAckedAhead", group: "caps", min: 1, max: math.MaxInt32},
 	{field: "Replicas", group: "replicas", min: 1, max: ReplicasMax, check: checkMinInSync},
 	{field: "MinInSync", group: "replicas", check: checkMinInSync, show: showMinInSync},
+	{field: "Paused", format: DataFormat3},
 	{field: "MaxDeliveries", format: DataFormat3, min: 1, max: MaxDeliveriesMax, zero: "no limit"},
 	{field: "DeadLetterTopic", format: DataFormat3, max: TopicNameStoredMax, check: checkDeadLetterName},
 }

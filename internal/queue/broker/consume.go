@@ -194,7 +194,7 @@ func (c *Consumer) takeFrom(t *topic, v *model.TopicView, p int) error {
 	if errors.Is(err, errNotOpened) {
 		return nil
 	}
-	if err != nil {
+	if err != nil || v.Paused { // opened all the same, so that the pump finds its records after a resume
 		return err
 	}
 	c.got, err = pt.Take(c.got, &c.budget)

@@ -67,6 +67,9 @@ func (b *Broker) pumpTopic(t *topic) {
 	if !ok || t.id.Differs(v.ID) {
 		return // the code that handles the topic change dismisses the waiters
 	}
+	if v.Paused {
+		return // TopicChanged wakes the topic when it is resumed
+	}
 	r := &b.pump.visit
 	*r = visit{b: b, t: t, v: v}
 	t.waiters.serve(r)

@@ -24,7 +24,7 @@ type Tails interface {
 // Bounds of a link (AC-7, LIM-13). Milliseconds.
 const (
 	delayMSMax    int64 = 31_536_000_000 // one year
-	tailsInFlight       = 16             // leaders asked at once
+	tailsInFlight int   = 16             // leaders asked at once
 )
 
 // AttachRequest links an existing child under an existing parent (AC-1 to AC-12).

@@ -141,7 +141,7 @@ func TestFMT2Format1DirectoryIsLeftAlone(t *testing.T) {
 				_, err := identity.Open(disk.OS{}, filepath.ToSlash(dir), "n1")
 				must(t, err)
 			}
-			want := []string{c.named + ": ", "older release (data format 1; this release reads 2)", olderRemedy}
+			want := []string{c.named + ": ", "older release (data format 1; this release reads 3)", olderRemedy}
 			wantCheckFails(t, dir, want...)
 			wantNoStart(t, dir, want...)
 		})
@@ -309,8 +309,8 @@ func TestFMT1EveryKindOfFile(t *testing.T) {
 		{name: "metadata", file: "metastore/fsm.db", other: longer(0, 4), says: "newer release (metadata version 4; this release reads 3)", damage: set(0, 2), fatal: true},
 		{name: "older metadata", file: "metastore/fsm.db", other: longer(0, 2), says: "older release (data format 1;"},
 		{name: "checkpoint", file: "ingress/produce/dispatch.checkpoint", other: longer(3, '2'), says: "newer release (checkpoint version 2; this release reads 1)", damage: set(3, '3')},
-		{name: "WAL record", file: "ingress/produce/*.wal", other: pendingRecord(4, true), says: "newer release (WAL record version 4; this release reads 3)", damage: pendingRecord(7, false)},
-		{name: "older WAL record", file: "ingress/produce/*.wal", other: pendingRecord(2, true), says: "older release (WAL record version 2; this release reads 3)"},
+		{name: "WAL record", file: "ingress/produce/*.wal", other: pendingRecord(5, true), says: "newer release (WAL record version 5; this release reads 4)", damage: pendingRecord(7, false)},
+		{name: "older WAL record", file: "ingress/produce/*.wal", other: pendingRecord(2, true), says: "older release (WAL record version 2; this release reads 4)"},
 		{name: "segment", file: partition + "/*.log", atUse: true, other: longer(3, '2'), says: "newer release (segment version 2; this release reads 1)", damage: set(3, '3')},
 		{name: "older segment", file: partition + "/*.log", atUse: true, other: func([]byte) []byte { return oldLog }, says: "older release (data format 1;"},
 		{name: "codec", file: partition + "/*.log", atUse: true, other: lastFrame(10, 2, true), says: "newer release (frame codec 2; this release reads 1)", damage: lastFrame(10, 2, false)},

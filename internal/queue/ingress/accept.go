@@ -46,7 +46,7 @@ func withoutIndex(err error) error {
 
 // Accept makes one message durable in this node's WAL and returns. After a nil return the message will be
 // committed to its partition at least once, even if this process crashes. If the topic is replicated or
-// the message has an idempotency key, Accept behaves like Commit: the commit happens before it returns and
+// ordered, or the message has an idempotency key, Accept behaves like Commit: the commit happens before it returns and
 // does not depend on this node's WAL surviving.
 //
 // These errors mean that nothing was stored: model.ErrTopicNotFound, ErrDelayedChild, ErrInvalid
@@ -61,7 +61,7 @@ func (in *Ingress) Accept(ctx context.Context, topic string, m Message) error {
 	if err != nil {
 		return err
 	}
-	if view.Copies() > 1 || m.IdempotencyKey != "" {
+	if view.Copies() > 1 || m.IdempotencyKey != "" || in.ordered(view, m) {
 		_, err := in.commitOne(ctx, view, m)
 		return err
 	}
@@ -78,8 +78,8 @@ func (in *Ingress) Accept(ctx context.Context, topic string, m Message) error {
 }
 
 // AcceptMany makes a batch durable, with one accept time and one topic id. A plain batch is stored all or
-// nothing, under consecutive WAL seqs. If the topic is replicated or a message has an idempotency key,
-// AcceptMany behaves like CommitMany, and part of the batch may be stored after an error. A *MessageError
+// nothing, under consecutive WAL seqs. If the topic is replicated or ordered, or a message has an idempotency
+// key, AcceptMany behaves like CommitMany, and part of the batch may be stored after an error. A *MessageError
 // identifies a rejected message. Topic and WAL errors are as for Accept.
 func (in *Ingress) AcceptMany(ctx context.Context, topic string, ms []Message) error {
 	in.accepting.Add(1)
@@ -88,7 +88,7 @@ func (in *Ingress) AcceptMany(ctx context.Context, topic string, ms []Message) e
 	if err != nil || len(ms) == 0 {
 		return err
 	}
-	if view.Copies() > 1 || slices.ContainsFunc(ms, func(m Message) bool { return m.IdempotencyKey != "" }) {
+	if view.Copies() > 1 || in.ordered(view, ms...) || slices.ContainsFunc(ms, func(m Message) bool { return m.IdempotencyKey != "" }) {
 		_, err := in.commit(ctx, view, ms)
 		return err
 	}

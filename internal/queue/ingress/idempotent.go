@@ -18,18 +18,16 @@ import (
 // commitWithKeys commits the records that have idempotency keys, and returns the indexes of those without.
 // After an error, some of the records with keys may be stored.
 func (in *Ingress) commitWithKeys(ctx context.Context, view *model.TopicView, records []record, places []Position) (without []int, err error) {
+	if _, err := countIdempotencyKeys(records); err != nil {
+		return nil, err
+	}
 	var to map[int32][]int
-	first := map[model.DedupID]int{}
 	for i := range records {
 		r := &records[i]
 		if !r.DedupID.HasKey() {
 			without = append(without, i)
 			continue
 		}
-		if same, ok := first[r.DedupID.Name()]; ok {
-			return nil, &MessageError{i, fmt.Errorf("%w: it has the same idempotency key as message %d", model.ErrInvalid, same)}
-		}
-		first[r.DedupID.Name()] = i
 		if to == nil {
 			to = map[int32][]int{}
 		}
@@ -49,7 +47,7 @@ func (in *Ingress) commitPinned(ctx context.Context, view *model.TopicView, reco
 	calls.SetLimit(ownerSlotsMax)
 	for p, which := range to {
 		calls.Go(func() error {
-			return in.commitPartition(ctx, model.PartitionKey{Topic: view.Name, Partition: int(p)}, records, which, places)
+			return commitPartition(ctx, in.commits, model.PartitionKey{Topic: view.Name, Partition: int(p)}, records, which, places)
 		})
 	}
 	return calls.Wait()
@@ -57,13 +55,13 @@ func (in *Ingress) commitPinned(ctx context.Context, view *model.TopicView, reco
 
 // commitPartition commits the records whose indexes are in which to one partition. It retries until they are
 // known to be stored, the error is permanent or ctx ends.
-func (in *Ingress) commitPartition(ctx context.Context, key model.PartitionKey, records []record, which []int, places []Position) error {
+func commitPartition(ctx context.Context, client commit.Client, key model.PartitionKey, records []record, which []int, places []Position) error {
 	recs := make([]model.Record, len(which))
 	for n, i := range which {
 		recs[n] = records[i].Record
 		recs[n].AcceptedAt = 0 // not acknowledged yet, so the leader may reject it for lack of disk space
 	}
-	receipt, err := in.commits.Commit(ctx, model.Batch{PartitionKey: key, Records: recs})
+	receipt, err := client.Commit(ctx, model.Batch{PartitionKey: key, Records: recs})
 	switch {
 	case errors.Is(err, model.ErrIncarnation):
 		return model.ErrTopicChanged

@@ -148,6 +148,9 @@ func format2Entries(before, after *model.Topic, s model.TopicSettings) (entries 
 }
 
 func (m *Manager) alterPartitions(ctx context.Context, v *model.TopicView, n int) error {
+	if err := v.CheckGrowth(m.lookup); err != nil {
+		return err
+	}
 	if n <= v.Partitions {
 		return invalid("partitions %d, must be greater than the current %d", n, v.Partitions)
 	}

@@ -174,7 +174,7 @@ func (m *Manager) createUnder(ctx context.Context, by *access.Caller, r CreateRe
 		return nil, err
 	}
 	if r.Partitions == 0 {
-		rec.Partitions = parent.Partitions
+		rec.Partitions = max(parent.Partitions, rec.MinPartitions())
 	}
 	offsets, err := m.attachPoint(ctx, parent)
 	if err != nil {

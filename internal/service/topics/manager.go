@@ -157,9 +157,10 @@ func (m *Manager) newTopic(r CreateRequest) (model.Topic, error) {
 	if err := model.ValidateTopicName(r.Name); err != nil {
 		return rec, invalid("%w", err)
 	}
+	settingsErr := rec.Set(r.WithDefaults(m.defaults()))
 	err := cmp.Or(
-		checkRange("partitions", rec.Partitions, model.PartitionsMin, m.Defaults.MaxPartitions),
-		rec.Set(r.WithDefaults(m.defaults())),
+		checkRange("partitions", rec.Partitions, rec.MinPartitions(), m.Defaults.MaxPartitions),
+		settingsErr,
 		checkParent(r),
 	)
 	return rec, err

@@ -84,19 +84,26 @@ func (o *ConsumeOptions) fill() error {
 // nacked, or the attempts to do so have timed out. If a handler ignores the cancellation, Consume abandons it
 // and returns an error.
 //
+// On an ordered topic, the handlers of one key run one at a time and in order, whatever o.Workers is. After a
+// handler fails, the later messages of its key are not handled until the failed one is acked or dead-lettered.
+//
 // Consume reads the topic's visibility timeout at the start, and again after a lost lease in case it changed.
 func (c *Client) Consume(ctx context.Context, topic string, h Handler, o ConsumeOptions) error {
 	if err := o.fill(); err != nil {
 		return err
 	}
-	visibility, err := c.awaitVisibility(ctx, topic, o.Pin)
+	settings, err := c.awaitSettings(ctx, topic, o.Pin)
 	if err != nil {
 		if ctx.Err() != nil {
 			return nil
 		}
 		return fmt.Errorf("consume %s: %w", topic, err)
 	}
-	return newConsumer(c, topic, h, o, visibility).run(ctx)
+	k := newConsumer(c, topic, h, o, settings.VisibilityTimeout)
+	if settings.Ordering == OrderingKey {
+		k.order = &keyOrder{behind: map[string][]*lease{}}
+	}
+	return k.run(ctx)
 }
 
 // consumer is the state of one Consume call.
@@ -106,6 +113,7 @@ type consumer struct {
 	handle     Handler
 	opt        ConsumeOptions
 	visibility *visibility
+	order      *keyOrder // nil = the topic is not ordered
 
 	slots   *slots
 	work    chan *lease // leased messages for the next free worker; has room for every slot
@@ -208,7 +216,7 @@ func (k *consumer) poll(ctx, receiving context.Context) error {
 		now := time.Now()
 		k.slots.give(n - len(ds))
 		k.slots.waiting.Add(int64(len(ds)))
-		for _, l := range k.leases.add(ds, now) {
+		for _, l := range k.admit(k.leases.add(ds, now)) {
 			k.work <- l // has room for every slot
 		}
 		switch {
@@ -230,13 +238,15 @@ func (k *consumer) poll(ctx, receiving context.Context) error {
 
 // worker runs the handler on one message at a time. After ctx ends it nacks the messages instead.
 func (k *consumer) worker(ctx context.Context) {
-	for l := range k.work {
-		k.slots.taken()
+	run := func(l *lease) {
 		if ctx.Err() != nil {
 			k.nackers.put(l)
-			continue
+		} else {
+			k.process(ctx, l)
 		}
-		k.process(ctx, l)
+	}
+	for l := range k.work {
+		k.takeTurns(l, run)
 	}
 }
 
@@ -259,14 +269,14 @@ func (k *consumer) process(polling context.Context, l *lease) {
 // handleResult acks, nacks or abandons a message according to its handler's result.
 func (k *consumer) handleResult(polling context.Context, l *lease, err error) {
 	if err == nil {
+		l.handled = true
 		k.ackers.put(l)
 		return
 	}
 	about := []any{"topic", k.topic, "partition", l.d.Partition, "offset", l.d.Offset, "delivery", l.d.DeliveryCount, "err", err}
 	if errors.Is(err, ErrLetLapse) {
 		k.c.opt.log.Info("message will be redelivered when its lease expires", about...)
-		k.leases.drop(l)
-		k.slots.give(l.slots)
+		k.abandon(l)
 		return
 	}
 	k.c.opt.log.Warn("handler failed; message will be redelivered", about...)

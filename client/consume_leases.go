@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -22,6 +23,10 @@ type lease struct {
 
 	slots     int  // slots held: 1, or 0 if it was freed during the nack delay
 	uncertain bool // an earlier ack or nack may have been applied; used only by its settler
+
+	previous         *lease // on an ordered topic, the message of its key before it in its batch
+	handled          bool   // its handler returned nil
+	acked, ackFailed atomic.Bool
 }
 
 // leases tracks the messages that a consumer holds until they are queued for an ack or nack. It extends each

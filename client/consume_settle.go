@@ -28,7 +28,11 @@ func newSettler(k *consumer, m mode) *settler {
 }
 
 func (s *settler) start(wg *sync.WaitGroup) {
-	for range min(settlersMax, 1+s.k.opt.InFlight/ReceiveMax) {
+	n := min(settlersMax, 1+s.k.opt.InFlight/ReceiveMax)
+	if s.k.order != nil {
+		n = 1 // see holdBack
+	}
+	for range n {
 		wg.Go(s.run)
 	}
 }
@@ -104,6 +108,10 @@ func (s *settler) next(over <-chan time.Time) *lease {
 
 // settle sends one batch and returns the leases to retry. It frees the slots of all others.
 func (s *settler) settle(ls []*lease) (again []*lease) {
+	ls, later := s.holdBack(ls)
+	if len(ls) == 0 {
+		return later
+	}
 	ctx, cancel := context.WithTimeout(s.k.base, s.k.visibility.get())
 	defer cancel()
 	errs, err := s.k.c.settleBatch(ctx, s.k.topic, handlesOf(ls), s.mode, 1)
@@ -116,11 +124,13 @@ func (s *settler) settle(ls []*lease) (again []*lease) {
 		switch {
 		case e == nil, s.mode.alreadyApplied(e, l.uncertain):
 			done += l.slots
+			l.acked.Store(true)
 		case Retryable(e) && s.k.leases.alive(l):
 			l.uncertain = l.uncertain || Uncertain(e)
 			again = append(again, l)
 		default:
 			done += l.slots
+			l.ackFailed.Store(true)
 			if errors.Is(e, ErrLeaseLost) {
 				s.k.visibility.markStale()
 			}
@@ -129,7 +139,7 @@ func (s *settler) settle(ls []*lease) (again []*lease) {
 		}
 	}
 	s.k.slots.give(done)
-	return again
+	return append(again, later...)
 }
 
 // retryBatch retries leases until they are settled or expire. Each batch has its own goroutine, so that one

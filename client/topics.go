@@ -28,7 +28,8 @@ type Topic struct {
 	Replicas  int `json:"replicas,omitempty"`    // of each partition; 0 = one
 	MinInSync int `json:"min_in_sync,omitempty"` // replicas that must store a message before it is visible; 0 = one
 
-	Paused bool `json:"paused,omitempty"` // consumers get no messages; see PauseTopic
+	Paused   bool   `json:"paused,omitempty"`   // consumers get no messages; see PauseTopic
+	Ordering string `json:"ordering,omitempty"` // OrderingKey; "" = no order
 
 	Children      []string      `json:"children,omitempty"`       // of a parent, in the order they were attached
 	Parent        string        `json:"parent,omitempty"`         // of a child

@@ -31,6 +31,9 @@ type Topic struct {
 	Paused   bool   `json:"paused,omitempty"`   // consumers get no messages; see PauseTopic
 	Ordering string `json:"ordering,omitempty"` // OrderingKey; "" = no order
 
+	MaxDeliveries   int    `json:"max_deliveries,omitempty"`    // after which an unacked message is dead-lettered; 0 = no limit
+	DeadLetterTopic string `json:"dead_letter_topic,omitempty"` // "" = none
+
 	Children      []string      `json:"children,omitempty"`       // of a parent, in the order they were attached
 	Parent        string        `json:"parent,omitempty"`         // of a child
 	AttachEpoch   string        `json:"attach_epoch,omitempty"`   // of a child; new on each attach
@@ -100,6 +103,11 @@ type CreateTopic struct {
 	Parent            string          `json:"parent,omitempty"`      // make it a child of this topic
 	FanoutDelay       time.Duration   `json:"-"`                     // of a child
 
+	// MaxDeliveries is how often a message is delivered without an ack before it moves to DeadLetterTopic: 1 to
+	// 1,000, or 0 for no limit. Without a DeadLetterTopic, the server creates Name + ".dead".
+	MaxDeliveries   int    `json:"max_deliveries,omitempty"`
+	DeadLetterTopic string `json:"dead_letter_topic,omitempty"` // an existing topic
+
 	// Deprecated: Use Retention. Here nil means the default and 0 forever.
 	RetentionMS *int64 `json:"-"`
 	// Deprecated: Use VisibilityTimeout.
@@ -119,6 +127,9 @@ type AlterTopic struct {
 	Replicas          *int          `json:"replicas,omitempty"`    // can grow or shrink
 	MinInSync         *int          `json:"min_in_sync,omitempty"` // 0 = a majority
 	Paused            *bool         `json:"paused,omitempty"`
+
+	MaxDeliveries   *int    `json:"max_deliveries,omitempty"`    // 0 = no limit
+	DeadLetterTopic *string `json:"dead_letter_topic,omitempty"` // "" = none, or the default while there is a limit
 
 	// Deprecated: Use Retention. Here nil means unchanged and 0 forever.
 	RetentionMS *int64 `json:"-"`

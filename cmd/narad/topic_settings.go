@@ -26,6 +26,8 @@ var topicSettings = []struct {
 	{flag: "replicas", field: "Replicas", usage: "replicas of each partition, each on a different node (0 = server default)"},
 	{flag: "min-in-sync", field: "MinInSync", usage: "replicas that must store a message before it is visible (0 = a majority)"},
 	{flag: "paused", field: "Paused", label: "Paused", usage: "deliver no messages until 'narad topic resume'"},
+	{flag: "max-deliveries", field: "MaxDeliveries", label: "Max deliveries", usage: "move a message to the dead-letter topic after this many deliveries without an ack (0 = no limit)"},
+	{flag: "dead-letter-topic", field: "DeadLetterTopic", label: "Dead-letter topic", usage: "existing topic for dead letters (with --max-deliveries, the default is to create <topic>.dead)"},
 	{flag: "parent", field: "Parent", usage: "create it as a child of this topic; it receives a copy of each message produced there from now on"},
 	{flag: "delay", field: "FanoutDelay", usage: "with --parent: copy each message this long after the parent committed it"},
 }

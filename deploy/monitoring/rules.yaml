@@ -185,6 +185,13 @@ groups:
           summary: "A partition of {{ $labels.topic }} delivers only messages that have failed."
           runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradackedaheadfull
 
+      - alert: NaradDeadLettersGrowing
+        expr: sum by (namespace, job, topic) (increase(narad_dead_letters_total[30m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The dead-letter topic of {{ $labels.topic }} is growing."
+          runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naraddeadlettersgrowing
+
       - alert: NaradMessagesExpired
         expr: |
           sum by (namespace, job, topic) (narad_consumer_dropped_messages) > 0

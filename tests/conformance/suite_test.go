@@ -56,6 +56,7 @@ func checks() map[string]check {
 		pipelineChecks, commonChecks, limitChecks, healthChecks, topicChecks, produceChecks,
 		batchProduceChecks, consumeChecks, batchConsumeChecks, replayChecks, ackChecks, backlogChecks,
 		remoteChecks, accessChecks, userChecks, schemaChecks, compatibilityChecks, linkChecks,
+		deadLetterChecks,
 		remoteChildChecks,
 		pauseChecks,
 	} {

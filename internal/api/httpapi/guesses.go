@@ -27,7 +27,7 @@ const (
 	stemsFilter  = "filter selector where key routingkey messagegroupid"
 	stemsTopic   = "partitions retention ttl messagettl visibilitytimeout visibility replicas replicationfactor mininsync schema maxinflightperpartition maxackedaheadperpartition"
 	adviceLease  = "a lease lasts for the topic's visibility_timeout_ms; POST /v1/topics/{topic}/extend restarts it, and POST /v1/topics/{topic}/nack ends it"
-	adviceDead   = "there is no dead-letter queue; check delivery_count, produce the message to another topic, then ack it"
+	adviceDead   = "dead letters are topic settings: put max_deliveries, and optionally dead_letter_topic, in the JSON body that creates or alters the topic"
 	adviceNack   = "to give a message back, use POST /v1/topics/{topic}/nack"
 	adviceExtend = "to restart a lease, use POST /v1/topics/{topic}/extend"
 	adviceAck    = "to remove a message for good, use POST /v1/topics/{topic}/ack"

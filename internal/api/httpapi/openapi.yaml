@@ -166,7 +166,7 @@ paths:
       parameters:
         - name: force
           in: query
-          description: Delete even if remote children have unsent messages, or sent messages to a target that no longer exists.
+          description: Delete even if remote children have unsent messages, or sent messages to a target that no longer exists, or if it is the dead-letter topic of another topic.
           schema:
             type: boolean
             default: false
@@ -2518,6 +2518,13 @@ components:
           type: integer
           format: int32
           description: Number of replicas that must have a message before it is visible. Omitted if the topic has one replica.
+        max_deliveries:
+          type: integer
+          format: int32
+          description: Deliveries without an ack after which a message moves to the dead-letter topic. Omitted if there is no limit.
+        dead_letter_topic:
+          type: string
+          description: Omitted if the topic has none.
         paused:
           type: boolean
           description: Consumers get no messages. Omitted if false.
@@ -3021,6 +3028,13 @@ components:
           type: integer
           format: int32
           description: Number of replicas that must have a message before it is visible. 0 means a majority.
+        max_deliveries:
+          type: integer
+          format: int32
+          description: Deliveries without an ack after which a message moves to the dead-letter topic, up to 1000. 0 means no limit.
+        dead_letter_topic:
+          type: string
+          description: An existing topic that the caller owns or may produce to. With max_deliveries, the default is the name of the topic followed by .dead, which is created.
         paused:
           type: boolean
           description: Deliver no messages until an alter sets this to false.
@@ -3061,6 +3075,13 @@ components:
           type: integer
           format: int32
           description: 0 means a majority of the replicas.
+        max_deliveries:
+          type: integer
+          format: int32
+          description: Up to 1000. 0 removes the limit and keeps the dead-letter topic.
+        dead_letter_topic:
+          type: string
+          description: As in a create. An empty string removes it or, while max_deliveries is not 0, selects the default.
         paused:
           type: boolean
           description: True stops deliveries and false resumes them. Produces, acks and fan-out continue.

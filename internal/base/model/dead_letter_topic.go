@@ -35,3 +35,15 @@ func checkDeadLetterName(t *Topic) error {
 	}
 	return nil
 }
+
+// DeadLetterTarget returns the topic that takes t's dead letters now. It returns nil if t names none, or names
+// itself, a deleted topic or a remote child; t's messages then do not die.
+func (t *Topic) DeadLetterTarget(topics func(name string) (*TopicView, bool)) *TopicView {
+	if t.DeadLetterTopic == "" || t.DeadLetterTopic == t.Name {
+		return nil
+	}
+	if target, ok := topics(t.DeadLetterTopic); ok && target.Partitions > 0 && target.Remote == nil {
+		return target
+	}
+	return nil
+}

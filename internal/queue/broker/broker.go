@@ -104,6 +104,9 @@ type Broker struct {
 
 	halt atomic.Pointer[func(topic string, p int) (resume func())] // see HaltWith; nil = there are no readers to pause
 
+	onDying           atomic.Pointer[func(*partition.Partition)] // see WatchDying
+	deadLetterSources sync.Map                                   // the set of *topic that name a dead-letter topic
+
 	draining atomic.Bool // no more records are delivered
 	released atomic.Bool // no more consumers are parked
 	closed   atomic.Bool // no more logs are opened

@@ -191,11 +191,12 @@ func (b *Broker) install(t *topic, s *slot, v *model.TopicView, pt *partition.Pa
 	t.vmu.Lock()
 	defer t.vmu.Unlock()
 	if now := t.view.Load(); now != nil && now != v {
-		pt.SetCaps(caps(now))
+		pt.SetCaps(b.caps(now))
 		if now.Sets != nil {
 			b.roles.enqueue(t.name)
 		}
 	}
+	b.watchDying(t, pt)
 }
 
 func (b *Broker) partitionOptions(t *topic, v *model.TopicView, p int, dir string) partition.Options {
@@ -207,7 +208,7 @@ func (b *Broker) partitionOptions(t *topic, v *model.TopicView, p int, dir strin
 	}
 	return partition.Options{
 		Log:       log,
-		Caps:      caps(v),
+		Caps:      b.caps(v),
 		Committer: b.committer,
 		Counters:  b.metrics.traffic.For(t.name, p),
 		Buffers:   b.buffers,

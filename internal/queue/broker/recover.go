@@ -96,7 +96,7 @@ func (b *Broker) recoverPartition(name string, p int) error {
 	if err != nil {
 		return err
 	}
-	if clean {
+	if clean && (v.DeadLetterTopic == "" || st.HighWatermark == 0) { // dying messages must not wait for a consumer
 		if s := t.slot(p); s != nil && s.part.Load() == nil {
 			s.snapshot.Store(&partition.Gauges{Stats: st, Loaded: st.HighWatermark == 0})
 		}

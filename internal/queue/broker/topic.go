@@ -88,6 +88,9 @@ func (t *topic) adopt(v *model.TopicView) {
 		t.slots.Store(&grown)
 	}
 	t.view.Store(v)
+	if v.DeadLetterTopic != "" {
+		t.b.deadLetterSources.Store(t, nil)
+	}
 }
 
 // slot returns the slot of partition p, or nil if the topic has no such partition.
@@ -203,7 +206,7 @@ func (b *Broker) refresh(t *topic) bool {
 	t.adopt(v)
 	for _, s := range t.all() {
 		if pt := s.part.Load(); pt != nil {
-			pt.SetCaps(caps(v))
+			pt.SetCaps(b.caps(v))
 		}
 	}
 	return true

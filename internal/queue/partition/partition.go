@@ -64,6 +64,8 @@ type Partition struct {
 	log      *commitlog.Log
 	leader   atomic.Pointer[replica.Leader] // nil = never replicated; set under produce
 
+	onDying atomic.Pointer[func(*Partition)] // see WatchDying
+
 	produce  produceLock // see the package comment
 	combiner combiner
 	dedup    *dedup.Index

@@ -77,6 +77,7 @@ func (p *Partition) load() error {
 		err = p.initQueue(pos, nil)
 	}
 	if err == nil {
+		p.watchDying()
 		p.opts.Wake()
 	}
 	return err

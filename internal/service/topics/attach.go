@@ -75,7 +75,7 @@ func (m *Manager) Attach(ctx context.Context, r AttachRequest) (*model.TopicView
 		if err != nil {
 			return err
 		}
-		return m.Store.Propose(ctx, catalog.LinkChild{
+		return m.proposeLink(ctx, catalog.LinkChild{
 			Parent: parent.Name, ParentID: parent.ID, Child: child.Name, ChildID: child.ID,
 			Epoch: newEpoch(), DelayMS: r.DelayMS, Offsets: offsets,
 		})

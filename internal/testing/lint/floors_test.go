@@ -40,10 +40,11 @@ var floors = map[string]floor{
 	"internal/node/backup":        {level: 5, also: []string{"internal/queue/fanout"}},
 	"internal/queue/reclaim":      {level: 5},
 
-	"internal/remote/sender": {level: 4, also: []string{"internal/remote/remote"}},
-	"internal/queue/broker":  {level: 4},
-	"internal/queue/ingress": {level: 4},
-	"internal/remote/remote": {level: 4},
+	"internal/remote/sender":    {level: 4, also: []string{"internal/remote/remote"}},
+	"internal/queue/broker":     {level: 4},
+	"internal/queue/deadletter": {level: 4},
+	"internal/queue/ingress":    {level: 4},
+	"internal/remote/remote":    {level: 4},
 
 	"internal/queue/partition":   {level: 3, also: []string{"internal/queue/replica", "internal/queue/dedup"}},
 	"internal/queue/commit":      {level: 3, also: []string{"internal/cluster/peer"}},

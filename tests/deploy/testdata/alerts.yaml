@@ -46,6 +46,8 @@ NaradConsumersBehind:
   narad_messages_consumed_total{topic="a"}: ["1", "1"]
 NaradAckedAheadFull:
   narad_acked_ahead_size{topic="a"}: ["1023", "1024"]
+NaradDeadLettersGrowing:
+  narad_dead_letters_total{topic="a",cause="max_deliveries"}: ["0", "0+1"]
 NaradMessagesExpired:
   narad_consumer_dropped_messages{topic="a"}: ["0", "7"]
   narad_messages_consumed_total{topic="a"}: ["1", "1"]

@@ -89,6 +89,9 @@ func (a Attributes) ExpiresAt() int64 {
 func (m *Message) Carried() Content {
 	c := m.Content
 	c.Attrs = c.Attrs.WithID(m.ID).WithSentAt(m.SentAt())
+	if c.Attrs.Get(TagSchedule) != nil {
+		c.Attrs = c.Attrs.With(TagSchedule, nil)
+	}
 	return c
 }
 
@@ -97,7 +100,7 @@ func (m *Message) Carried() Content {
 func (a Attributes) Fresh() Attributes {
 	out := a
 	for at := range a.all() {
-		if at.tag == TagID || at.tag == TagSent || at.tag == TagDue {
+		if at.tag == TagID || at.tag == TagSent || at.tag == TagDue || at.tag == TagSchedule {
 			out = out.With(at.tag, nil)
 		}
 	}

@@ -38,6 +38,7 @@ type Topic struct {
 	DeadLetterTopic     string      `json:"dead_letter_topic,omitempty"`
 	Ordering            string      `json:"ordering,omitempty"` // OrderingKey; "" = no order
 	Paused              bool        `json:"paused,omitempty"`   // nothing is delivered (Q-14)
+	DelayMS             int64       `json:"delay_ms,omitempty"` // of messages without a due time of their own
 	Owner               string      `json:"owner,omitempty"`
 	Role                Role        `json:"role,omitempty"`
 	Children            []string    `json:"children,omitempty"`

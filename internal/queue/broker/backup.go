@@ -53,6 +53,7 @@ func (b *Broker) Extent(ctx context.Context, r peer.LogRange) (x peer.Extent, er
 			return x, err
 		}
 		if x.End, err = pt.OffsetAt(ctx, model.TimeNewest); err == nil {
+			b.addScheduleStart(&x, pt)
 			return x, nil
 		}
 		select {

@@ -96,13 +96,16 @@ func (b *Broker) recoverPartition(name string, p int) error {
 	if err != nil {
 		return err
 	}
-	if clean && (v.DeadLetterTopic == "" || st.HighWatermark == 0) { // dying messages must not wait for a consumer
+	if clean && (v.DeadLetterTopic == "" || st.HighWatermark == 0) && !b.mayHaveScheduled(name, p) { // dying and scheduled messages must not wait for a consumer
 		if s := t.slot(p); s != nil && s.part.Load() == nil {
 			s.snapshot.Store(&partition.Gauges{Stats: st, Loaded: st.HighWatermark == 0})
 		}
 		return nil
 	}
 	_, err = b.get(t, v, p, false)
+	if err != nil && b.mayHaveScheduled(name, p) {
+		t.slot(p).seeksSchedule.Store(true)
+	}
 	if errors.Is(err, errNotOpened) {
 		return nil
 	}

@@ -51,6 +51,7 @@ type slot struct {
 	drained       atomic.Bool                         // the last consume that visited it got less than it wanted
 	absent        atomic.Bool                         // the directory is known not to exist; cleared under opening when it is created
 	inheritsQueue atomic.Bool                         // the closed follower received queue state in a transfer, and the partition is not open yet
+	seeksSchedule atomic.Bool                         // the partition may be closed although messages come due; openScheduled is retried until it clears this
 	led           atomic.Bool                         // the partition has been open since this process became its leader
 	verified      atomic.Bool                         // the log was compared with another replica since the start and is complete
 	snapshot      atomic.Pointer[partition.Gauges]    // the state while closed; nil = not read yet

@@ -23,7 +23,8 @@ type Depth struct {
 // resolved nor leased, even if the caps prevent its delivery now. The cost depends
 // on the number of runs and leases, not on the number of offsets.
 func (t *Table) Depth(from, to int64) Depth {
-	d := Depth{FirstReady: to}
+	t.fresh() // so that the first untouched record is not a hidden one
+	d := Depth{FirstReady: to, Ready: -t.hidden.Count(from, to)}
 	for s := range t.ready(from, to) {
 		d.Ready += s.End - s.Start
 		d.FirstReady = min(d.FirstReady, s.Start)
@@ -120,7 +121,7 @@ func lowest(list []Unsettled, limit int) []Unsettled {
 // Ready lists the lowest ready offsets of [from, to), at most limit.
 func (t *Table) Ready(from, to int64, limit int) (list []Unsettled) {
 	for _, s := range slices.SortedFunc(t.ready(from, to), func(a, b stretch) int { return cmp.Compare(a.Start, b.Start) }) {
-		for offset := s.Start; offset < s.End && len(list) < limit; offset++ {
+		for offset := t.hidden.Skip(s.Start); offset < s.End && len(list) < limit; offset = t.hidden.Skip(offset + 1) {
 			list = append(list, t.unsettledAt(offset, s.count, 0))
 		}
 	}
@@ -160,6 +161,7 @@ func (t *Table) Purge(now, oldest, hwm int64) int64 {
 	t.expire(now)
 	hwm = max(hwm, t.next)
 	d := t.Depth(oldest, hwm)
+	t.hidden.Remove(0, hwm)
 	gone := slices.Clone(t.ahead.live())
 	for s := range t.ready(0, hwm) {
 		gone = append(gone, s.Run)

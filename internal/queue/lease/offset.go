@@ -28,6 +28,7 @@ func (t *Table) Remove(offset int64) (Event, bool) {
 	}
 	was := t.blocked()
 	t.detach(offset)
+	t.hidden.Remove(offset, offset+1)
 	t.resolve(&t.ahead, offset)
 	return Event{Dirty: true, Wake: was && !t.blocked()}, true
 }
@@ -58,6 +59,7 @@ func (t *Table) settleOffset(now int64, s model.Settlement) (Event, bool) {
 // reach makes the untouched records below end waiting ones, so that any of them can be
 // given another state.
 func (t *Table) reach(end int64) {
+	t.settleHidden(end)
 	for s := range t.untouched(t.next, end) {
 		t.waiting.pushBack(s)
 	}

@@ -107,6 +107,7 @@ func (t *Table) SetAside(now int64, leases []Lease, to int64, rest time.Duration
 // available offsets in [leases[0].Offset, to).
 func (t *Table) take(leases []Lease, to int64, f func(stretch)) {
 	t.Release(leases)
+	t.settleHidden(to)
 	from := leases[0].Offset
 	if t.waiting.size > 0 {
 		t.waiting.cut(from, to, f)
@@ -134,6 +135,7 @@ func (t *Table) Jump(oldest int64) (from int64, moved bool, ev Event) {
 	t.forgetBelow(oldest)
 	t.ahead.trim(oldest)
 	t.corrupt.trim(oldest)
+	t.hidden.Remove(0, oldest)
 	t.committed = oldest - 1
 	t.advance()
 	t.compact()

@@ -52,6 +52,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/narad-mq/narad/internal/base/bitset"
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
@@ -97,6 +98,7 @@ type Table struct {
 	unread    []deferredStretch // deferred after a read error, in order of retry time
 	ahead     runs              // settled, above the frontier
 	corrupt   runs              // skipped as damaged, above the frontier; never persisted
+	hidden    bitset.Set        // untouched records that no consumer may get; see Hide
 
 	notes   map[int64]*note // of the records that came back from a consumer, or are dying
 	retries heap            // one live deadline per delayed record; the others are stale
@@ -215,6 +217,7 @@ func (t *Table) start(now, offset int64, l lease, length time.Duration) (expires
 // fresh returns the lowest offset that was never leased and is not resolved.
 func (t *Table) fresh() int64 {
 	for {
+		t.settleHidden(t.next + 1)
 		end := t.corrupt.skip(t.ahead.skip(t.next))
 		if end == t.next {
 			return end
@@ -306,7 +309,7 @@ func (t *Table) Available(hwm int64) int64 {
 		hwm = min(hwm, t.ahead.next(fresh)) // the rest of this gap
 	}
 	if hwm > fresh {
-		free += hwm - fresh - t.ahead.within(fresh, hwm) - t.corrupt.within(fresh, hwm)
+		free += hwm - fresh - t.ahead.within(fresh, hwm) - t.corrupt.within(fresh, hwm) - t.hidden.Count(fresh, hwm)
 	}
 	return min(free, room)
 }

@@ -144,7 +144,10 @@ func (p *Partition) Seek(ctx context.Context, at int64) (offset int64, err error
 	if offset, err = p.OffsetAt(ctx, at); err != nil {
 		return 0, err
 	}
-	return offset, p.rewrite(ctx, p.flushSuccessors, func(t *lease.Table) { t.Restart(offset) })
+	return offset, p.rewrite(ctx, p.flushSuccessors, func(t *lease.Table) {
+		t.Restart(offset)
+		p.rehideFrom(offset)
+	})
 }
 
 // Purge settles ready messages, deletes storage, or both, as q asks. It returns

@@ -12,10 +12,11 @@ type Gauges struct {
 	lease.Depth       // of the records that are retained
 	Frontier    int64 // oldest unresolved offset
 	Dropped     int64 // unresolved records that retention has deleted
+	Scheduled   int64 // messages that wait for their due time
 	InFlight    int   // live leases
 	Gaps        int   // see lease.Table.Gaps
 	Loaded      bool  // the queue state is known; otherwise its fields are zero
-	EndOpen     bool  // more may be committed than the high watermark shows (see checkEnd), or the log has lost its tail
+	EndOpen     bool  // more may be committed than the high watermark shows (see checkEnd), the log has lost its tail, or the schedule is being read
 }
 
 // Gauges reads the state from memory, without I/O.
@@ -23,6 +24,9 @@ func (p *Partition) Gauges() Gauges {
 	g := Gauges{Stats: p.log.Stats()}
 	l := p.leader.Load()
 	g.EndOpen = p.checkEnd(g.HighWatermark) != nil || l != nil && l.LostEnd()
+	if s := p.scheduler.Load(); s != nil {
+		g.Scheduled, g.EndOpen = s.pending.Load(), g.EndOpen || !s.counted()
+	}
 	if s := p.queue.Load(); s != nil {
 		s.mu.Lock()
 		s.gauges(&g)

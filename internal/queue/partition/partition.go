@@ -46,6 +46,12 @@ type Options struct {
 	// called only if at is earlier than every deadline that was passed to Due or
 	// returned by Expire since Expire was last called. It must not block.
 	Due func(p *Partition, at int64)
+	// Delay returns the topic's default delay in milliseconds, and whether the topic is
+	// ordered. It must not block; nil = neither.
+	Delay func() (ms int64, ordered bool)
+	// Admit is called before the schedule commits records with so many bytes of content, and
+	// done afterwards. An error postpones the commit; nil = always admit.
+	Admit func(records, bytes int) (done func(), err error)
 	// Closing reports whether deliveries must stop. It is called under the queue
 	// lock; nil = never.
 	Closing func() bool
@@ -70,6 +76,8 @@ type Partition struct {
 	combiner combiner
 	dedup    *dedup.Index
 
+	scheduler atomic.Pointer[scheduler] // nil = the log has no scheduled messages; set under state
+
 	purging produceLock // serialises purges and seeks, so a purge cannot delete what a seek made ready
 	loading sync.Mutex  // held while reading the position that Open could not read
 	queue   atomic.Pointer[queue]
@@ -93,11 +101,13 @@ func Open(o Options) (*Partition, error) {
 	if o.Log.Changed == nil {
 		o.Log.Changed = o.Wake
 	}
+	var p *Partition
+	o.Log.Keep = func() int64 { return p.keepFrom() }
 	log, err := commitlog.Open(o.Log)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", key, err)
 	}
-	p := &Partition{
+	p = &Partition{
 		opts:     o,
 		key:      key,
 		clk:      o.Log.Clock,
@@ -113,6 +123,7 @@ func Open(o Options) (*Partition, error) {
 		_ = p.initQueue(pos, o.Resume) // fails only for a closed partition
 		p.opts.Resume = nil
 	}
+	p.openSchedule()
 	return p, nil
 }
 
@@ -201,6 +212,9 @@ func (p *Partition) CloseIdle(waited func() bool, leaving func(Gauges)) (closed 
 	if l := p.leader.Load(); l != nil && l.Busy() {
 		return false, nil
 	}
+	if p.scheduleBusy() {
+		return false, nil
+	}
 	g := Gauges{Stats: p.log.Stats()}
 	if s := p.queue.Load(); s != nil {
 		s.mu.Lock()
@@ -223,6 +237,7 @@ func (p *Partition) CloseNow() error {
 	p.shut = true
 	s := p.queue.Load()
 	p.state.Unlock()
+	p.closeSchedule()
 	p.dedup.Close()
 	if s != nil {
 		s.drop()

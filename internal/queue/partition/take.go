@@ -2,6 +2,7 @@ package partition
 
 import (
 	"errors"
+	"math"
 	"slices"
 
 	"github.com/narad-mq/narad/internal/base/model"
@@ -163,6 +164,10 @@ func (p *Partition) fetch(dst []model.Delivery, sc *scratch, leases []lease.Leas
 		}
 		dst = slices.Grow(dst, len(sc.stored))
 		for i := range sc.stored {
+			if isHidden(sc.stored[i]) { // reserved before the lease table was told
+				p.change(func(t *lease.Table) (ev lease.Event) { _, ev = t.Discard(leases[i : i+1]); return ev })
+				continue
+			}
 			dst = append(dst, p.delivery(&sc.stored[i], &leases[i]))
 			b.Messages--
 			b.Bytes -= sc.stored[i].Size()
@@ -301,9 +306,9 @@ func (p *Partition) skipDamaged(leases []lease.Lease, end int64, cause error) {
 }
 
 // Read is a replay read: no lease, no effect on queue state. ok is false at or past
-// the high watermark.
+// the high watermark. For a hidden record it returns the next message.
 func (p *Partition) Read(offset int64) (m model.Message, ok bool, err error) {
-	if offset >= p.log.HighWatermark() {
+	if offset = p.passHidden(offset, math.MaxInt64); offset >= p.log.HighWatermark() {
 		return m, false, nil
 	}
 	r, err := p.log.Read(offset)

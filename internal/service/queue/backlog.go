@@ -78,7 +78,7 @@ func (b *Browser) Replay(ctx context.Context, from router.PageCursor, limit int)
 	}
 	reads.Wait()
 	for i := 1; i < len(messages); i++ {
-		if size += messages[i].Content.Size(); !found[i] || size > model.PeekBytesMax {
+		if size += messages[i].Content.Size(); !found[i] || messages[i].Offset != first.Offset+int64(i) || size > model.PeekBytesMax {
 			return messages[:i], nil
 		}
 	}

@@ -56,6 +56,7 @@ var floors = map[string]floor{
 	"internal/cluster/replicaset": {level: 2},
 	"internal/storage/wal":        {level: 2},
 	"internal/storage/commitlog":  {level: 2},
+	"internal/queue/schedule":     {level: 2},
 	"internal/queue/lease":        {level: 2},
 	"internal/storage/position":   {level: 2},
 	"internal/base/schema":        {level: 2},
@@ -70,6 +71,7 @@ var floors = map[string]floor{
 	"internal/storage/identity": {level: 2},
 	"internal/storage/datadir":  {level: 2},
 
+	"internal/base/bitset":    {level: 1},
 	"internal/base/memory":    {level: 1},
 	"internal/base/model":     {level: 1},
 	"internal/storage/disk":   {level: 1},

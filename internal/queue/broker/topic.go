@@ -133,6 +133,7 @@ func (t *topic) all() []*slot {
 // caps returns the lease limits of a view.
 func caps(v *model.TopicView) lease.Caps {
 	return lease.Caps{
+		Ordered:       v.Ordered(),
 		MaxInFlight:   v.MaxInFlight,
 		MaxAckedAhead: v.MaxAckedAhead,
 		Visibility:    time.Duration(v.VisibilityTimeoutMS) * time.Millisecond,

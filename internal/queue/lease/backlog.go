@@ -69,7 +69,7 @@ func (t *Table) ready(from, to int64) iter.Seq[stretch] {
 			s.Start, s.End = max(s.Start, from), min(s.End, to)
 			return s.Start >= s.End || yield(s)
 		}
-		for _, s := range t.waiting.live() {
+		for s := range t.returned() {
 			if !within(s) {
 				return
 			}
@@ -182,6 +182,7 @@ func (t *Table) Purge(now, oldest, hwm int64) int64 {
 	}
 	t.waiting, t.unread = queue{}, nil
 	t.advance()
+	t.reviewAll()
 	return d.Ready + d.Delayed + d.Dying
 }
 

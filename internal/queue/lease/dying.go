@@ -53,6 +53,7 @@ func (t *Table) Kill(leases []Lease, cause model.DeathCause) (n int, ev Event) {
 	for _, r := range leases {
 		if l, ok := t.find(r.Offset, r.Nonce); ok {
 			t.undo(r.Offset, l)
+			t.gate.untie(r.Offset)
 			t.kill(t.wall.at, r.Offset, cause)
 			n++
 		}

@@ -52,6 +52,7 @@ func (t *Table) settleOffset(now int64, s model.Settlement) (Event, bool) {
 		t.changed(offset)
 	}
 	t.start(now, offset, l, s.After)
+	t.reviewOffset(offset)
 	t.compact()
 	return Event{}, true
 }

@@ -47,6 +47,7 @@ func (t *Table) Settle(now int64, s model.Settlement) (Event, bool) {
 		return Event{Wake: expired}, true
 	case model.Nack:
 		t.drop(offset)
+		t.releaseFollowers(offset)
 		ready := t.nack(now, l, s)
 		return Event{Wake: ready || expired || was && !t.blocked()}, true
 	}
@@ -61,6 +62,7 @@ func (t *Table) Release(leases []Lease) (n int) {
 	for _, r := range slices.Backward(leases) {
 		if l, ok := t.find(r.Offset, r.Nonce); ok {
 			t.waiting.pushFront(single(r.Offset, t.undo(r.Offset, l), 0))
+			t.releaseFollowers(r.Offset)
 			n++
 		}
 	}
@@ -82,6 +84,7 @@ func (t *Table) Corrupt(leases []Lease, to int64) (n int64, ev Event) {
 		n += s.End - s.Start
 	})
 	t.advance()
+	t.reviewAll()
 	return n, Event{Dirty: t.committed != committed, Wake: was && !t.blocked()}
 }
 
@@ -100,6 +103,7 @@ func (t *Table) SetAside(now int64, leases []Lease, to int64, rest time.Duration
 		t.unread = append(t.unread, deferredStretch{s, now + int64(rest)})
 	})
 	t.next = max(t.next, to)
+	t.reviewAll()
 	return n, Event{Wake: was && !t.blocked()}
 }
 
@@ -109,7 +113,11 @@ func (t *Table) take(leases []Lease, to int64, f func(stretch)) {
 	t.Release(leases)
 	t.settleHidden(to)
 	from := leases[0].Offset
-	if t.waiting.size > 0 {
+	if t.gate != nil {
+		for _, s := range slices.Collect(t.parked(from, to)) {
+			f(s)
+		}
+	} else if t.waiting.size > 0 {
 		t.waiting.cut(from, to, f)
 	}
 	for s := range t.untouched(from, to) {
@@ -139,6 +147,7 @@ func (t *Table) Jump(oldest int64) (from int64, moved bool, ev Event) {
 	t.committed = oldest - 1
 	t.advance()
 	t.compact()
+	t.reviewAll()
 	return from, true, Event{Dirty: true, Wake: true}
 }
 
@@ -173,6 +182,9 @@ func (t *Table) NextExpiry() (at int64, ok bool) {
 	if len(t.unread) > 0 {
 		at, ok = min(at, t.unread[0].until), true
 	}
+	if g := t.gate; g != nil && g.paused {
+		at, ok = min(at, g.resumeAt), true
+	}
 	if retry, found := t.nextRetry(); found {
 		at, ok = min(at, retry), true
 	}
@@ -190,10 +202,15 @@ func (t *Table) expire(now int64) bool {
 		}
 		l := t.leases[d.offset]
 		delete(t.leases, d.offset)
+		t.releaseFollowers(d.offset)
 		t.giveBack(now, d.offset, l, 0)
 		t.noteExpiration(d.expires)
 	}
 	t.endDelays(now)
+	if g := t.gate; g != nil && g.paused && g.resumeAt <= now {
+		g.paused = false
+		t.noteExpiration(g.resumeAt)
+	}
 	rested := 0
 	for rested < len(t.unread) && t.unread[rested].until <= now {
 		t.noteExpiration(t.unread[rested].until)
@@ -254,6 +271,7 @@ func (t *Table) compact() {
 // offset is the frontier, and otherwise adds the offset to set.
 func (t *Table) resolve(set *runs, offset int64) {
 	t.forget(offset)
+	t.unindex(offset)
 	if offset != t.Frontier() {
 		set.add(offset)
 		return
@@ -285,6 +303,7 @@ func (t *Table) shrink() {
 	if len(t.notes) == 0 {
 		t.notes, t.retries = nil, nil
 	}
+	t.gate.shrink()
 	t.dying.shrink()
 	t.waiting.shrink()
 	t.ahead.shrink()

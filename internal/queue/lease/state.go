@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -20,6 +21,8 @@ type State struct {
 	// records are in Waiting too, where a release without entries finds them.
 	Entries []Entry `json:"entries,omitempty"`
 	At      int64   `json:"at,omitempty"` // Unix ms
+	// Tied lists the runs of leases of one key that end with an earlier one (Q-21).
+	Tied [][]int64 `json:"tied,omitempty"`
 }
 
 // Held is an outstanding lease.
@@ -43,7 +46,7 @@ type Waiting struct {
 // State returns the table's state at now.
 func (t *Table) State(now int64) State {
 	t.expire(now)
-	s := State{Position: t.Position(nil), Next: t.fresh()}
+	s := State{Position: t.Position(nil), Next: t.fresh(), Tied: t.tiedRuns()}
 	for _, d := range t.due {
 		if t.live(d) {
 			l := t.leases[d.offset]
@@ -51,7 +54,10 @@ func (t *Table) State(now int64) State {
 				FirstAt: l.firstAt, LengthMS: l.lengthMS, Marks: l.marks})
 		}
 	}
-	for _, w := range t.waiting.live() {
+	if len(s.Tied) > 0 { // of leases with the same deadline, the first of a run must expire first
+		slices.SortFunc(s.Leases, func(a, b Held) int { return cmp.Compare(a.Offset, b.Offset) })
+	}
+	for w := range t.returned() {
 		s.Waiting = append(s.Waiting, Waiting{w.Run, w.count})
 	}
 	for _, a := range t.unread { // the new leader's disk may be able to read them
@@ -98,6 +104,7 @@ func Resume(caps Caps, s State, now int64, nonce func() int64) (*Table, bool) {
 	for _, h := range s.Leases {
 		t.start(now, h.Offset, lease{nonce: h.Nonce, count: h.Count, firstAt: h.FirstAt, lengthMS: h.LengthMS, marks: h.Marks}, h.Left)
 	}
+	t.resumeTied(s.Tied)
 	apart := make(map[int64]Entry) // delayed or dying
 	for _, e := range s.Entries {
 		if t.unsettled(e.Offset) {

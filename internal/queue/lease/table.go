@@ -29,6 +29,8 @@
 // always fails blocks no other. A delayed record does so when its delay ends. A reserved record that never reached a consumer
 // keeps its position.
 //
+// An ordered table (Caps.Ordered) delivers by key instead; see gate.
+//
 // # Bounds
 //
 // An unsettled record below a settled one leaves a gap between the settled runs.
@@ -66,6 +68,9 @@ type Caps struct {
 	// DeadLetters says that the topic has a dead-letter topic. Without one nothing dies.
 	DeadLetters   bool
 	MaxDeliveries int // a record dies after this many deliveries; 0 = never
+	// Ordered delivers the records of each key in order. It never changes. WindowMax then
+	// takes the place of MaxAckedAhead.
+	Ordered bool
 }
 
 // Lease is one reservation of one record.
@@ -89,7 +94,7 @@ type Table struct {
 	nonce func() int64
 
 	committed int64 // last offset of the resolved prefix, -1 = none
-	next      int64 // lowest offset never leased by this table; > committed
+	next      int64 // lowest offset never leased, or indexed if ordered; > committed
 	hwm       int64 // the highest high watermark that the caller has passed in
 	leases    map[int64]lease
 	due       heap              // one live deadline per lease; the others are stale
@@ -107,6 +112,8 @@ type Table struct {
 	onDying func()
 	wall    wallTime
 	changes changeLog
+
+	gate *gate // nil = not ordered
 
 	lapsed expirations
 }
@@ -137,6 +144,9 @@ type lease struct {
 // copied. nonce yields the secret part of each handle; see NewNonces.
 func New(caps Caps, pos model.Position, nonce func() int64) *Table {
 	t := &Table{caps: caps, nonce: nonce, committed: pos.Committed, next: pos.Committed + 1}
+	if caps.Ordered {
+		t.gate = new(gate)
+	}
 	for _, r := range pos.Ahead {
 		t.ahead.append(r)
 	}
@@ -157,6 +167,9 @@ func (t *Table) Reserve(dst []Lease, now, hwm int64, limit int) []Lease {
 func (t *Table) ReserveOn(terms model.LeaseTerms, dst []Lease, now, hwm int64, limit int) []Lease {
 	t.Grow(hwm)
 	t.expire(now)
+	if t.gate != nil {
+		return t.reserveInOrder(terms, dst, now, limit)
+	}
 	for range min(limit, model.ScanMessagesMax) {
 		l, ok := t.reserve(now, hwm, terms)
 		if !ok {
@@ -246,8 +259,12 @@ func (t *Table) mayDeliverFresh(fresh int64) bool {
 	return len(settled) > 0 && fresh < settled[len(settled)-1].Start
 }
 
-// Held reports whether Caps.MaxAckedAhead is holding back records below hwm.
+// Held reports whether Caps.MaxAckedAhead or WindowMax is holding back records below hwm.
 func (t *Table) Held(hwm int64) bool {
+	if t.gate != nil {
+		t.reopen()
+		return len(t.gate.of) >= WindowMax && t.gate.open == 0 && t.unindexed() < hwm
+	}
 	if t.Gaps() < t.caps.MaxAckedAhead {
 		return false
 	}
@@ -301,6 +318,10 @@ func (t *Table) Available(hwm int64) int64 {
 	room := int64(t.caps.MaxInFlight - len(t.leases))
 	if room <= 0 {
 		return 0
+	}
+	if t.gate != nil {
+		t.reopen()
+		return min(int64(t.gate.open), room)
 	}
 	free, fresh := t.waiting.size, t.fresh()
 	if !t.mayDeliverFresh(fresh) {

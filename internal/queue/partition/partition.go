@@ -82,6 +82,9 @@ type Partition struct {
 	loading sync.Mutex  // held while reading the position that Open could not read
 	queue   atomic.Pointer[queue]
 
+	ordered  bool        // see lease.Caps.Ordered
+	indexing atomic.Bool // indexInBackground is running
+
 	state         sync.Mutex    // guards the fields below, opts.Caps and setting queue; taken before the queue lock
 	shut          bool          // set by CloseNow
 	ended         bool          // see EndQueue
@@ -114,6 +117,7 @@ func Open(o Options) (*Partition, error) {
 		logger:   o.Log.Logger,
 		counters: o.Counters,
 		log:      log,
+		ordered:  o.Caps.Ordered,
 		produce:  newProduceLock(),
 		purging:  newProduceLock(),
 	}

@@ -158,7 +158,7 @@ func (p *Partition) applyEvent(s *queue, ev lease.Event) {
 	if ev.Dirty {
 		s.tracked.Dirty()
 	}
-	if ev.Wake {
+	if ev.Wake || ev.Dirty && p.ordered { // settling a record opens its key
 		p.opts.Wake()
 	}
 }

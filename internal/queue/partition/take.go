@@ -48,12 +48,20 @@ func (p *Partition) Reserve(dst []lease.Lease, limit int) ([]lease.Lease, error)
 		return dst, nil
 	}
 	s.table.SetWall(now, wall)
+	had := len(dst)
 	dst = s.table.Reserve(dst, now, hwm, limit)
+	if len(dst) == had {
+		p.indexInBackground(s, hwm)
+	}
 	at, held := s.nextExpire(), s.table.Held(hwm)
 	frontier, gaps := s.table.Frontier(), s.table.Gaps()
 	s.mu.Unlock()
 	p.schedule(at)
-	if held {
+	if held && p.ordered {
+		p.opts.Limiter.Warn(p.logger, "held "+p.key.String(),
+			"new messages are held back: too many messages wait behind the leased or failing messages of their keys",
+			"topic", p.key.Topic, "partition", p.key.Partition, "limit", lease.WindowMax, "oldest_unacked", frontier)
+	} else if held {
 		p.opts.Limiter.Warn(p.logger, "held "+p.key.String(),
 			"new messages are held back: the nacked or unacked messages have reached max_acked_ahead_per_partition, and only those are delivered",
 			"topic", p.key.Topic, "partition", p.key.Partition, "gaps", gaps, "oldest_unacked", frontier)
@@ -83,7 +91,9 @@ func (p *Partition) Available() int64 {
 	if s.gone || s.frozen != nil || s.moved || p.deliveryPaused() {
 		return 0
 	}
-	return s.table.Available(p.log.HighWatermark())
+	hwm := p.log.HighWatermark()
+	p.indexInBackground(s, hwm)
+	return s.table.Available(hwm)
 }
 
 // Unreserve releases reservations that will not be read, and returns how many were
@@ -110,6 +120,9 @@ func (p *Partition) Take(dst []model.Delivery, b *Budget) ([]model.Delivery, err
 	defer p.opts.Buffers.putScratch(sc)
 	had := len(dst)
 	for range takeRoundsMax {
+		if p.ordered {
+			p.indexKeys(sc)
+		}
 		var err error
 		sc.leases, err = p.Reserve(sc.leases[:0], b.Messages)
 		if err == nil && len(sc.leases) == 0 {
@@ -157,8 +170,8 @@ func (p *Partition) fetch(dst []model.Delivery, sc *scratch, leases []lease.Leas
 	for len(leases) > 0 && !b.spent() && sc.failed < readErrorsMax {
 		sc.stored, err = p.log.ReadRun(sc.stored[:0], leases[0].Offset, consecutive(leases), b.Bytes)
 		if err != nil {
-			if leases, err = p.handleReadError(sc, leases, err); err != nil {
-				break
+			if leases, err = p.handleReadError(sc, leases, err); err != nil || p.ordered {
+				break // on an ordered topic, the other leases may follow the unread record
 			}
 			continue
 		}
@@ -231,10 +244,7 @@ func (p *Partition) handleReadError(sc *scratch, leases []lease.Lease, err error
 		}
 		return leases, nil
 	case errors.Is(err, model.ErrDamaged):
-		end := leases[0].Offset + 1
-		if damage, ok := errors.AsType[*commitlog.DamageError](err); ok {
-			end = max(end, min(damage.Next, p.log.HighWatermark())) // skip the whole damaged range at once
-		}
+		end := p.damageEnd(leases[0].Offset, err)
 		mine := upTo(leases, end)
 		p.skipDamaged(leases[:mine], end, err)
 		return leases[mine:], nil
@@ -248,6 +258,15 @@ func (p *Partition) handleReadError(sc *scratch, leases []lease.Lease, err error
 	mine := upTo(leases, end)
 	p.deferUnreadable(leases[:mine], end, failed)
 	return leases[mine:], nil
+}
+
+// damageEnd returns the end of the damaged range that a read of offset found, so that
+// the whole range is skipped at once.
+func (p *Partition) damageEnd(offset int64, err error) int64 {
+	if damage, ok := errors.AsType[*commitlog.DamageError](err); ok {
+		return max(offset+1, min(damage.Next, p.log.HighWatermark()))
+	}
+	return offset + 1
 }
 
 // upTo counts the leading leases whose offsets lie in [leases[0].Offset, end).

@@ -19,17 +19,17 @@ import (
 // If a response is lost, the client retries, which may store the message twice. [WithCautiousRetries] disables
 // such retries. A message with an idempotency key is retried in either case, and stored once.
 func (c *Client) Produce(ctx context.Context, topic string, m Message) error {
-	r, err := produceRequest(topic, m)
-	if err != nil {
-		return err
-	}
-	_, err = c.do(ctx, r)
+	_, err := c.ProduceID(ctx, topic, m)
 	return err
 }
 
 // ProduceCommitted is like [Client.Produce], but waits until the message is visible to consumers and returns
 // its position. If that takes longer than 5 s, the error is [Uncertain].
 func (c *Client) ProduceCommitted(ctx context.Context, topic string, m Message) (Place, error) {
+	if len(m.Headers) > 0 {
+		_, at, err := c.produceAsBatch(ctx, topic, m, true)
+		return at, err
+	}
 	r, err := produceRequest(topic, m)
 	if err != nil {
 		return Place{}, err
@@ -129,7 +129,7 @@ func (m *Message) check() error {
 	if k := m.IdempotencyKey; len(k) > idempotencyKeyMax || !utf8.ValidString(k) || strings.ContainsFunc(k, unicode.IsControl) {
 		return fmt.Errorf("%w: an idempotency key has 1 to %d bytes of text", ErrBadRequest, idempotencyKeyMax)
 	}
-	return nil
+	return m.checkHeaders()
 }
 
 // The frame of a batch body.
@@ -173,6 +173,9 @@ func appendMessage(b []byte, m *Message) []byte {
 	}
 	if m.IdempotencyKey != "" {
 		b = appendString(append(b, `,"idempotency_key":`...), m.IdempotencyKey)
+	}
+	if len(m.Headers) > 0 {
+		b = appendHeaders(b, m.Headers)
 	}
 	return append(b, '}')
 }

@@ -372,6 +372,7 @@ var notHere = []unshown{
 	{` 421$|/abort 204$|^Move\.|^PartitionStats\.(behind_bytes|stuck)`, "needs partitions that move"},
 	{`/(forget|decommission|rebalance|abort|recover) 501$`, "needs a leader of an older release"},
 	{`^POST \S+/decommission 204$|^Member\.decommission_blocked`, "takes a node out of the cluster"},
+	{`/produce(/batch)? 412$`, "needs a member of an older release"},
 	{`/backup 409$`, "needs a dead member, or a backup that lasts"},
 	{`/(children|resume) (412|502)$|^Error\.not_answering$`, "needs a member that does not answer, or a proxy before a target"},
 	{`/(nack|extend) 502$`, "needs an owner that does not answer; ack shows it for the handler that all three share"},

@@ -53,7 +53,7 @@ type check func(p *probe)
 func checks() map[string]check {
 	all := map[string]check{}
 	for _, part := range []map[string]check{
-		pipelineChecks, commonChecks, limitChecks, healthChecks, topicChecks, produceChecks,
+		messageChecks, pipelineChecks, commonChecks, limitChecks, healthChecks, topicChecks, produceChecks,
 		batchProduceChecks, consumeChecks, batchConsumeChecks, replayChecks, ackChecks, backlogChecks,
 		remoteChecks, accessChecks, userChecks, schemaChecks, compatibilityChecks, linkChecks,
 		deadLetterChecks,

@@ -23,16 +23,19 @@ const (
 
 // batchElement is one element of "messages", decoded but not yet checked.
 type batchElement struct {
-	payload         []byte // the value as written; nil = absent
-	key             []byte
-	attrs           model.Attributes // only from a remote child
-	keyBad          bool             // the key is not valid UTF-8
-	payloadEncoding encoding
-	keyEncoding     encoding
-	partition       int64
-	pinned          bool
-	idempotencyKey  []byte // nil = absent
-	source          ingress.SourcePosition
+	payload                  []byte // the value as written; nil = absent
+	key                      []byte
+	attrs                    model.Attributes // only from a remote child
+	keyBad                   bool             // the key is not valid UTF-8
+	payloadEncoding          encoding
+	keyEncoding              encoding
+	partition                int64
+	pinned                   bool
+	idempotencyKey           []byte // nil = absent
+	source                   ingress.SourcePosition
+	headers, headerEncodings []model.Header   // while the element is read
+	given                    model.Attributes // attrs and the headers
+	givenErr                 error
 }
 
 // noSource is the position of an element that names none.
@@ -85,6 +88,7 @@ func scanBatch(body []byte) ([]batchElement, *ingress.Stream, error) {
 		if err := s.Object("messages", field); err != nil {
 			return err
 		}
+		element.encodeHeaders()
 		elements = append(elements, element)
 		return nil
 	}
@@ -152,6 +156,10 @@ func batchField(s *rawjson.Scanner, name []byte, e *batchElement) (err error) {
 		e.source.Offset, err = sourceField(s, "source_offset")
 	case "source_time_ms":
 		e.source.TimeMS, err = sourceField(s, "source_time_ms")
+	case "headers":
+		e.headers, err = headersField(s, "headers")
+	case "header_encodings":
+		e.headerEncodings, err = headersField(s, "header_encodings")
 	case "attributes":
 		e.attrs, err = attributesField(s)
 	case "idempotency_key":
@@ -187,7 +195,7 @@ func encodingField(s *rawjson.Scanner, field string) (encoding, error) {
 
 // message checks and decodes one element. Its errors do not include the element's index.
 func (e *batchElement) message() (ingress.Message, error) {
-	m := ingress.Message{Content: model.Content{Payload: e.payload, Key: e.key, Attrs: e.attrs}, Partition: model.AnyPartition}
+	m := ingress.Message{Content: model.Content{Payload: e.payload, Key: e.key, Attrs: e.given}, Partition: model.AnyPartition}
 	if e.payload == nil {
 		return m, queue.ErrNoPayload
 	}
@@ -213,6 +221,9 @@ func (e *batchElement) message() (ingress.Message, error) {
 	if err := e.decodeKey(&m); err != nil {
 		return m, err
 	}
+	if e.givenErr != nil {
+		return m, e.givenErr
+	}
 	if e.idempotencyKey != nil {
 		m.IdempotencyKey = string(e.idempotencyKey)
 		if err := queue.CheckIdempotencyKey(m.IdempotencyKey); err != nil {
@@ -226,6 +237,14 @@ func (e *batchElement) message() (ingress.Message, error) {
 		m.Partition = int(e.partition)
 	}
 	return m, nil
+}
+
+// encodeHeaders puts the headers in their stored form, which takes less memory than the text that they came from.
+func (e *batchElement) encodeHeaders() {
+	if e.givenErr = decodeHeaders(e.headers, e.headerEncodings); e.givenErr == nil {
+		e.given, e.givenErr = queue.WithHeaders(e.attrs, e.headers)
+	}
+	e.headers, e.headerEncodings = nil, nil
 }
 
 func (e *batchElement) decodeKey(m *ingress.Message) (err error) {

@@ -46,7 +46,7 @@ var guesses = [...]guess{
 	{[]string{"produce"}, "messagededuplicationid deduplicationid dedupid dedupeid dedupkey dedupekey deduplicationkey dedup dedupe idempotencyid idempotent", valuesOff,
 		"to have duplicates dropped, use the Idempotency-Key header, or idempotency_key in each message of a batch"},
 	{[]string{"produce"}, "messagegroupid groupid routingkey partitionkey orderingkey messagekey", "", "use key, which keeps messages in one partition"},
-	{[]string{"produce"}, "headers attributes messageattributes", "", "a message has only a key and a payload; put them in the payload"},
+	{[]string{"produce"}, "headers attributes messageattributes", "", `send each header as Narad-Header-<Name>, or put "headers" in each message of a batch`},
 	{[]string{"produce"}, "encoding payloadencoding keyencoding compression", "none identity json utf8 utf-8",
 		"the body is stored byte for byte; compress it with Content-Encoding, or use payload_encoding in each message of a batch"},
 	{[]string{"produce"}, "commit wait", valuesOff, "to wait until consumers can get the message, use committed=true"},

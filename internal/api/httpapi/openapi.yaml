@@ -743,7 +743,13 @@ paths:
     post:
       operationId: produce
       summary: Produce one message, whose payload is the request body
+      description: "Each request header Narad-Header-<Name> becomes a header of the message, with its name in lower case: at most 32, of 8 KiB together. Names that begin with narad- are reserved. Payload and headers share 1 MiB."
       parameters:
+        - name: traceparent
+          in: header
+          description: W3C trace context. Once the cluster is in data format 3, it is kept as a header of the message, and so is tracestate.
+          schema:
+            type: string
         - name: key
           in: query
           description: The message key, percent-decoded. Messages with the same key go to the same partition.
@@ -788,12 +794,22 @@ paths:
       responses:
         "200":
           description: The message is committed and visible to consumers. Only with committed=true.
+          headers:
+            Narad-Message-Id:
+              description: The id that deliveries of the message show. For a duplicate under an idempotency key, the id of the first message.
+              schema:
+                type: string
           content:
             application/json:
               schema:
                 $ref: "#/components/schemas/Place"
         "202":
           description: The message is synced to disk.
+          headers:
+            Narad-Message-Id:
+              description: The id that deliveries of the message show. For a duplicate under an idempotency key, the id of the first message.
+              schema:
+                type: string
         "400":
           $ref: "#/components/responses/Refused"
         "401":
@@ -804,6 +820,8 @@ paths:
           $ref: "#/components/responses/NotFound"
         "409":
           $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/Precondition"
         "413":
           $ref: "#/components/responses/TooLarge"
         "415":
@@ -858,6 +876,8 @@ paths:
           $ref: "#/components/responses/NotFound"
         "409":
           $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/Precondition"
         "413":
           $ref: "#/components/responses/TooLarge"
         "415":
@@ -2396,6 +2416,7 @@ components:
             - unknown_encoding
             - invalid_key
             - invalid_idempotency_key
+            - invalid_header
             - client_header_required
             - receipt_handle_required
             - invalid_receipt_handle
@@ -3159,6 +3180,17 @@ components:
                 format: int64
                 description: Required with origin. When the source stored the message. Must not decrease.
                 minimum: 0
+              headers:
+                description: Up to 128 headers. A name has 1 to 256 characters, keeps its case, and must not begin with narad-. Payload and headers share 1 MiB.
+                type: object
+                additionalProperties:
+                  type: string
+              header_encodings:
+                description: The headers whose values are given in base64.
+                type: object
+                additionalProperties:
+                  type: string
+                  enum: [base64]
               attributes:
                 type: string
                 description: only with origin; what a remote child sends of a message besides key and payload. Opaque, in base64
@@ -3174,6 +3206,11 @@ components:
         accepted:
           type: integer
           format: int32
+        ids:
+          description: The id of each message, in batch order. Omitted for a batch with an origin.
+          type: array
+          items:
+            type: string
     Place:
       type: object
       required: [partition, offset]
@@ -3196,6 +3233,11 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/Place"
+        ids:
+          description: The id of each message, in batch order.
+          type: array
+          items:
+            type: string
     Message:
       type: object
       required: [topic, partition, offset, payload, timestamp]
@@ -3223,6 +3265,20 @@ components:
           type: integer
           format: int64
           description: Commit time in Unix seconds.
+        id:
+          type: string
+          description: The UUID that the produce returned. Omitted if a node of an older release served the message.
+        headers:
+          description: The producer's headers and trace context, and for a dead letter the headers that begin with narad-. Omitted if there are none.
+          type: object
+          additionalProperties:
+            type: string
+        header_encodings:
+          description: The headers whose values are not UTF-8, and are shown in base64.
+          type: object
+          additionalProperties:
+            type: string
+            enum: [base64]
         receipt_handle:
           type: string
           description: Identifies the lease for ack, nack and extend. Omitted when read by offset.

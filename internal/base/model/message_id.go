@@ -56,10 +56,16 @@ func permute(hi, lo uint64) (uint64, uint64) {
 
 // MessageID returns the id of a record with this content: its TagID, or else DeriveMessageID.
 func (c *Content) MessageID(d DedupID, topic Incarnation, partition int, offset int64) MessageID {
-	if v := c.Attrs.Get(TagID); len(v) == len(MessageID{}) {
-		return MessageID(v)
+	if id := c.Attrs.ID(); !id.IsZero() {
+		return id
 	}
 	return DeriveMessageID(d, topic, partition, offset)
+}
+
+// ID returns the stored id, or the zero id.
+func (a Attributes) ID() (id MessageID) {
+	copy(id[:], a.Get(TagID))
+	return id
 }
 
 // WithID returns a copy of a that fixes the message's id. The zero id removes it.

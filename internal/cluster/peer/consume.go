@@ -183,7 +183,9 @@ func (c *Client) consume(ctx context.Context, addr string, budget time.Duration,
 	if err != nil {
 		return nil, BacklogUnknown, fmt.Errorf("%s at %s: response: %w", noderpc.OpConsume, addr, err)
 	}
-	return out, decodeBacklogged(d), nil
+	backlogged := decodeBacklogged(d)
+	decodeMessageIDs(d, len(out), func(i int) *model.MessageID { return &out[i].ID })
+	return out, backlogged, nil
 }
 
 // deliveryBytesMin is the encoded size of a delivery without key and payload: partition, offset,
@@ -290,7 +292,9 @@ func serveRead(ctx context.Context, q Queue, m consumeMessage) (noderpc.Response
 	if err != nil || !ok {
 		return empty(), err
 	}
-	res, _ := deliver([]model.Delivery{{Message: got}})
+	ds := []model.Delivery{{Message: got}}
+	res, _ := deliver(ds)
+	appendAfterDeliveries(&res.Body, BacklogUnknown, ds)
 	return res, nil
 }
 
@@ -307,9 +311,11 @@ func serveConsume(ctx context.Context, q Queue, r ConsumeRequest) (noderpc.Respo
 		return empty(), nil
 	}
 	res, n := deliver(got)
+	backlogged := BacklogUnknown
 	if r.Partition == AnyPartition {
-		(*noderpc.Encoder)(&res.Body).AppendI32(int32(q.Backlogged(r.Topic)))
+		backlogged = q.Backlogged(r.Topic)
 	}
+	appendAfterDeliveries(&res.Body, backlogged, got[:n])
 	hs := handles(got)
 	if n < len(hs) {
 		q.Release(r.Topic, hs[n:])
@@ -320,7 +326,7 @@ func serveConsume(ctx context.Context, q Queue, r ConsumeRequest) (noderpc.Respo
 
 // deliver encodes the response and returns how many of ds it carries.
 func deliver(ds []model.Delivery) (noderpc.Response, int) {
-	size := lengthBytes + backloggedBytes
+	size := 2*lengthBytes + backloggedBytes + len(ds)*messageIDBytes
 	for i := range ds {
 		size += deliverySize(&ds[i])
 	}

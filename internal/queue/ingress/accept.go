@@ -23,6 +23,13 @@ type Message struct {
 	// IdempotencyKey is the producer's id for the message. A duplicate with the same key is not stored
 	// again. Empty means no key.
 	IdempotencyKey string
+
+	// Trace is a trace context that came with the request unasked. It is kept where that costs nothing
+	// else; see keepTraces.
+	Trace model.Headers
+
+	// ID, unless nil, receives the message's id when the produce succeeds. A stream reports no ids.
+	ID *model.MessageID
 }
 
 // MessageError says which message of a batch was rejected. It wraps the reason.
@@ -155,11 +162,14 @@ func (in *Ingress) records(ctx context.Context, view *model.TopicView, ms []Mess
 		if err != nil {
 			return nil, &MessageError{Index: i, Err: err}
 		}
-		attributed = attributed || len(ms[i].Attrs) > 0
+		attributed = attributed || len(records[i].Attrs) > 0
 	}
 	if attributed {
-		return records, in.requireFormat(ctx, model.DataFormat3)
+		if err := in.requireFormat(ctx, model.DataFormat3); err != nil {
+			return nil, err
+		}
 	}
+	in.keepTraces(records, ms, attributed)
 	return records, nil
 }
 
@@ -212,12 +222,15 @@ func (in *Ingress) fill(r *record, view *model.TopicView, m Message, now int64) 
 	r.Content, r.AcceptedAt, r.Incarnation, r.DedupID = m.Content, now, view.ID, in.dedupIDs.next()
 	if m.IdempotencyKey != "" {
 		r.DedupID = model.KeyDedupID(m.IdempotencyKey, &m.Content)
+	} else if m.ID != nil {
+		*m.ID = r.MessageID(r.DedupID, view.ID, p, 0)
 	}
+	r.Attrs = stamp(r.Attrs, view, now)
 	if n := r.Size(); n > wal.BodyMax {
 		return fmt.Errorf("%w: record of %d bytes, at most %d", model.ErrTooLarge, n, wal.BodyMax)
 	}
-	if len(m.Attrs) > 0 {
-		return m.CheckAttributes()
+	if len(r.Attrs) > 0 {
+		return r.CheckAttributes()
 	}
 	return nil
 }

@@ -221,6 +221,9 @@ func (in *Ingress) commit(ctx context.Context, view *model.TopicView, ms []Messa
 		return places, in.commitInOrder(ctx, view, records, places)
 	}
 	left, err := in.commitWithKeys(ctx, view, records, places)
+	if err == nil {
+		reportKeyedIDs(records, ms, places)
+	}
 	if err == nil && len(left) > 0 {
 		left, err = in.commitDirectly(ctx, view, records, left, places)
 	}

@@ -76,6 +76,9 @@ func commitPartition(ctx context.Context, client commit.Client, key model.Partit
 	}
 	for n, i := range which {
 		places[i] = Position{Partition: key.Partition, Offset: receipt.At(n).Offset}
+		if id := receipt.At(n).FirstID; !id.IsZero() {
+			records[i].Attrs = records[i].Attrs.WithID(id) // for reportKeyedIDs
+		}
 	}
 	return nil
 }

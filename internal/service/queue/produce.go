@@ -46,9 +46,9 @@ func CheckIdempotencyKey(key string) error {
 
 func checkMessage(m *ingress.Message) error {
 	if m.IdempotencyKey == "" {
-		return CheckPayload(m.Payload)
+		return cmp.Or(CheckPayload(m.Payload), checkHeadersSize(&m.Content))
 	}
-	return cmp.Or(CheckPayload(m.Payload), CheckIdempotencyKey(m.IdempotencyKey))
+	return cmp.Or(CheckPayload(m.Payload), checkHeadersSize(&m.Content), CheckIdempotencyKey(m.IdempotencyKey))
 }
 
 // Producer is an admitted produce.

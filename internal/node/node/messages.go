@@ -101,7 +101,7 @@ func (n *Node) openBroker(context.Context) error {
 	})
 	n.broker, err = broker.Open(broker.Options{
 		FS: disk.OS{}, DataDir: n.dataDir(), Node: n.cfg.Cluster.NodeID, Volume: n.dir.Instance, Topics: n.store, Replicas: n.copies,
-		Clock: n.clk, Logger: n.log, Registry: n.reg, Codec: codec, Memory: n.memory,
+		Clock: n.clk, Logger: n.log, Registry: n.reg, Codec: codec, Memory: n.memory, Format: n.Format,
 		IdleEviction:   time.Duration(s.IdleLogEvictionMS) * time.Millisecond,
 		ColdWalk:       time.Duration(s.ColdRetentionWalkMS) * time.Millisecond,
 		OffsetInterval: time.Duration(s.OffsetCommitIntervalMS) * time.Millisecond,

@@ -54,6 +54,8 @@ type Options struct {
 	Restored       func() bool   // true if the data directory was restored from an older snapshot and VerifyReplicas has not finished; nil = false
 	CaughtUp       func() bool   // true once the metadata has caught up after the start; until then no partition is served; nil = true
 	Current        func() error  // returns an error unless the metadata is known to be current, which pauses retention; nil = always current
+	// Format returns the newest data format that this node may write; nil = format 2.
+	Format func() model.DataFormat
 	// Cursors returns the furthest offset that the fan-out cursors in a partition's
 	// directory have reached. nil = there are no cursors.
 	Cursors func(dir string) int64
@@ -130,7 +132,7 @@ func Open(o Options) (*Broker, error) {
 	}
 	b.metrics = newMetrics(b)
 	b.committer = position.NewCommitter(position.Options{
-		FS: o.FS, Clock: o.Clock, Logger: o.Logger, Registry: o.Registry, Interval: o.OffsetInterval, MaxFiles: o.OpenFiles,
+		FS: o.FS, Clock: o.Clock, Logger: o.Logger, Registry: o.Registry, Interval: o.OffsetInterval, MaxFiles: o.OpenFiles, Format: o.Format,
 	})
 	b.pump = newPump(telemetry.NewLimiter(o.Clock, pumpWarnEvery))
 	b.notifier, b.expirer, b.maintenance = newNotifier(b), newExpirer(o.Clock, b.epoch), newMaintenance(b)

@@ -144,7 +144,7 @@ func (p *Partition) Seek(ctx context.Context, at int64) (offset int64, err error
 	if offset, err = p.OffsetAt(ctx, at); err != nil {
 		return 0, err
 	}
-	return offset, p.rewrite(ctx, p.flushSuccessors, func(t *lease.Table) {
+	return offset, p.rewrite(ctx, p.SyncState, func(t *lease.Table) {
 		t.Restart(offset)
 		p.rehideFrom(offset)
 	})

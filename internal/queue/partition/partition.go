@@ -94,13 +94,12 @@ type Partition struct {
 // Open opens the partition's log and loads its queue. It creates no files.
 func Open(o Options) (*Partition, error) {
 	key := model.PartitionKey{Topic: o.Log.Topic, Partition: o.Log.Partition}
-	pos, unread := o.Committer.Load(key, o.Log.Dir, o.Log.Incarnation)
+	st, unread := readStored(&o, key)
 	if unread != nil {
-		pos = model.NoPosition()
 		o.Log.Logger.Warn("cannot read the consumer position; commits continue, and consumers will retry",
 			"topic", key.Topic, "partition", key.Partition, "err", unread)
 	}
-	o.Log.Reached = func() int64 { return furthestReadOffset(&o, pos) }
+	o.Log.Reached = func() int64 { return furthestReadOffset(&o, st) }
 	if o.Log.Changed == nil {
 		o.Log.Changed = o.Wake
 	}
@@ -124,7 +123,7 @@ func Open(o Options) (*Partition, error) {
 	p.dedup = dedup.New(p, p.clk, o.Dedup)
 	p.combiner = combiner{produce: p.produce, buffers: o.Buffers, cycle: p.cycle}
 	if unread == nil || o.Resume != nil {
-		_ = p.initQueue(pos, o.Resume) // fails only for a closed partition
+		_ = p.initQueue(st, o.Resume) // fails only for a closed partition
 		p.opts.Resume = nil
 	}
 	p.openSchedule()
@@ -134,11 +133,8 @@ func Open(o Options) (*Partition, error) {
 // furthestReadOffset returns how far consumers and cursors have read according to
 // their files. An unreadable file is ignored, because it is no reason to reject
 // commits.
-func furthestReadOffset(o *Options, pos model.Position) int64 {
-	end := pos.Committed + 1
-	if n := len(pos.Ahead); n > 0 {
-		end = pos.Ahead[n-1].End
-	}
+func furthestReadOffset(o *Options, st stored) int64 {
+	end := st.end()
 	if o.Cursors != nil {
 		end = max(end, o.Cursors(o.Log.Dir))
 	}

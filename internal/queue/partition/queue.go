@@ -72,9 +72,9 @@ func (p *Partition) load() error {
 	if p.queue.Load() != nil {
 		return nil
 	}
-	pos, err := p.opts.Committer.Load(p.key, p.opts.Log.Dir, p.opts.Log.Incarnation)
+	st, err := readStored(&p.opts, p.key)
 	if err == nil {
-		err = p.initQueue(pos, nil)
+		err = p.initQueue(st, nil)
 	}
 	if err == nil {
 		p.watchDying()
@@ -84,31 +84,35 @@ func (p *Partition) load() error {
 }
 
 // initQueue creates the queue from the state that the previous leader transferred
-// or, if from is nil, from the position on disk. If the partition has been closed
+// or, if from is nil, from the state on disk. If the partition has been closed
 // meanwhile, it keeps nothing and returns ErrLogClosed.
-func (p *Partition) initQueue(pos model.Position, from *lease.State) error {
+func (p *Partition) initQueue(st stored, from *lease.State) error {
 	var seed [32]byte
 	rand.Read(seed[:]) // never fails since Go 1.24: it crashes the program instead
 	s := &queue{scheduledAt: never, written: p.SidecarChanged}
 	s.tracked = p.opts.Committer.Track(p.key, p.opts.Log.Dir, p.opts.Log.Incarnation, s)
+	at := int64(never)
+	defer func() { p.schedule(at) }()
 	p.state.Lock()
 	defer p.state.Unlock()
 	if p.shut || p.ended {
 		return model.ErrLogClosed
 	}
+	s.mu.Lock() // the committer may look as soon as something changes
+	defer s.mu.Unlock()
 	nonces, resumed := lease.NewNonces(seed), false
 	if from != nil {
 		s.table, resumed = lease.Resume(p.opts.Caps, *from, p.opts.Now(), nonces)
 	} else {
-		s.table = lease.New(p.opts.Caps, pos, nonces)
+		s.table = lease.New(p.opts.Caps, st.position, nonces)
 	}
-	p.tell(s)
+	p.restoreDeliveries(s, st.entries, resumed)
 	s.transferState = p.transferState
 	p.queue.Store(s)
 	if resumed {
 		s.tracked.Dirty()
-		p.schedule(s.nextExpire())
 	}
+	at = s.nextExpire()
 	return nil
 }
 

@@ -78,8 +78,9 @@ type PeekPage struct {
 
 // PurgeRequest says what a purge does (Q-32).
 type PurgeRequest struct {
-	Settle  bool `json:"settle"`  // settle every ready message
-	Storage bool `json:"storage"` // then remove the segments that are no longer needed
+	Settle  bool `json:"settle"`         // settle every ready message
+	Keys    bool `json:"keys,omitempty"` // forget the idempotency keys (SQS-114); needs data format 3
+	Storage bool `json:"storage"`        // then remove the segments that are no longer needed
 }
 
 // Purged is what a purge did.

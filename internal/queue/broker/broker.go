@@ -127,9 +127,9 @@ func Open(o Options) (*Broker, error) {
 		epoch:   o.Clock.Now(),
 		cache:   commitlog.NewPooledCache(o.Memory.Cache, o.OpenFiles),
 		buffers: partition.NewBuffers(),
-		dedup:   dedup.NewBudget(o.Memory.Dedup),
 		waiters: &sync.Pool{New: func() any { return &waiter{wake: make(chan struct{}, 1)} }},
 	}
+	b.dedup = newDedupBudget(&o)
 	b.metrics = newMetrics(b)
 	b.committer = position.NewCommitter(position.Options{
 		FS: o.FS, Clock: o.Clock, Logger: o.Logger, Registry: o.Registry, Interval: o.OffsetInterval, MaxFiles: o.OpenFiles, Format: o.Format,

@@ -213,6 +213,7 @@ func (b *Broker) partitionOptions(t *topic, v *model.TopicView, p int, dir strin
 		Counters:  b.metrics.traffic.For(t.name, p),
 		Buffers:   b.buffers,
 		Dedup:     b.dedup,
+		KeyWindow: t.keyWindow,
 		Limiter:   b.pump.warn,
 		Cursors:   b.opts.Cursors,
 		Gate:      func() (model.Incarnation, error) { return b.gate(t, p) },

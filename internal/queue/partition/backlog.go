@@ -166,6 +166,11 @@ func (p *Partition) Purge(ctx context.Context, q model.PurgeRequest, needed func
 	if err := flush(ctx); err != nil {
 		return done, err
 	}
+	if q.Keys {
+		if err := p.clearKeys(ctx); err != nil { // rewrite flushes the followers
+			return done, err
+		}
+	}
 	var end, unsettled int64
 	err = p.rewrite(ctx, flush, func(t *lease.Table) {
 		oldest := p.log.OldestOffset()

@@ -17,7 +17,7 @@ import (
 //   - ErrInvalid for an empty batch;
 //   - ErrIncarnation for records accepted for another incarnation of the topic;
 //   - the context's error if ctx ended before a cycle took the records;
-//   - ErrDuplicate or ErrKeyBusy; see dedup.Cycle.Admit.
+//   - ErrDuplicate or ErrUnavailable; see dedup.Cycle.Admit.
 //
 // A batch of records from a stream must contain no other records. Those that are
 // already stored are skipped, and the returned offset is then meaningless.

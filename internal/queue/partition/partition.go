@@ -29,6 +29,9 @@ type Options struct {
 	Dedup     *dedup.Budget      // shared by all partitions; nil = unlimited
 	Limiter   *telemetry.Limiter // rate-limits log lines; shared by all partitions
 
+	// KeyWindow returns for how long idempotency keys are remembered now. It must not
+	// block; nil = the default.
+	KeyWindow func() time.Duration
 	// Cursors returns the furthest offset that the fan-out cursors in dir have
 	// reached; nil = there are no cursors.
 	Cursors func(dir string) int64
@@ -212,7 +215,7 @@ func (p *Partition) CloseIdle(waited func() bool, leaving func(Gauges)) (closed 
 	if l := p.leader.Load(); l != nil && l.Busy() {
 		return false, nil
 	}
-	if p.scheduleBusy() {
+	if p.scheduleBusy() || p.dedup.KeysOnDisk() { // both take long to read from the log again
 		return false, nil
 	}
 	g := Gauges{Stats: p.log.Stats()}

@@ -59,7 +59,7 @@ type Delivery struct {
 	Payload       []byte    // the stored bytes
 	Timestamp     time.Time // commit time, to the second
 	Handle        string    // receipt handle for Ack, Nack and Extend; "" on a replay
-	DeliveryCount int       // 1 for the first delivery by the current leader process; 0 on a replay
+	DeliveryCount int       // 1 for the first delivery; 0 on a replay
 
 	// ID is the id that the produce returned. It is "" if a node of an older release served the message.
 	ID string

@@ -59,6 +59,7 @@ func checks() map[string]check {
 		deadLetterChecks,
 		remoteChildChecks,
 		pauseChecks,
+		deliveryCountChecks,
 	} {
 		for id, c := range part {
 			if all[id] != nil {

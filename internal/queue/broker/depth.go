@@ -106,7 +106,8 @@ func (b *Broker) committedAt(t *topic, p int, offset int64) (at int64, ok bool) 
 // gauges returns the state of a partition that this node leads: from memory if it
 // is open, otherwise from its files. Loaded is false if the files do not show the
 // log end or the consumer position. The partition is opened only if this node has
-// just become its leader, because a follower's files may lack both.
+// just become its leader, because a follower's files may lack both, or if some of
+// its messages are not ready.
 func (b *Broker) gauges(v *model.TopicView, p int) (partition.Gauges, error) {
 	t := b.entry(v.Name)
 	if t != nil && t.id == v.ID {
@@ -131,6 +132,10 @@ func (b *Broker) gauges(v *model.TopicView, p int) (partition.Gauges, error) {
 		return partition.Gauges{}, err
 	}
 	if pos, err := position.Load(b.opts.FS, dir, v.ID); err == nil {
+		if b.holdsBack(dir, v.ID, pos) {
+			id := model.PartitionID{Topic: v.Name, Incarnation: v.ID, Partition: p}
+			return withPartition(b, id, func(pt *partition.Partition) (partition.Gauges, error) { return pt.Gauges(), nil })
+		}
 		return partition.GaugesAt(st, pos), nil
 	}
 	return partition.Gauges{Stats: st}, nil

@@ -295,7 +295,7 @@ func TestQ1_FullDiskDelaysCountsButNotAcks(t *testing.T) {
 	})
 }
 
-func TestQ9_PositionHoldsManyGaps(t *testing.T) {
+func TestPOS5_PositionHoldsManyGaps(t *testing.T) {
 	for _, c := range []struct {
 		format    model.DataFormat
 		n         int

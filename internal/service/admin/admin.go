@@ -38,6 +38,9 @@ type Options struct {
 	Duties    Duties
 	Leader    Leader
 
+	// FormatHeldBack returns a model.HeldBackError while a member is too old for a data format; nil = none is.
+	FormatHeldBack func(model.DataFormat) error
+
 	Secured bool          // security.enabled; without it every caller counts as root (AUTH-13)
 	Timeout time.Duration // of one change; after it the outcome is unknown (SRV-2)
 	Clock   clock.Clock

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -21,7 +22,7 @@ func (s *Service) AlterTopic(ctx context.Context, by request.Caller, name string
 		return topic, err
 	}
 	defer s.Leader.WaitUntilShown(ctx)
-	denied := s.mayManage(by, name)
+	denied := cmp.Or(s.mayManage(by, name), s.checkFormat(req.TopicSettings))
 	if err = denied; err == nil {
 		topic, err = alterTopic().run(ctx, s, by, peer.Change{Topic: name, Force: req.AllowCycle}, req)
 	}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"log/slog"
@@ -67,7 +68,7 @@ func (s *Service) CreateTopic(ctx context.Context, by request.Caller, req Create
 	if view, ok := s.Directory.Topic(req.Parent); ok {
 		parent = &view.Topic
 	}
-	if err = by.MayCreate(req.Name, parent); err == nil {
+	if err = cmp.Or(by.MayCreate(req.Name, parent), s.checkFormat(req.TopicSettings)); err == nil {
 		topic, err = createTopic().run(ctx, s, by, peer.Change{Force: req.AllowCycle}, req)
 	}
 	return topic, s.finish(ctx, by, "topic.create", req.Name, 201, err)

@@ -20,7 +20,7 @@ import (
 const (
 	batchLettersMax  = 1024
 	batchBytesMax    = 1 << 20 // the message that crosses it is the batch's last
-	batchesPerTarget = 8       // in memory at once, so that a slow target holds up no other
+	batchesPerTarget = 32      // in memory at once, so that a slow target holds up no other
 	stepTimeout      = 5 * time.Second
 	backoffMin       = 10 * time.Millisecond
 	backoffMax       = 500 * time.Millisecond
@@ -37,8 +37,8 @@ type Source interface {
 	ReadDying(offset int64) (m model.Message, ok bool, err error)
 	// SetTickets stores each entry's ticket, and clears it in the entries whose message no longer dies that death.
 	SetTickets(ctx context.Context, entries []*lease.Entry) error
-	// SyncTickets returns once no crash or failover can lose a ticket that was set.
-	SyncTickets(ctx context.Context) error
+	// SyncState returns once no crash or failover can lose a ticket that was set.
+	SyncState(ctx context.Context) error
 	// SettleDead settles the messages that still die the entries' deaths.
 	SettleDead(ctx context.Context, entries []*lease.Entry) error
 }

@@ -143,7 +143,7 @@ func (w *worker) stamp(letters []letter) error {
 	defer cancel()
 	err := w.source.SetTickets(ctx, fresh)
 	if err == nil {
-		err = w.source.SyncTickets(ctx)
+		err = w.source.SyncState(ctx)
 	}
 	w.synced = err == nil
 	return err

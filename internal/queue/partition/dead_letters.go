@@ -11,7 +11,7 @@ import (
 // The methods in this file make a partition a deadletter.Source.
 
 // WatchDying has notify called whenever a message starts dying, and now if one is dying already. It is called
-// under the queue lock, and must not block. A replicated partition must be led first; see SyncTickets.
+// under the queue lock, and must not block. A replicated partition must be led first; see SyncState.
 func (p *Partition) WatchDying(notify func(*Partition)) {
 	p.onDying.Store(&notify)
 	p.watchDying()
@@ -78,11 +78,6 @@ func (p *Partition) SetTickets(ctx context.Context, entries []*lease.Entry) erro
 			}
 		}
 	})
-}
-
-// SyncTickets returns once the tickets are durable on every replica that can become the leader.
-func (p *Partition) SyncTickets(ctx context.Context) error {
-	return p.flushSuccessors(ctx)
 }
 
 // SettleDead settles the messages that are still dying with their entries' tickets.

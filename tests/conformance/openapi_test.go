@@ -376,6 +376,7 @@ var notHere = []unshown{
 	{`/backup 409$`, "needs a dead member, or a backup that lasts"},
 	{`/(children|resume) (412|502)$|^Error\.not_answering$`, "needs a member that does not answer, or a proxy before a target"},
 	{`/(nack|extend) 502$`, "needs an owner that does not answer; ack shows it for the handler that all three share"},
+	{`/redrive 412$`, "needs a member of an older release"},
 	{`/pause 409$`, "needs a change under the request"},
 	{`^Status\.degraded`, "needs expired Raft TLS"},
 	{`^(PATCH|DELETE) /v1/remotes/\S+ (409|412)$|/reencrypt-remotes 409$|^Reencrypted\.failed\[`, "needs a change under the request, or of the nodes' secrets"},
@@ -534,7 +535,7 @@ func TestOpenAPIAgainstTheCode(t *testing.T) {
 	}
 	for _, body := range []any{
 		admin.CreateTopicRequest{}, topics.AlterRequest{}, admin.AttachRequest{}, topics.Pause{}, topics.Resume{}, topics.Skip{},
-		admin.CreateUserRequest{}, admin.GrantsRequest{}, admin.PasswordRequest{}, admin.CreateRemoteRequest{}, admin.TestRemoteRequest{},
+		admin.CreateUserRequest{}, admin.GrantsRequest{}, admin.PasswordRequest{}, admin.CreateRemoteRequest{}, admin.TestRemoteRequest{}, admin.RedriveRequest{},
 	} {
 		for _, f := range reflect.VisibleFields(reflect.TypeOf(body)) {
 			if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" && name != "-" {

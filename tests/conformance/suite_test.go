@@ -58,8 +58,8 @@ func checks() map[string]check {
 		remoteChecks, accessChecks, userChecks, schemaChecks, compatibilityChecks, linkChecks,
 		deadLetterChecks,
 		remoteChildChecks,
-		pauseChecks,
 		deliveryCountChecks,
+		pauseChecks, redriveChecks,
 	} {
 		for id, c := range part {
 			if all[id] != nil {

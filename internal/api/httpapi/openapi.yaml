@@ -496,6 +496,99 @@ paths:
           $ref: "#/components/responses/Failed"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /v1/topics/{topic}/redrive:
+    parameters:
+      - $ref: "#/components/parameters/topic"
+    post:
+      operationId: startRedrive
+      summary: Move the topic's messages back to their source, or to another topic, in the background
+      parameters:
+        - $ref: "#/components/parameters/client"
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/RedriveOptions"
+      responses:
+        "202":
+          description: The task has started.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/RedriveTask"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/Precondition"
+        "413":
+          $ref: "#/components/responses/TooLarge"
+        "415":
+          $ref: "#/components/responses/MediaType"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    get:
+      operationId: getRedrive
+      summary: Show the topic's last 10 redrive tasks
+      responses:
+        "200":
+          description: The latest task, and those before it.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/RedriveHistory"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    delete:
+      operationId: cancelRedrive
+      summary: Cancel the topic's active redrive task
+      parameters:
+        - name: id
+          in: query
+          description: Cancel only the task with this id.
+          schema:
+            type: string
+      responses:
+        "204":
+          description: The task stops once the messages that are being moved have arrived.
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
   /v1/topics/{parent}/children:
     parameters:
       - $ref: "#/components/parameters/parent"
@@ -2434,6 +2527,8 @@ components:
             - authentication_unavailable
             - user_not_found
             - user_exists
+            - redrive_running
+            - redrive_not_found
             - remote_not_found
             - remote_exists
             - remote_changed
@@ -2926,6 +3021,77 @@ components:
           type: integer
           format: int64
           description: Number of messages that could not be deleted from disk.
+    RedriveOptions:
+      type: object
+      properties:
+        to:
+          type: string
+          description: The destination. Without it, each dead letter goes to the topic where it died.
+        max_per_second:
+          type: integer
+          format: int32
+          description: Over all partitions, at most 1000000. 0 means no limit.
+        limit:
+          type: integer
+          format: int64
+          description: Move at most this many messages. 0 means all.
+    RedriveTask:
+      type: object
+      required: [id, state, started_at_ms, total, moved, left, failed]
+      properties:
+        id:
+          type: string
+          description: 32 hexadecimal digits.
+        state:
+          type: string
+          enum: [running, cancelling, completed, cancelled, failed]
+        started_at_ms:
+          type: integer
+          format: int64
+          description: Unix milliseconds.
+        to:
+          type: string
+          description: Omitted if messages go to their source.
+        max_per_second:
+          type: integer
+          format: int32
+          description: Omitted if there is no limit.
+        limit:
+          type: integer
+          format: int64
+          description: Omitted if there is none.
+        total:
+          type: integer
+          format: int64
+          description: Messages to move, counted at the start.
+        moved:
+          type: integer
+          format: int64
+          description: Messages that are stored in their destination and settled here.
+        left:
+          type: integer
+          format: int64
+          description: Messages that are still to be moved.
+        failed:
+          type: integer
+          format: int64
+          description: Messages that cannot be moved. They stay in the topic.
+        last_failure:
+          type: string
+          description: Why the latest of them failed.
+        error:
+          type: string
+          description: Why the whole task fails.
+    RedriveHistory:
+      allOf:
+        - $ref: "#/components/schemas/RedriveTask"
+        - type: object
+          properties:
+            earlier:
+              type: array
+              description: Up to 9 earlier tasks, newest first.
+              items:
+                $ref: "#/components/schemas/RedriveTask"
     Seek:
       type: object
       required: [to]

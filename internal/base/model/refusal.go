@@ -61,6 +61,8 @@ var refusals = [...]refusalRow{
 	{is: ErrRemoteChanged, status: 409, code: "remote_changed"},
 	{is: ErrRemoteInUse, status: 409, code: "remote_in_use", own: true},
 	{is: ErrRemoteWrites, status: 429, code: "too_many_remote_writes", retryAfter: "60"},
+	{is: ErrRedriveRunning, status: 409, code: "redrive_running"},
+	{is: ErrRedriveNotFound, status: 404, code: "redrive_not_found", own: true},
 	{is: ErrPrecondition, status: 412, code: "precondition_failed", own: true},
 	{is: ErrDiskReserve, status: 503, code: "disk_reserve", retryAfter: "1", advice: "; 'narad topic purge TOPIC --acked-only' frees the space of acked messages"},
 	{is: ErrNodeDraining, status: 503, code: "node_draining", retryAfter: "1"},

@@ -48,6 +48,8 @@ type Topic struct {
 	AttachOffsets       []int64     `json:"attach_offsets,omitempty"`
 	// Remote makes the topic the stub of a remote child: it has no partitions here.
 	Remote *RemoteChild `json:"remote,omitempty"`
+	// Redrives are the latest tasks that move this topic's messages, newest first. Responses omit them.
+	Redrives []Redrive `json:"redrives,omitempty"`
 }
 
 // TopicSettings is a subset of a topic's settings, in a create or alter request or in a Raft entry.

@@ -62,10 +62,11 @@ const (
 	OpPending             Op = 61
 	OpRaiseFormat         Op = 62
 	OpCommitOnce          Op = 63
+	OpRedrive             Op = 64
 )
 
 // opCount is one past the highest operation.
-const opCount = 64
+const opCount = 65
 
 // opNames are the metric labels, by operation.
 var opNames = [opCount]string{
@@ -85,6 +86,7 @@ var opNames = [opCount]string{
 	OpRelease: "release", OpCopy: "copy", OpChangeReplicas: "change_replicas",
 	OpRebalance: "rebalance", OpDecommission: "decommission", OpFind: "find", OpAcceptForwarded: "take_on",
 	OpChangePartition: "change_partition", OpUnreachable: "unreachable", OpPending: "pending", OpRaiseFormat: "raise_format",
+	OpRedrive:     "redrive",
 	OpReadBacklog: "read_backlog", OpReadExtent: "read_extent", OpReadFrames: "read_frames", OpReadCopy: "read_copy",
 }
 

@@ -68,6 +68,7 @@ var changeOps = [...]struct {
 	{noderpc.OpRebalance, hasJSON},
 	{noderpc.OpDecommission, hasTopic | hasJSON},
 	{noderpc.OpChangePartition, hasTopic | hasJSON},
+	{noderpc.OpRedrive, hasTopic | hasJSON},
 }
 
 func fieldsOf(op noderpc.Op) (fields, error) {

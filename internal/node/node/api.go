@@ -103,8 +103,10 @@ func (n *Node) openRoutes(context.Context) error {
 		Users: n.store, Passwords: n.auth, Remotes: n.remotes,
 		Members: roster{n.store}, Nodes: n, Duties: duties{n.members, n.controller}, Leader: n.members,
 		FormatHeldBack: n.formatHeldBack,
+		Redrives:       admin.Redrives{Store: n.store, Users: n.callers(), Offsets: n.router.Offsets, RequireFormat: n.RequireFormat},
 		Secured:        n.cfg.Security.Enabled, Timeout: n.cfg.HTTP.ChangeTimeout(), Clock: n.clk, Logger: n.log,
 	})
+	n.startRedrives()
 	dataPlane := queue.New(queue.Options{
 		Config: n.cfg.HTTP, Directory: n.store, Ingress: n.ingress, Router: n.router, Memory: n.memory.Requests, Clock: n.clk, Logger: n.log, Registry: n.reg,
 	})

@@ -24,6 +24,7 @@ func (n *Node) Close() error {
 		n.delayShutdown()
 		n.awaitRejoined()
 	}
+	closePart(&c, "stop redrives", n.redrives) // before the partitions' next leaders continue them
 	closePart(&c, "stop the controller", n.controller)
 	n.transferRaftLeadership() // before the drain, so that the others continue without an election
 	if n.router != nil {       // it has served consumers

@@ -28,10 +28,12 @@ import (
 	"github.com/narad-mq/narad/internal/queue/fanout"
 	"github.com/narad-mq/narad/internal/queue/ingress"
 	"github.com/narad-mq/narad/internal/queue/reclaim"
+	"github.com/narad-mq/narad/internal/queue/redrive"
 	"github.com/narad-mq/narad/internal/queue/replica"
 	"github.com/narad-mq/narad/internal/queue/router"
 	"github.com/narad-mq/narad/internal/remote/remote"
 	"github.com/narad-mq/narad/internal/service/admin"
+	"github.com/narad-mq/narad/internal/service/topics"
 	"github.com/narad-mq/narad/internal/storage/identity"
 )
 
@@ -90,6 +92,8 @@ type Node struct {
 	router      *router.Router
 	backups     *backup.Service
 	poller      *telemetry.Poller // reads what may hang on a failing disk
+	schemas     *topics.Schemas
+	redrives    *redrive.Engine
 
 	raising       chan struct{} // held by the one request that raises the data format
 	stopFollowing func()        // ends followFormat and waits for it; nil if nothing runs

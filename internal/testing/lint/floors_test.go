@@ -38,6 +38,7 @@ var floors = map[string]floor{
 	"internal/cluster/membership": {level: 5},
 	"internal/queue/fanout":       {level: 5},
 	"internal/node/backup":        {level: 5, also: []string{"internal/queue/fanout"}},
+	"internal/queue/redrive":      {level: 5},
 	"internal/queue/reclaim":      {level: 5},
 
 	"internal/remote/sender":    {level: 4, also: []string{"internal/remote/remote"}},

@@ -2,7 +2,10 @@ package cluster
 
 import (
 	"errors"
+	"fmt"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/narad-mq/narad/client"
 	"github.com/narad-mq/narad/internal/base/model"
@@ -91,5 +94,77 @@ func (n *node) rejectsMaxDeliveries() {
 		if _, err := cl.DescribeTopic(t.Context(), name); !errors.Is(err, client.ErrNotFound) {
 			t.Errorf("%s after the rejection: %v", name, err)
 		}
+	}
+}
+
+// Every message fails. A node is killed while they die, and the result is then backed up and restored.
+func TestQ5EachMessageIsOneDeadLetterAfterAFailoverAndARestore(t *testing.T) {
+	c, ctx := formCopied(t, 3), t.Context()
+	const topic, dead, messages = "jobs", "jobs.dead", 120
+	victim, survivor := c.nodes[0], c.nodes[1]
+	cl := survivor.client()
+	testutil.Eventually(t, patience, func() bool {
+		_, err := cl.EnsureTopic(ctx, client.CreateTopic{Name: topic, MaxDeliveries: 2, VisibilityTimeout: time.Second})
+		return err == nil
+	}, "the topic")
+	for i := range messages {
+		testutil.Eventually(t, patience, func() bool {
+			return cl.Produce(ctx, topic, client.Message{Payload: fmt.Append(nil, i), IdempotencyKey: fmt.Sprint(i)}) == nil
+		}, "a produce")
+	}
+	isDone := func(cl *client.Client) bool {
+		d, err := cl.DescribeTopic(ctx, topic)
+		return err == nil && !d.Partial && !slices.ContainsFunc(d.PartitionStats, func(p client.PartitionStats) bool { return p.FirstUnsettled < p.HighWatermark })
+	}
+	failUntil := func(what string, done func() bool) {
+		testutil.Eventually(t, patience, func() bool {
+			ds, _ := cl.Receive(ctx, topic, client.ReceiveOptions{Max: 20})
+			for _, d := range ds {
+				_ = cl.Nack(ctx, topic, d.Handle) // else its lease expires
+			}
+			return done()
+		}, what)
+	}
+	failUntil("the first dead letters", func() bool {
+		d, err := cl.DescribeTopic(ctx, dead)
+		return err == nil && d.Messages.Ready > 0
+	})
+	over := c.kill(victim)
+	failUntil("all messages to die", func() bool { return isDone(cl) })
+	c.revive(over, victim)
+	c.whole(topic)
+	c.whole(dead)
+	archive := survivor.backUpWith(testutil.Binary(t))
+	c.kill(c.nodes...)
+
+	restored := c.beside(3)
+	for _, n := range restored.initial {
+		if out, err := n.runOffline(testutil.Binary(t), "restore", archive, "--token", "dead"); err != nil {
+			t.Fatalf("restore: %v\n%s", err, out)
+		}
+	}
+	restored.start(restored.initial...)
+	cl = restored.nodes[0].client()
+	testutil.Eventually(t, patience, func() bool { return isDone(cl) }, "the restored source to be empty")
+	var letters []client.Peeked
+	testutil.Eventually(t, patience, func() bool {
+		letters = nil
+		for l, err := range cl.Peek(ctx, dead, client.PeekOptions{}) {
+			if err != nil {
+				return false
+			}
+			letters = append(letters, l)
+		}
+		return len(letters) >= messages
+	}, "the dead letters")
+	seen := map[string]bool{}
+	for _, l := range letters {
+		if seen[string(l.Payload)] || l.Headers["narad-source-topic"] != topic || l.Headers["narad-deliveries"] != "2" {
+			t.Errorf("a duplicate or a wrong dead letter: %s with %v", l.Payload, l.Headers)
+		}
+		seen[string(l.Payload)] = true
+	}
+	if err := cl.DeleteTopic(ctx, dead); !errors.Is(err, client.ErrConflict) {
+		t.Errorf("deleting the restored dead-letter topic: %v", err)
 	}
 }

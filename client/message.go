@@ -41,6 +41,10 @@ type Message struct {
 	// Headers go with the message to its consumers. A name has 1 to 256 characters, keeps its case, and must
 	// not begin with "narad-". A value is any bytes. Headers and payload share MessageBytesMax.
 	Headers map[string]string
+
+	// TTL is how long after it is due the message may still be delivered: 1 ms to 365 days, or 0 for no limit.
+	// Then it is dead-lettered, or dropped if the topic has no dead-letter topic.
+	TTL time.Duration
 }
 
 // Place is the position of a stored message.

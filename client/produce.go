@@ -58,6 +58,9 @@ func produceRequest(topic string, m Message) (*request, error) {
 	if len(m.Key) > 0 {
 		q.Set("key", string(m.Key))
 	}
+	if m.TTL != 0 {
+		q.Set("ttl", strconv.FormatInt(m.TTL.Milliseconds(), 10)+"ms")
+	}
 	return &request{
 		op: opProduce, method: http.MethodPost, path: topicPath(topic, "/produce"), query: q,
 		body: m.Payload, contentType: "application/octet-stream", want: http.StatusAccepted,
@@ -116,7 +119,10 @@ func batchRequest(topic string, body []byte) *request {
 	}
 }
 
-const idempotencyKeyMax = 256
+const (
+	idempotencyKeyMax = 256
+	ttlMax            = 365 * 24 * time.Hour
+)
 
 // check rejects a message that no server would accept.
 func (m *Message) check() error {
@@ -128,6 +134,9 @@ func (m *Message) check() error {
 	}
 	if k := m.IdempotencyKey; len(k) > idempotencyKeyMax || !utf8.ValidString(k) || strings.ContainsFunc(k, unicode.IsControl) {
 		return fmt.Errorf("%w: an idempotency key has 1 to %d bytes of text", ErrBadRequest, idempotencyKeyMax)
+	}
+	if m.TTL != 0 && (m.TTL < time.Millisecond || m.TTL > ttlMax) {
+		return fmt.Errorf("%w: a TTL of %v: want 1ms to %v, or 0 for none", ErrBadRequest, m.TTL, ttlMax)
 	}
 	return m.checkHeaders()
 }
@@ -173,6 +182,9 @@ func appendMessage(b []byte, m *Message) []byte {
 	}
 	if m.IdempotencyKey != "" {
 		b = appendString(append(b, `,"idempotency_key":`...), m.IdempotencyKey)
+	}
+	if m.TTL != 0 {
+		b = strconv.AppendInt(append(b, `,"ttl_ms":`...), m.TTL.Milliseconds(), 10)
 	}
 	if len(m.Headers) > 0 {
 		b = appendHeaders(b, m.Headers)

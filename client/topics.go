@@ -34,6 +34,8 @@ type Topic struct {
 	MaxDeliveries   int    `json:"max_deliveries,omitempty"`    // after which an unacked message is dead-lettered; 0 = no limit
 	DeadLetterTopic string `json:"dead_letter_topic,omitempty"` // "" = none
 
+	MaxAge time.Duration `json:"-"` // see CreateTopic
+
 	Children      []string      `json:"children,omitempty"`       // of a parent, in the order they were attached
 	Parent        string        `json:"parent,omitempty"`         // of a child
 	AttachEpoch   string        `json:"attach_epoch,omitempty"`   // of a child; new on each attach
@@ -108,6 +110,9 @@ type CreateTopic struct {
 	MaxDeliveries   int    `json:"max_deliveries,omitempty"`
 	DeadLetterTopic string `json:"dead_letter_topic,omitempty"` // an existing topic
 
+	// MaxAge is how long after its produce a message is dropped instead of delivered: 1 minute to 365 days, or 0 for no limit.
+	MaxAge time.Duration `json:"-"`
+
 	// Deprecated: Use Retention. Here nil means the default and 0 forever.
 	RetentionMS *int64 `json:"-"`
 	// Deprecated: Use VisibilityTimeout.
@@ -131,6 +136,8 @@ type AlterTopic struct {
 	MaxDeliveries   *int    `json:"max_deliveries,omitempty"`    // 0 = no limit
 	DeadLetterTopic *string `json:"dead_letter_topic,omitempty"` // "" = none, or the default while there is a limit
 
+	MaxAge *time.Duration `json:"-"` // 0 = no limit
+
 	// Deprecated: Use Retention. Here nil means unchanged and 0 forever.
 	RetentionMS *int64 `json:"-"`
 }
@@ -151,8 +158,9 @@ func (t *Topic) wire() any {
 	return &struct {
 		*Topic
 		fieldsOnly
+		MaxAge *millis `json:"max_age_ms,omitzero"`
 		topicDurations
-	}{t, fieldsOnly{}, durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
+	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
 }
 
 // MarshalJSON encodes the value as the HTTP API does.
@@ -172,8 +180,9 @@ func (t *TopicDetails) wire() any {
 	return &struct {
 		*TopicDetails
 		fieldsOnly
+		MaxAge *millis `json:"max_age_ms,omitzero"`
 		topicDurations
-	}{t, fieldsOnly{}, durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
+	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
 }
 
 // MarshalJSON encodes the value as the HTTP API does.
@@ -193,8 +202,9 @@ func (t *CreateTopic) wire() any {
 	return &struct {
 		*CreateTopic
 		fieldsOnly
+		MaxAge *millis `json:"max_age_ms,omitzero"`
 		topicDurations
-	}{t, fieldsOnly{}, durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
+	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
 }
 
 // MarshalJSON encodes the value as the HTTP API does.
@@ -212,8 +222,9 @@ func (t *AlterTopic) wire() any {
 	return &struct {
 		*AlterTopic
 		fieldsOnly
+		MaxAge optionalMillis `json:"max_age_ms,omitzero"`
 		topicDurations
-	}{t, fieldsOnly{}, durationsAt(&t.Retention, &t.VisibilityTimeout, nil)}
+	}{t, fieldsOnly{}, optionalMillis{&t.MaxAge}, durationsAt(&t.Retention, &t.VisibilityTimeout, nil)}
 }
 
 // MarshalJSON encodes the value as the HTTP API does.

@@ -26,6 +26,7 @@ type produceFlags struct {
 	committed bool
 
 	idempotencyKey string
+	ttl            time.Duration
 	headerFlags    []string
 	headers        map[string]string // from headerFlags
 }
@@ -77,6 +78,7 @@ func produceCommand(r *app) *cobra.Command {
 	c.Flags().StringVarP(&f.key, "key", "k", "", "message key; messages with the same key go to the same partition")
 	c.Flags().StringVar(&f.idempotencyKey, "idempotency-key", "", "deduplication id: if the same message is sent with it again within 10 minutes, it is stored only once")
 	c.Flags().StringArrayVarP(&f.headerFlags, "header", "H", nil, "a header of each message, as name=value; may be repeated")
+	durationVar(c, &f.ttl, "ttl", 0, "time to live: after it the message is dead-lettered or dropped instead of delivered (0 = no limit)")
 	partitionVar(c, &f.partition, "send to this partition (-1 = by key, or round-robin without a key)")
 	c.Flags().StringVarP(&f.file, "file", "f", "", "read from this file instead of standard input")
 	c.Flags().BoolVar(&f.lines, "lines", false, "send each line as a message; blank lines are skipped")
@@ -87,7 +89,7 @@ func produceCommand(r *app) *cobra.Command {
 }
 
 func (f *produceFlags) message(body []byte) client.Message {
-	return client.Message{Key: []byte(f.key), Payload: body, Pin: client.Partition(f.partition), IdempotencyKey: f.idempotencyKey, Headers: f.headers}
+	return client.Message{Key: []byte(f.key), Payload: body, Pin: client.Partition(f.partition), IdempotencyKey: f.idempotencyKey, Headers: f.headers, TTL: f.ttl}
 }
 
 // fromInput produces the content of --file or standard input.

@@ -21,6 +21,7 @@ var topicSettings = []struct {
 }{
 	{flag: "partitions", field: "Partitions", usage: "number of partitions (0 = server default)", alterUsage: "new number of partitions; can only grow"},
 	{flag: "visibility", field: "VisibilityTimeout", label: "Visibility timeout", usage: "visibility timeout: how long a received message stays leased (0 = server default)", alterUsage: "visibility timeout of leases taken or extended from now on"},
+	{flag: "max-age", field: "MaxAge", label: "Max age", usage: "drop a message instead of delivering it this long after its produce; at least 1m (0 = no limit)"},
 	{flag: "max-in-flight", field: "MaxInFlight", usage: "maximum leased messages per partition (0 = server default)"},
 	{flag: "max-acked-ahead", field: "MaxAckedAhead", usage: "maximum gaps between the acked messages of a partition (0 = server default)"},
 	{flag: "replicas", field: "Replicas", usage: "replicas of each partition, each on a different node (0 = server default)"},

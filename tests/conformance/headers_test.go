@@ -43,6 +43,7 @@ var messageChecks = map[string]check{
 		headersRejected(p)
 	},
 	"Q-40": messageIDs,
+	"Q-13": expiry,
 }
 
 func headersShown(p *probe) {

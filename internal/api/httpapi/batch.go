@@ -30,11 +30,12 @@ type batchElement struct {
 	payloadEncoding          encoding
 	keyEncoding              encoding
 	partition                int64
+	ttlMS                    int64
 	pinned                   bool
 	idempotencyKey           []byte // nil = absent
 	source                   ingress.SourcePosition
 	headers, headerEncodings []model.Header   // while the element is read
-	given                    model.Attributes // attrs and the headers
+	given                    model.Attributes // attrs, the headers and the TTL
 	givenErr                 error
 }
 
@@ -88,7 +89,7 @@ func scanBatch(body []byte) ([]batchElement, *ingress.Stream, error) {
 		if err := s.Object("messages", field); err != nil {
 			return err
 		}
-		element.encodeHeaders()
+		element.encodeAttributes()
 		elements = append(elements, element)
 		return nil
 	}
@@ -156,6 +157,8 @@ func batchField(s *rawjson.Scanner, name []byte, e *batchElement) (err error) {
 		e.source.Offset, err = sourceField(s, "source_offset")
 	case "source_time_ms":
 		e.source.TimeMS, err = sourceField(s, "source_time_ms")
+	case "ttl_ms":
+		e.ttlMS, _, err = s.OptionalInt("ttl_ms")
 	case "headers":
 		e.headers, err = headersField(s, "headers")
 	case "header_encodings":
@@ -239,10 +242,13 @@ func (e *batchElement) message() (ingress.Message, error) {
 	return m, nil
 }
 
-// encodeHeaders puts the headers in their stored form, which takes less memory than the text that they came from.
-func (e *batchElement) encodeHeaders() {
+// encodeAttributes puts the headers and the TTL in their stored form, which takes less memory than the text that they came from.
+func (e *batchElement) encodeAttributes() {
 	if e.givenErr = decodeHeaders(e.headers, e.headerEncodings); e.givenErr == nil {
 		e.given, e.givenErr = queue.WithHeaders(e.attrs, e.headers)
+	}
+	if e.givenErr == nil && e.ttlMS != 0 {
+		e.given, e.givenErr = queue.WithTTL(e.given, e.ttlMS)
 	}
 	e.headers, e.headerEncodings = nil, nil
 }

@@ -25,7 +25,7 @@ const (
 	stemsLease   = "visibilitytimeout visibility vt lease leasetime leasetimeout leaseduration lockduration ackdeadline ackwait ttr"
 	stemsDead    = "deadletter deadletterqueue deadletterexchange dlq dlx maxreceivecount maxretries maxattempts maxdeliveries"
 	stemsFilter  = "filter selector where key routingkey messagegroupid"
-	stemsTopic   = "partitions retention ttl messagettl visibilitytimeout visibility replicas replicationfactor mininsync schema maxinflightperpartition maxackedaheadperpartition"
+	stemsTopic   = "partitions retention maxage ttl messagettl visibilitytimeout visibility replicas replicationfactor mininsync schema maxinflightperpartition maxackedaheadperpartition"
 	adviceLease  = "a lease lasts for the topic's visibility_timeout_ms; POST /v1/topics/{topic}/extend restarts it, and POST /v1/topics/{topic}/nack ends it"
 	adviceDead   = "dead letters are topic settings: put max_deliveries, and optionally dead_letter_topic, in the JSON body that creates or alters the topic"
 	adviceNack   = "to give a message back, use POST /v1/topics/{topic}/nack"
@@ -41,7 +41,7 @@ var guesses = [...]guess{
 	{nil, "dryrun validateonly validate simulate preview noop whatif checkonly", valuesOff, "this route has no dry run, and nothing was done; leave the parameter out to do it for real"},
 
 	{[]string{"produce"}, stemsDelay, valuesOff, "a message has no delay of its own; consume from a child topic that was created with fanout_delay_ms"},
-	{[]string{"produce"}, "ttl messagettl timetolive expiration expiry expire expires expiresin expiresat retention", valuesOff, "a message has no lifetime of its own; set the topic's retention_ms"},
+	{[]string{"produce"}, "ttl messagettl timetolive expiration expiry expire expires expiresin expiresat retention", valuesOff, "use ttl with a duration such as 10m on a single produce, or ttl_ms in each message of a batch"},
 	{[]string{"produce"}, "priority pri", valuesOff, "there are no priorities; use one topic for each"},
 	{[]string{"produce"}, "messagededuplicationid deduplicationid dedupid dedupeid dedupkey dedupekey deduplicationkey dedup dedupe idempotencyid idempotent", valuesOff,
 		"to have duplicates dropped, use the Idempotency-Key header, or idempotency_key in each message of a batch"},

@@ -838,6 +838,11 @@ paths:
       summary: Produce one message, whose payload is the request body
       description: "Each request header Narad-Header-<Name> becomes a header of the message, with its name in lower case: at most 32, of 8 KiB together. Names that begin with narad- are reserved. Payload and headers share 1 MiB."
       parameters:
+        - name: ttl
+          in: query
+          description: Time to live, such as 10m; 1ms to 8760h, or 0 for none, counted from when the message is due. After it the message is dead-lettered with the reason expired, or dropped if the topic has no dead-letter topic.
+          schema:
+            type: string
         - name: traceparent
           in: header
           description: W3C trace context. Once the cluster is in data format 3, it is kept as a header of the message, and so is tracestate.
@@ -2634,6 +2639,10 @@ components:
           type: integer
           format: int32
           description: Number of replicas that must have a message before it is visible. Omitted if the topic has one replica.
+        max_age_ms:
+          type: integer
+          format: int64
+          description: A message that was produced this long ago is dropped instead of delivered. 60000 to 31536000000, or 0 for no limit.
         max_deliveries:
           type: integer
           format: int32
@@ -3215,6 +3224,10 @@ components:
           type: integer
           format: int32
           description: Number of replicas that must have a message before it is visible. 0 means a majority.
+        max_age_ms:
+          type: integer
+          format: int64
+          description: A message that was produced this long ago is dropped instead of delivered. 60000 to 31536000000, or 0 for no limit.
         max_deliveries:
           type: integer
           format: int32
@@ -3262,6 +3275,10 @@ components:
           type: integer
           format: int32
           description: 0 means a majority of the replicas.
+        max_age_ms:
+          type: integer
+          format: int64
+          description: A message that was produced this long ago is dropped instead of delivered. 60000 to 31536000000, or 0 for no limit.
         max_deliveries:
           type: integer
           format: int32
@@ -3357,6 +3374,12 @@ components:
                 additionalProperties:
                   type: string
                   enum: [base64]
+              ttl_ms:
+                description: Time to live, as the ttl parameter of a single produce.
+                type: integer
+                format: int64
+                minimum: 0
+                maximum: 31536000000
               attributes:
                 type: string
                 description: only with origin; what a remote child sends of a message besides key and payload. Opaque, in base64

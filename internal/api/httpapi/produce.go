@@ -30,6 +30,9 @@ func (a *API) produce(c *call, be *Backends) error {
 		if err := onceEach(c.query, produceParams[:], q[:]); err != nil {
 			return err
 		}
+		if m.Attrs, err = withQueryTTL(m.Attrs, c.query); err != nil {
+			return err
+		}
 		if q[0].value != "" {
 			m.Key = []byte(q[0].value)
 		}

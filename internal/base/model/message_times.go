@@ -7,8 +7,11 @@ import (
 
 // All times here are Unix milliseconds, and are stored as 8 bytes, big-endian.
 
-// TTLMaxMS bounds a message's time to live.
-const TTLMaxMS = 365 * 24 * 3600 * 1000
+// Bounds of expiry.
+const (
+	TTLMaxMS    = 365 * 24 * 3600 * 1000 // of a message's time to live, and of a topic's max_age_ms
+	MaxAgeMSMin = 60_000
+)
 
 // timeMax bounds a stored time, so that adding a duration to it cannot overflow.
 const timeMax = 1 << 48

@@ -36,9 +36,10 @@ type Topic struct {
 	MinInSync           int         `json:"min_in_sync,omitempty"`    // replicas that a commit needs; 0 = a majority
 	MaxDeliveries       int         `json:"max_deliveries,omitempty"` // 0 = no limit
 	DeadLetterTopic     string      `json:"dead_letter_topic,omitempty"`
-	Ordering            string      `json:"ordering,omitempty"` // OrderingKey; "" = no order
-	Paused              bool        `json:"paused,omitempty"`   // nothing is delivered (Q-14)
-	DelayMS             int64       `json:"delay_ms,omitempty"` // of messages without a due time of their own
+	Ordering            string      `json:"ordering,omitempty"`   // OrderingKey; "" = no order
+	Paused              bool        `json:"paused,omitempty"`     // nothing is delivered (Q-14)
+	DelayMS             int64       `json:"delay_ms,omitempty"`   // of messages without a due time of their own
+	MaxAgeMS            int64       `json:"max_age_ms,omitempty"` // from its send, after which a message is dropped; 0 = no limit
 	Owner               string      `json:"owner,omitempty"`
 	Role                Role        `json:"role,omitempty"`
 	Children            []string    `json:"children,omitempty"`
@@ -63,6 +64,7 @@ type TopicSettings struct {
 	Replicas            *int    `json:"replicas,omitempty"`
 	MinInSync           *int    `json:"min_in_sync,omitempty"`
 	Paused              *bool   `json:"paused,omitempty"`
+	MaxAgeMS            *int64  `json:"max_age_ms,omitempty"`
 	MaxDeliveries       *int    `json:"max_deliveries,omitempty"`
 	DeadLetterTopic     *string `json:"dead_letter_topic,omitempty"`
 }
@@ -77,6 +79,7 @@ var topicSettings = []topicSetting{
 	{field: "Replicas", group: "replicas", min: 1, max: ReplicasMax, check: checkMinInSync},
 	{field: "MinInSync", group: "replicas", check: checkMinInSync, show: showMinInSync},
 	{field: "Paused", format: DataFormat3},
+	{field: "MaxAgeMS", format: DataFormat3, min: MaxAgeMSMin, max: TTLMaxMS, zero: "no limit"},
 	{field: "MaxDeliveries", format: DataFormat3, min: 1, max: MaxDeliveriesMax, zero: "no limit"},
 	{field: "DeadLetterTopic", format: DataFormat3, max: TopicNameStoredMax, check: checkDeadLetterName},
 }

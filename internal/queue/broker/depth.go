@@ -155,6 +155,7 @@ func (b *Broker) depth(v *model.TopicView, p int, g *partition.Gauges) *model.De
 		return nil
 	}
 	b.readAges(t, p, g)
+	b.dropTooOld(t, v, p, g)
 	d := t.slot(p).ages.depth(g, b.opts.Clock.Now())
 	return &d
 }

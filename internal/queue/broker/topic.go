@@ -134,6 +134,7 @@ func (t *topic) all() []*slot {
 func caps(v *model.TopicView) lease.Caps {
 	return lease.Caps{
 		Ordered:       v.Ordered(),
+		MaxAgeMS:      v.MaxAgeMS,
 		MaxInFlight:   v.MaxInFlight,
 		MaxAckedAhead: v.MaxAckedAhead,
 		Visibility:    time.Duration(v.VisibilityTimeoutMS) * time.Millisecond,

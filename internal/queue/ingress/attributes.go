@@ -8,6 +8,9 @@ import (
 // stamp adds the attributes that depend on the time of the accept. A message may wait in the WAL for
 // long, so its commit time will not do.
 func stamp(a model.Attributes, view *model.TopicView, now int64) model.Attributes {
+	if view.MaxAgeMS > 0 && a.SentAt() == 0 {
+		a = a.WithSentAt(now)
+	}
 	return a.StartTTL(now)
 }
 

@@ -64,6 +64,7 @@ type Caps struct {
 	MaxInFlight   int           // concurrent leases
 	MaxAckedAhead int           // at this many gaps, only records left behind are delivered; see Table.Gaps
 	Visibility    time.Duration // duration of a lease from its start or last extension
+	MaxAgeMS      int64         // for the caller, which reads the records: they expire at this age; 0 = never
 	Backoff       []int64       // delays in ms after the 1st, 2nd, … nack that names none; the last one repeats
 	// DeadLetters says that the topic has a dead-letter topic. Without one nothing dies.
 	DeadLetters   bool

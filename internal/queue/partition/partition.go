@@ -81,6 +81,9 @@ type Partition struct {
 
 	scheduler atomic.Pointer[scheduler] // nil = the log has no scheduled messages; set under state
 
+	maxAge   atomic.Int64 // Caps.MaxAgeMS
+	expiring atomic.Bool  // a goroutine removes expired records
+
 	purging produceLock // serialises purges and seeks, so a purge cannot delete what a seek made ready
 	loading sync.Mutex  // held while reading the position that Open could not read
 	queue   atomic.Pointer[queue]
@@ -124,6 +127,7 @@ func Open(o Options) (*Partition, error) {
 		purging:  newProduceLock(),
 	}
 	p.dedup = dedup.New(p, p.clk, o.Dedup)
+	p.maxAge.Store(o.Caps.MaxAgeMS)
 	p.combiner = combiner{produce: p.produce, buffers: o.Buffers, cycle: p.cycle}
 	if unread == nil || o.Resume != nil {
 		_ = p.initQueue(st, o.Resume) // fails only for a closed partition
@@ -175,6 +179,7 @@ func (p *Partition) Leader() *replica.Leader { return p.leader.Load() }
 func (p *Partition) SetCaps(c lease.Caps) {
 	p.state.Lock()
 	p.opts.Caps = c
+	p.maxAge.Store(c.MaxAgeMS)
 	p.state.Unlock()
 	p.change(func(t *lease.Table) lease.Event { return t.SetCaps(c) })
 }

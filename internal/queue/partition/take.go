@@ -128,7 +128,7 @@ func (p *Partition) Take(dst []model.Delivery, b *Budget) ([]model.Delivery, err
 		if err == nil && len(sc.leases) == 0 {
 			return dst, nil
 		}
-		before := len(dst)
+		before, expired := len(dst), sc.expired.records
 		if err == nil {
 			dst, err = p.fetch(dst, sc, sc.leases, b)
 		}
@@ -140,6 +140,9 @@ func (p *Partition) Take(dst []model.Delivery, b *Budget) ([]model.Delivery, err
 		}
 		if b.spent() || len(dst)-before == len(sc.leases) {
 			return dst, nil
+		}
+		if sc.expired.records > expired && !p.passExpired(sc) {
+			return dst, nil // consumers are woken at the end of the run
 		}
 		if sc.failed >= readErrorsMax {
 			break
@@ -181,12 +184,16 @@ func (p *Partition) fetch(dst []model.Delivery, sc *scratch, leases []lease.Leas
 				p.change(func(t *lease.Table) (ev lease.Event) { _, ev = t.Discard(leases[i : i+1]); return ev })
 				continue
 			}
+			if p.expired(sc, &sc.stored[i], leases[i]) {
+				continue
+			}
 			dst = append(dst, p.delivery(&sc.stored[i], &leases[i]))
 			b.Messages--
 			b.Bytes -= sc.stored[i].Size()
 		}
 		leases = leases[len(sc.stored):]
 	}
+	p.removeExpired(sc)
 	p.Unreserve(leases)
 	p.countConsumed(dst[had:])
 	return dst, err

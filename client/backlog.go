@@ -18,6 +18,10 @@ type Depth struct {
 	OldestReadyAge     time.Duration `json:"-"` // time since it was committed; 0 if no message is ready
 	OldestUnsettledAge time.Duration `json:"-"` // the same for the oldest message that is ready or leased
 
+	// BlockedBy names the topic setting that keeps ready messages from being delivered:
+	// max_in_flight_per_partition or max_acked_ahead_per_partition. "" = none does.
+	BlockedBy string `json:"blocked_by,omitempty"`
+
 	// Pending is how many messages are accepted and not yet visible to consumers. It is set for
 	// a topic as a whole, not for its partitions.
 	Pending int64 `json:"pending,omitempty"`

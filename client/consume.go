@@ -33,9 +33,10 @@ const (
 	settleWait = 5 * time.Second
 )
 
-// Handler processes one message. Returning nil acks the message. An error or a panic nacks it after a delay
-// that grows with its delivery count (see [WithBackoff]); it is then redelivered to any consumer, after the
-// messages that are already waiting. Returning [ErrLetLapse] neither acks nor nacks it.
+// Handler processes one message. Returning nil acks the message. An error or a panic nacks it, with the error's
+// text as the reason. The topic's RetryBackoff decides when it is redelivered, and its MaxDeliveries how often. On a
+// topic without RetryBackoff the nack itself waits, for a time that grows with the delivery count (see [WithBackoff]).
+// [RetryAfter] and [DeadLetter] decide for one message. Returning [ErrLetLapse] neither acks nor nacks it.
 //
 // The context is canceled when the grace period of a shutdown ends, and when the lease is lost. In the second
 // case its cause is [ErrLeaseLost], and the handler should stop because another consumer may have the message.
@@ -57,6 +58,9 @@ type ConsumeOptions struct {
 	Wait     time.Duration // duration of one long poll; default DefaultWait
 	Grace    time.Duration // time for running handlers to finish at shutdown; default DefaultGrace
 	Pin      Pin           // restricts the consumer to one partition
+	// Lease replaces the topic's visibility timeout for this consumer: 1 second to 12 hours. Leases are extended
+	// while their handlers run, so it is how long the messages of a crashed consumer stay hidden.
+	Lease time.Duration
 }
 
 func (o *ConsumeOptions) fill() error {
@@ -68,6 +72,8 @@ func (o *ConsumeOptions) fill() error {
 		return fmt.Errorf("narad client: consume: %d workers: want 1 to %d", o.Workers, workersMax)
 	case o.InFlight < o.Workers || o.InFlight > inFlightMax:
 		return fmt.Errorf("narad client: consume: InFlight %d with %d workers: want at least Workers, at most %d", o.InFlight, o.Workers, inFlightMax)
+	case o.Lease != 0 && (o.Lease < time.Second || o.Lease > leaseMax):
+		return fmt.Errorf("narad client: consume: a lease of %v: want 1s to 12h", o.Lease)
 	case min(o.Wait, o.Grace) < time.Millisecond:
 		return fmt.Errorf("narad client: consume: wait %v, grace %v: want 1ms or more, with a unit as in 30 * time.Second", o.Wait, o.Grace)
 	}
@@ -87,7 +93,7 @@ func (o *ConsumeOptions) fill() error {
 // On an ordered topic, the handlers of one key run one at a time and in order, whatever o.Workers is. After a
 // handler fails, the later messages of its key are not handled until the failed one is acked or dead-lettered.
 //
-// Consume reads the topic's visibility timeout at the start, and again after a lost lease in case it changed.
+// Consume reads the topic's settings at the start, and again after a lost lease or a failed handler in case they changed.
 func (c *Client) Consume(ctx context.Context, topic string, h Handler, o ConsumeOptions) error {
 	if err := o.fill(); err != nil {
 		return err
@@ -99,7 +105,7 @@ func (c *Client) Consume(ctx context.Context, topic string, h Handler, o Consume
 		}
 		return fmt.Errorf("consume %s: %w", topic, err)
 	}
-	k := newConsumer(c, topic, h, o, settings.VisibilityTimeout)
+	k := newConsumer(c, topic, h, o, settings)
 	if settings.Ordering == OrderingKey {
 		k.order = &keyOrder{behind: map[string][]*lease{}}
 	}
@@ -129,11 +135,12 @@ type consumer struct {
 	busy   atomic.Int64 // handlers running
 }
 
-func newConsumer(c *Client, topic string, h Handler, o ConsumeOptions, visibility time.Duration) *consumer {
+func newConsumer(c *Client, topic string, h Handler, o ConsumeOptions, settings Topic) *consumer {
 	k := &consumer{
-		c: c, topic: topic, handle: h, opt: o, visibility: newVisibility(visibility),
+		c: c, topic: topic, handle: h, opt: o, visibility: newVisibility(cmp.Or(o.Lease, settings.VisibilityTimeout)),
 		slots: newSlots(o.InFlight), work: make(chan *lease, o.InFlight),
 	}
+	k.visibility.backoff.Store(len(settings.RetryBackoff) > 0)
 	k.leases = newLeases(k)
 	k.ackers = newSettler(k, modeAck)
 	k.nackers = newSettler(k, modeNack)
@@ -212,7 +219,7 @@ func (k *consumer) poll(ctx, receiving context.Context) error {
 		if n == 0 {
 			return nil
 		}
-		ds, err := k.c.Receive(receiving, k.topic, ReceiveOptions{Wait: k.opt.Wait, Max: n, Pin: k.opt.Pin})
+		ds, err := k.c.Receive(receiving, k.topic, ReceiveOptions{Wait: k.opt.Wait, Max: n, Pin: k.opt.Pin, Lease: k.opt.Lease})
 		now := time.Now()
 		k.slots.give(n - len(ds))
 		k.slots.waiting.Add(int64(len(ds)))
@@ -240,6 +247,9 @@ func (k *consumer) poll(ctx, receiving context.Context) error {
 func (k *consumer) worker(ctx context.Context) {
 	run := func(l *lease) {
 		if ctx.Err() != nil {
+			if k.visibility.backoff.Load() {
+				l.nack.RetryAfter = RetryNow // it has not failed
+			}
 			k.nackers.put(l)
 		} else {
 			k.process(ctx, l)
@@ -280,6 +290,11 @@ func (k *consumer) handleResult(polling context.Context, l *lease, err error) {
 		return
 	}
 	k.c.opt.log.Warn("handler failed; message will be redelivered", about...)
+	k.visibility.markStale()
+	if l.nack = nackFor(err); l.nack.RetryAfter != 0 || l.nack.Dead || k.visibility.backoff.Load() {
+		k.nackers.put(l)
+		return
+	}
 	k.nackAfterDelay(polling, l)
 }
 

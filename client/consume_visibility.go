@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -16,6 +17,7 @@ const visibilityRefreshMin = 5 * time.Second
 // the old value, it would extend too late and lose every slow message repeatedly.
 type visibility struct {
 	timeout        atomic.Int64
+	backoff        atomic.Bool   // the topic has a RetryBackoff
 	stale, changed chan struct{} // one slot each
 }
 
@@ -46,8 +48,13 @@ func (k *consumer) refreshVisibility(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if t, err := k.c.settingsOf(ctx, k.topic, k.opt.Pin); err == nil && t.VisibilityTimeout != k.visibility.get() {
-			k.visibility.timeout.Store(int64(t.VisibilityTimeout))
+		t, err := k.c.settingsOf(ctx, k.topic, k.opt.Pin)
+		if err != nil {
+			continue
+		}
+		k.visibility.backoff.Store(len(t.RetryBackoff) > 0)
+		if timeout := cmp.Or(k.opt.Lease, t.VisibilityTimeout); timeout != k.visibility.get() {
+			k.visibility.timeout.Store(int64(timeout))
 			notify(k.visibility.changed)
 		}
 	}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -42,6 +43,8 @@ type Topic struct {
 	FanoutDelay   time.Duration `json:"-"`                        // of a delay child
 	AttachOffsets []int64       `json:"attach_offsets,omitempty"` // of a child: the first offset it receives, by parent partition
 	Remote        *RemoteChild  `json:"remote,omitempty"`         // of a remote child, which has no partitions here
+
+	RetryBackoff []time.Duration `json:"-"` // see CreateTopic
 
 	// Set by DescribeTopic and TopicsWithDepth.
 	Messages *Depth `json:"messages,omitempty"`
@@ -113,6 +116,9 @@ type CreateTopic struct {
 	// MaxAge is how long after its produce a message is dropped instead of delivered: 1 minute to 365 days, or 0 for no limit.
 	MaxAge time.Duration `json:"-"`
 
+	// RetryBackoff has up to 10 delays, for a message's 1st, 2nd, … nack that names none. The last one repeats.
+	RetryBackoff []time.Duration `json:"-"`
+
 	// Deprecated: Use Retention. Here nil means the default and 0 forever.
 	RetentionMS *int64 `json:"-"`
 	// Deprecated: Use VisibilityTimeout.
@@ -138,6 +144,8 @@ type AlterTopic struct {
 
 	MaxAge *time.Duration `json:"-"` // 0 = no limit
 
+	RetryBackoff *[]time.Duration `json:"-"` // an empty list removes it
+
 	// Deprecated: Use Retention. Here nil means unchanged and 0 forever.
 	RetentionMS *int64 `json:"-"`
 }
@@ -145,13 +153,14 @@ type AlterTopic struct {
 // topicDurations has the JSON form of the settings that are durations. The other settings need only
 // their fields in Topic, CreateTopic and AlterTopic.
 type topicDurations struct {
-	Retention         *retention `json:"retention_ms,omitzero"`
-	VisibilityTimeout *millis    `json:"visibility_timeout_ms,omitzero"`
-	FanoutDelay       *millis    `json:"fanout_delay_ms,omitzero"`
+	Retention         *retention  `json:"retention_ms,omitzero"`
+	VisibilityTimeout *millis     `json:"visibility_timeout_ms,omitzero"`
+	FanoutDelay       *millis     `json:"fanout_delay_ms,omitzero"`
+	RetryBackoff      *millisList `json:"retry_backoff_ms,omitzero"`
 }
 
 func durationsAt(keep, visibility, delay *time.Duration) topicDurations {
-	return topicDurations{(*retention)(keep), (*millis)(visibility), (*millis)(delay)}
+	return topicDurations{Retention: (*retention)(keep), VisibilityTimeout: (*millis)(visibility), FanoutDelay: (*millis)(delay)}
 }
 
 func (t *Topic) wire() any {
@@ -160,7 +169,7 @@ func (t *Topic) wire() any {
 		fieldsOnly
 		MaxAge *millis `json:"max_age_ms,omitzero"`
 		topicDurations
-	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
+	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay).withBackoff(&t.RetryBackoff)}
 }
 
 // MarshalJSON encodes the value as the HTTP API does.
@@ -182,7 +191,7 @@ func (t *TopicDetails) wire() any {
 		fieldsOnly
 		MaxAge *millis `json:"max_age_ms,omitzero"`
 		topicDurations
-	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
+	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay).withBackoff(&t.RetryBackoff)}
 }
 
 // MarshalJSON encodes the value as the HTTP API does.
@@ -204,7 +213,7 @@ func (t *CreateTopic) wire() any {
 		fieldsOnly
 		MaxAge *millis `json:"max_age_ms,omitzero"`
 		topicDurations
-	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
+	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay).withBackoff(&t.RetryBackoff)}
 }
 
 // MarshalJSON encodes the value as the HTTP API does.
@@ -224,17 +233,27 @@ func (t *AlterTopic) wire() any {
 		fieldsOnly
 		MaxAge optionalMillis `json:"max_age_ms,omitzero"`
 		topicDurations
-	}{t, fieldsOnly{}, optionalMillis{&t.MaxAge}, durationsAt(&t.Retention, &t.VisibilityTimeout, nil)}
+	}{t, fieldsOnly{}, optionalMillis{&t.MaxAge}, durationsAt(&t.Retention, &t.VisibilityTimeout, nil).withBackoff(t.RetryBackoff)}
 }
 
 // MarshalJSON encodes the value as the HTTP API does.
 func (t AlterTopic) MarshalJSON() ([]byte, error) {
+	if t.RetryBackoff != nil && *t.RetryBackoff == nil {
+		t.RetryBackoff = &[]time.Duration{}
+	}
 	overrideRetentionMS(&t.Retention, t.RetentionMS)
 	return json.Marshal(t.wire())
 }
 
 // UnmarshalJSON decodes the JSON of the HTTP API.
-func (t *AlterTopic) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, t.wire()) }
+func (t *AlterTopic) UnmarshalJSON(b []byte) error {
+	t.RetryBackoff = cmp.Or(t.RetryBackoff, new([]time.Duration))
+	err := json.Unmarshal(b, t.wire())
+	if *t.RetryBackoff == nil {
+		t.RetryBackoff = nil
+	}
+	return err
+}
 
 // CreateTopic creates a topic, which is ready for use when the call returns. It returns ErrExists
 // if the name is in use. After an Uncertain error, check whether the topic exists.

@@ -22,7 +22,7 @@ func printTopics(w io.Writer, topics []client.Topic) {
 		if d := t.Messages; d != nil && t.Partial {
 			depth = atLeast(d.Ready) + "\t" + atLeast(d.Leased) + "\t? (some partitions did not respond: see 'narad topic describe " + t.Name + "')"
 		}
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\n", t.Name, t.Partitions, durationText(t.Retention), roleText(t.Role), depth)
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\n", t.Name, t.Partitions, durationText(t.Retention), roleText(t.Role), depth+blockedText(t.Messages))
 	}
 }
 
@@ -40,6 +40,14 @@ func depthColumns(d *client.Depth) string {
 		return "?\t?\t?"
 	}
 	return fmt.Sprintf("%d\t%d\t%s", d.Ready, d.Leased, ageText(d.OldestReadyAge))
+}
+
+// blockedText names the cap that holds back ready messages, if one does.
+func blockedText(d *client.Depth) string {
+	if d == nil || d.BlockedBy == "" {
+		return ""
+	}
+	return " (blocked by " + d.BlockedBy + ")"
 }
 
 func partialText(t client.Topic) string {
@@ -89,6 +97,9 @@ func printTopicDetails(w io.Writer, t client.TopicDetails) {
 	printSchemaVersion(w, t.SchemaVersion, t.Schema)
 	if d := t.Messages; d != nil {
 		fmt.Fprintf(w, "Messages:\t%d ready, %d leased%s\n", d.Ready, d.Leased, partialText(t.Topic))
+		if d.BlockedBy != "" {
+			fmt.Fprintf(w, "Blocked:\tready messages wait because of %s; settle messages, or raise it with 'narad topic alter'\n", d.BlockedBy)
+		}
 		if d.Pending > 0 {
 			fmt.Fprintf(w, "Pending:\t%d accepted, not yet visible to consumers\n", d.Pending)
 		}
@@ -100,7 +111,7 @@ func printTopicDetails(w io.Writer, t client.TopicDetails) {
 		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t", p.Index, leader, cmp.Or(strings.Join(p.Replicas, ","), leader), cmp.Or(strings.Join(p.InSync, ","), leader))
 		fmt.Fprintf(w, "%s\t", depthColumns(p.Messages))
 		if p.Answered() {
-			fmt.Fprintf(w, "%d\t%d\t%s\t%s\n", p.OldestOffset, p.HighWatermark, sizeText(p.SizeBytes), p.Status)
+			fmt.Fprintf(w, "%d\t%d\t%s\t%s\n", p.OldestOffset, p.HighWatermark, sizeText(p.SizeBytes), p.Status+blockedText(p.Messages))
 		} else {
 			fmt.Fprintf(w, "?\t?\t?\t%s (%s)\n", p.Status, p.OwnerLiveness)
 		}

@@ -178,7 +178,7 @@ groups:
           runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradconsumersbehind
 
       - alert: NaradAckedAheadFull
-        expr: max by (namespace, job, topic) (narad_acked_ahead_size) >= 1024
+        expr: max by (namespace, job, topic) (narad_topic_blocked_partitions{cap="max_acked_ahead_per_partition"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -543,8 +543,9 @@ func TestOpenAPIAgainstTheCode(t *testing.T) {
 			}
 		}
 	}
-	inBodies = append(inBodies, "messages", "receipt_handles") // read by a scanner of their own
-	inBodies = append(inBodies, "origin", "topic_id")          // the same
+	inBodies = append(inBodies, "messages", "receipt_handles")        // read by a scanner of their own
+	inBodies = append(inBodies, "retry_after_ms", "lease_ms", "dead") // the same
+	inBodies = append(inBodies, "origin", "topic_id")                 // the same
 	for what, sets := range map[string][2][]string{
 		"routes": {routes, inRoutes}, "request fields": {requested, inBodies}, "error codes": {codes, errorCodes()},
 	} {

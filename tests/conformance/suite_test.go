@@ -60,6 +60,7 @@ func checks() map[string]check {
 		remoteChildChecks,
 		deliveryCountChecks,
 		pauseChecks, redriveChecks,
+		retryChecks,
 	} {
 		for id, c := range part {
 			if all[id] != nil {

@@ -25,8 +25,8 @@ const (
 	stemsLease   = "visibilitytimeout visibility vt lease leasetime leasetimeout leaseduration lockduration ackdeadline ackwait ttr"
 	stemsDead    = "deadletter deadletterqueue deadletterexchange dlq dlx maxreceivecount maxretries maxattempts maxdeliveries"
 	stemsFilter  = "filter selector where key routingkey messagegroupid"
-	stemsTopic   = "partitions retention maxage ttl messagettl visibilitytimeout visibility replicas replicationfactor mininsync schema maxinflightperpartition maxackedaheadperpartition"
-	adviceLease  = "a lease lasts for the topic's visibility_timeout_ms; POST /v1/topics/{topic}/extend restarts it, and POST /v1/topics/{topic}/nack ends it"
+	stemsTopic   = "partitions retention maxage ttl messagettl visibilitytimeout visibility replicas replicationfactor mininsync schema maxinflightperpartition maxackedaheadperpartition retrybackoff backoff"
+	adviceLease  = "give lease a duration such as 2m, on a consume or on POST /v1/topics/{topic}/extend; the default is the topic's visibility_timeout_ms, and POST /v1/topics/{topic}/nack ends a lease"
 	adviceDead   = "dead letters are topic settings: put max_deliveries, and optionally dead_letter_topic, in the JSON body that creates or alters the topic"
 	adviceNack   = "to give a message back, use POST /v1/topics/{topic}/nack"
 	adviceExtend = "to restart a lease, use POST /v1/topics/{topic}/extend"
@@ -68,13 +68,13 @@ var guesses = [...]guess{
 	{[]string{"ack"}, stemsExtend, valuesOff, adviceExtend},
 	{[]string{"nack"}, "requeue redeliver retry", valuesOn, "a nack always gives the message back; " + adviceAck},
 	{[]string{"nack"}, stemsExtend, "0", adviceExtend},
-	{[]string{"nack"}, stemsLease, "0", adviceLease},
+	{[]string{"nack"}, stemsLease, "0", "to delay a redelivery, use retry_after with a duration such as 30s"},
 	{[]string{"nack", "extend"}, "ack discard drop delete", valuesOff, adviceAck},
 	{[]string{"extend"}, "extend", "true 1", adviceLease},
 	{[]string{"extend"}, "by for duration timeout time ttl until seconds ms", "", adviceLease},
 	{[]string{"ack", "extend"}, stemsLease + " extendby", "", adviceLease},
 	{[]string{"ack", "nack", "extend"}, stemsDelay + " backoff retryafter retryin", valuesOff,
-		"a redelivery cannot be delayed; let the lease expire, or produce the message to a topic with a delay child and ack it"},
+		"to delay a redelivery, use POST /v1/topics/{topic}/nack with retry_after and a duration such as 30s"},
 	{[]string{"ack", "nack", "extend"}, "multiple all upto cumulative receipthandles handles", valuesOff, `list each handle in the body: {"receipt_handles":[...]}`},
 
 	{[]string{"peek"}, "offset from start since pagetoken cursor page", "", "to go on, set after to the next of the previous page"},

@@ -1027,6 +1027,8 @@ paths:
             format: int32
             minimum: 1
             maximum: 100
+        - $ref: "#/components/parameters/lease"
+        - $ref: "#/components/parameters/visibilityTimeout"
         - name: X-Narad-Client
           in: header
           description: Any text, such as the name of your program. Required with max.
@@ -1071,6 +1073,8 @@ paths:
           $ref: "#/components/responses/Conflict"
         "410":
           $ref: "#/components/responses/Gone"
+        "412":
+          $ref: "#/components/responses/OldRelease"
         "421":
           $ref: "#/components/responses/Moved"
         "429":
@@ -1091,10 +1095,14 @@ paths:
         - $ref: "#/components/parameters/receiptHandle"
         - name: extend
           in: query
-          description: Older form of the extend route (true or 1) and the nack route (0). If false or absent, the request acks.
+          description: Older form of the extend route (true, 1, or the new length of the lease, such as 2m) and the nack route (0). If false or absent, the request acks.
           schema:
             type: string
-            enum: ["false", "true", "0", "1"]
+        - $ref: "#/components/parameters/lease"
+        - $ref: "#/components/parameters/visibilityTimeout"
+        - $ref: "#/components/parameters/retryAfter"
+        - $ref: "#/components/parameters/reason"
+        - $ref: "#/components/parameters/dead"
         - $ref: "#/components/parameters/client"
       requestBody:
         required: false
@@ -1124,6 +1132,8 @@ paths:
           $ref: "#/components/responses/Conflict"
         "410":
           $ref: "#/components/responses/Gone"
+        "412":
+          $ref: "#/components/responses/OldRelease"
         "413":
           $ref: "#/components/responses/TooLarge"
         "415":
@@ -1143,9 +1153,12 @@ paths:
       - $ref: "#/components/parameters/topic"
     post:
       operationId: nack
-      summary: Release up to 100 leased messages for redelivery
+      summary: Release up to 100 leased messages for redelivery, now or after a delay
       parameters:
         - $ref: "#/components/parameters/receiptHandle"
+        - $ref: "#/components/parameters/retryAfter"
+        - $ref: "#/components/parameters/reason"
+        - $ref: "#/components/parameters/dead"
         - $ref: "#/components/parameters/client"
       requestBody:
         required: false
@@ -1175,6 +1188,8 @@ paths:
           $ref: "#/components/responses/Conflict"
         "410":
           $ref: "#/components/responses/Gone"
+        "412":
+          $ref: "#/components/responses/OldRelease"
         "413":
           $ref: "#/components/responses/TooLarge"
         "415":
@@ -1194,9 +1209,11 @@ paths:
       - $ref: "#/components/parameters/topic"
     post:
       operationId: extend
-      summary: Reset up to 100 leases to the topic's full visibility timeout
+      summary: Reset up to 100 leases to the topic's full visibility timeout, or to a chosen length
       parameters:
         - $ref: "#/components/parameters/receiptHandle"
+        - $ref: "#/components/parameters/lease"
+        - $ref: "#/components/parameters/visibilityTimeout"
         - $ref: "#/components/parameters/client"
       requestBody:
         required: false
@@ -1226,6 +1243,8 @@ paths:
           $ref: "#/components/responses/Conflict"
         "410":
           $ref: "#/components/responses/Gone"
+        "412":
+          $ref: "#/components/responses/OldRelease"
         "413":
           $ref: "#/components/responses/TooLarge"
         "415":
@@ -2098,6 +2117,36 @@ components:
         type: string
         minLength: 1
         default: openapi
+    lease:
+      name: lease
+      in: query
+      description: How long the lease lasts from now, from 1s to 12h, as a Go duration such as 2m. The default is the topic's visibility timeout.
+      schema:
+        type: string
+    visibilityTimeout:
+      name: visibility_timeout
+      in: query
+      description: Another name for lease.
+      schema:
+        type: string
+    retryAfter:
+      name: retry_after
+      in: query
+      description: Of a nack. How long no consumer gets the message, from 0 to 12h, as a Go duration such as 30s. The default comes from the topic's retry_backoff_ms.
+      schema:
+        type: string
+    reason:
+      name: reason
+      in: query
+      description: Of a nack. Why the message failed; shown by a peek and in the dead letter. It is cut to 256 bytes.
+      schema:
+        type: string
+    dead:
+      name: dead
+      in: query
+      description: Of a nack. Send the message to the dead-letter topic now; 409 if the topic has none. Excludes retry_after.
+      schema:
+        type: boolean
     receiptHandle:
       name: receipt_handle
       in: query
@@ -2175,6 +2224,12 @@ components:
             $ref: "#/components/schemas/Error"
     Conflict:
       description: The request conflicts with the current state. Read the state again before you retry.
+      content:
+        application/json:
+          schema:
+            $ref: "#/components/schemas/Error"
+    OldRelease:
+      description: A member runs a release that does not support what the request needs. Nothing was changed.
       content:
         application/json:
           schema:
@@ -2620,6 +2675,15 @@ components:
           type: integer
           format: int64
           description: Length of a lease.
+        retry_backoff_ms:
+          type: array
+          maxItems: 10
+          description: Delays before the redelivery after a message's 1st, 2nd, ... nack without retry_after. The last one repeats. An empty list means no delay.
+          items:
+            type: integer
+            format: int64
+            minimum: 0
+            maximum: 43200000
         max_in_flight_per_partition:
           type: integer
           format: int64
@@ -2946,6 +3010,10 @@ components:
           type: integer
           format: int64
           description: Time since the oldest ready message was committed, or 0 if there is none.
+        blocked_by:
+          type: string
+          enum: [max_in_flight_per_partition, max_acked_ahead_per_partition]
+          description: The topic setting that keeps ready messages from being delivered. For a topic, that of any of its partitions. Absent if there is none.
         oldest_unsettled_age_ms:
           type: integer
           format: int64
@@ -3210,6 +3278,15 @@ components:
         visibility_timeout_ms:
           type: integer
           format: int64
+        retry_backoff_ms:
+          type: array
+          maxItems: 10
+          description: Delays before the redelivery after a message's 1st, 2nd, ... nack without retry_after. The last one repeats. An empty list means no delay.
+          items:
+            type: integer
+            format: int64
+            minimum: 0
+            maximum: 43200000
         max_in_flight_per_partition:
           type: integer
           format: int64
@@ -3261,6 +3338,15 @@ components:
         retention_ms:
           type: integer
           format: int64
+        retry_backoff_ms:
+          type: array
+          maxItems: 10
+          description: Delays before the redelivery after a message's 1st, 2nd, ... nack without retry_after. The last one repeats. An empty list means no delay.
+          items:
+            type: integer
+            format: int64
+            minimum: 0
+            maximum: 43200000
         max_in_flight_per_partition:
           type: integer
           format: int64
@@ -3494,6 +3580,24 @@ components:
           maxItems: 100
           items:
             type: string
+        retry_after_ms:
+          type: integer
+          format: int64
+          minimum: 0
+          maximum: 43200000
+          description: Of a nack. Like the parameter retry_after.
+        reason:
+          type: string
+          description: Of a nack. Like the parameter reason.
+        dead:
+          type: boolean
+          description: Of a nack. Like the parameter dead.
+        lease_ms:
+          type: integer
+          format: int64
+          minimum: 1000
+          maximum: 43200000
+          description: Of an extend. Like the parameter lease.
     AckResults:
       type: object
       required: [results]

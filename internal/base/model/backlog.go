@@ -12,6 +12,10 @@ type Depth struct {
 	OldestReadyAgeMS     int64 `json:"oldest_ready_age_ms"`     // since its commit; 0 = there is none
 	OldestUnsettledAgeMS int64 `json:"oldest_unsettled_age_ms"` // the same, ready or leased
 
+	// BlockedBy names the topic setting that keeps ready messages from being delivered; "" = none does. For a
+	// topic it is that of any partition.
+	BlockedBy string `json:"blocked_by,omitempty"`
+
 	// Pending counts the messages that nodes have accepted but not committed yet. It exists only per topic, because
 	// such a message may still be rerouted to another partition.
 	Pending int64 `json:"pending,omitempty"`
@@ -21,6 +25,9 @@ type Depth struct {
 func (d *Depth) Add(e Depth) {
 	d.Ready += e.Ready
 	d.Leased += e.Leased
+	if d.BlockedBy == "" {
+		d.BlockedBy = e.BlockedBy
+	}
 	d.OldestReadyAgeMS = max(d.OldestReadyAgeMS, e.OldestReadyAgeMS)
 	d.OldestUnsettledAgeMS = max(d.OldestUnsettledAgeMS, e.OldestUnsettledAgeMS)
 }

@@ -23,10 +23,7 @@ func (r *ConsumeRequest) Check() error {
 	if r.Max < 1 || r.Max > ScanMessagesMax || r.Partition < AnyPartition {
 		return fmt.Errorf("%w: consume of %d messages from partition %d", ErrInvalid, r.Max, r.Partition)
 	}
-	if t := r.Terms; t.Length < 0 || t.Length > LeaseMax || t.Length != 0 && !t.Chosen || t.Marks&^allLeaseMarks != 0 {
-		return fmt.Errorf("%w: a lease of %s with marks %#x", ErrInvalid, t.Length, t.Marks)
-	}
-	return nil
+	return r.Terms.Check()
 }
 
 // Settlement is one ack, nack or extend. It travels unchanged from the API to the lease table,
@@ -54,3 +51,29 @@ func Settlements(op SettleOp, handles []Handle) []Settlement {
 	}
 	return list
 }
+
+// Plain reports whether s has only a handle and an op, which every release understands.
+func (s Settlement) Plain() bool { return s == Settlement{Handle: s.Handle, Op: s.Op} }
+
+// Check returns ErrInvalid if the fields of s are out of bounds or do not fit its op.
+func (s Settlement) Check() error {
+	var problem string
+	switch {
+	case s.After < 0 || s.After > LeaseMax || s.After != 0 && !s.Timed:
+		problem = fmt.Sprintf("a time of %s, want 0 to %s", s.After, LeaseMax)
+	case len(s.Reason) > ReasonBytesMax:
+		problem = fmt.Sprintf("a reason of %d bytes, want at most %d", len(s.Reason), ReasonBytesMax)
+	case s.Op != Nack && (s.Dead || s.Reason != ""), s.Op == Ack && s.Timed:
+		problem = "the fields of a nack"
+	case s.Dead && s.Timed:
+		problem = "both dead and retry_after: a dead letter is not retried"
+	case s.ByOffset && s.Op != Ack && (s.Op != Extend || !s.Timed):
+		problem = "no nonce"
+	default:
+		return nil
+	}
+	return fmt.Errorf("%w: %s with %s", ErrInvalid, s.Op, problem)
+}
+
+// ErrNoDeadLetterTopic rejects a nack with Dead.
+var ErrNoDeadLetterTopic = fmt.Errorf("%w: the topic has no dead-letter topic; set its max_deliveries or dead_letter_topic", ErrConflict)

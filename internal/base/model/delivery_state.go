@@ -1,6 +1,9 @@
 package model
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 const (
 	// LeaseMax bounds a chosen lease length and the delay of a retry.
@@ -17,6 +20,22 @@ type LeaseTerms struct {
 	Length time.Duration
 	Chosen bool // Length applies, even if it is 0
 	Marks  LeaseMarks
+}
+
+// Or returns the chosen length of a lease, or else the topic's.
+func (t LeaseTerms) Or(visibility time.Duration) time.Duration {
+	if t.Chosen {
+		return t.Length
+	}
+	return visibility
+}
+
+// Check returns ErrInvalid for terms that are out of bounds.
+func (t LeaseTerms) Check() error {
+	if t.Length < 0 || t.Length > LeaseMax || t.Length != 0 && !t.Chosen || t.Marks&^allLeaseMarks != 0 {
+		return fmt.Errorf("%w: a lease of %s with marks %#x", ErrInvalid, t.Length, t.Marks)
+	}
+	return nil
 }
 
 // LeaseMarks change what happens when a lease ends without an ack. The values are stored
@@ -77,3 +96,19 @@ type DeliveryState struct {
 
 // Empty reports whether there is nothing to remember about the offset.
 func (s DeliveryState) Empty() bool { return s == DeliveryState{Offset: s.Offset} }
+
+// checkBackoff checks the delays of retry_backoff_ms.
+func checkBackoff(t *Topic) error {
+	for _, ms := range t.RetryBackoffMS {
+		if ms < 0 || ms > LeaseMax.Milliseconds() {
+			return fmt.Errorf("retry_backoff_ms has a delay of %d, want 0 to %d", ms, LeaseMax.Milliseconds())
+		}
+	}
+	return nil
+}
+
+// The values of Depth.BlockedBy: the topic settings that can stop deliveries.
+const (
+	BlockedByInFlight   = "max_in_flight_per_partition"
+	BlockedByAckedAhead = "max_acked_ahead_per_partition"
+)

@@ -31,10 +31,11 @@ type Topic struct {
 	VisibilityTimeoutMS int64       `json:"visibility_timeout_ms"`
 	MaxInFlight         int         `json:"max_in_flight_per_partition"`
 	MaxAckedAhead       int         `json:"max_acked_ahead_per_partition"`
-	CreatedAt           int64       `json:"created_at"`               // Unix seconds
-	Replicas            int         `json:"replicas,omitempty"`       // of each partition; 0 means 1
-	MinInSync           int         `json:"min_in_sync,omitempty"`    // replicas that a commit needs; 0 = a majority
-	MaxDeliveries       int         `json:"max_deliveries,omitempty"` // 0 = no limit
+	CreatedAt           int64       `json:"created_at"`                 // Unix seconds
+	Replicas            int         `json:"replicas,omitempty"`         // of each partition; 0 means 1
+	MinInSync           int         `json:"min_in_sync,omitempty"`      // replicas that a commit needs; 0 = a majority
+	MaxDeliveries       int         `json:"max_deliveries,omitempty"`   // 0 = no limit
+	RetryBackoffMS      []int64     `json:"retry_backoff_ms,omitempty"` // delays after the 1st, 2nd, … nack
 	DeadLetterTopic     string      `json:"dead_letter_topic,omitempty"`
 	Ordering            string      `json:"ordering,omitempty"`   // OrderingKey; "" = no order
 	Paused              bool        `json:"paused,omitempty"`     // nothing is delivered (Q-14)
@@ -57,16 +58,17 @@ type Topic struct {
 // Each field points to a value for the Topic field of the same name; nil means not given. To clear
 // a list or a map, point to an empty one: JSON turns a nil one into null, which also means not given.
 type TopicSettings struct {
-	RetentionMS         *int64  `json:"retention_ms,omitempty"`
-	VisibilityTimeoutMS *int64  `json:"visibility_timeout_ms,omitempty"`
-	MaxInFlight         *int    `json:"max_in_flight_per_partition,omitempty"`
-	MaxAckedAhead       *int    `json:"max_acked_ahead_per_partition,omitempty"`
-	Replicas            *int    `json:"replicas,omitempty"`
-	MinInSync           *int    `json:"min_in_sync,omitempty"`
-	Paused              *bool   `json:"paused,omitempty"`
-	MaxAgeMS            *int64  `json:"max_age_ms,omitempty"`
-	MaxDeliveries       *int    `json:"max_deliveries,omitempty"`
-	DeadLetterTopic     *string `json:"dead_letter_topic,omitempty"`
+	RetentionMS         *int64   `json:"retention_ms,omitempty"`
+	VisibilityTimeoutMS *int64   `json:"visibility_timeout_ms,omitempty"`
+	MaxInFlight         *int     `json:"max_in_flight_per_partition,omitempty"`
+	MaxAckedAhead       *int     `json:"max_acked_ahead_per_partition,omitempty"`
+	Replicas            *int     `json:"replicas,omitempty"`
+	MinInSync           *int     `json:"min_in_sync,omitempty"`
+	Paused              *bool    `json:"paused,omitempty"`
+	MaxAgeMS            *int64   `json:"max_age_ms,omitempty"`
+	MaxDeliveries       *int     `json:"max_deliveries,omitempty"`
+	DeadLetterTopic     *string  `json:"dead_letter_topic,omitempty"`
+	RetryBackoffMS      *[]int64 `json:"retry_backoff_ms,omitempty"`
 }
 
 // topicSettings has the rules of each setting, in the order in which they are checked (TV-4 to TV-9).
@@ -81,6 +83,7 @@ var topicSettings = []topicSetting{
 	{field: "Paused", format: DataFormat3},
 	{field: "MaxAgeMS", format: DataFormat3, min: MaxAgeMSMin, max: TTLMaxMS, zero: "no limit"},
 	{field: "MaxDeliveries", format: DataFormat3, min: 1, max: MaxDeliveriesMax, zero: "no limit"},
+	{field: "RetryBackoffMS", format: DataFormat3, max: BackoffStepsMax, check: checkBackoff},
 	{field: "DeadLetterTopic", format: DataFormat3, max: TopicNameStoredMax, check: checkDeadLetterName},
 }
 

@@ -89,7 +89,7 @@ func dataMessages() []message {
 				})
 				return nil
 			},
-			decode: func(d *noderpc.Decoder) (any, error) { return decodeSettlements(d) },
+			decode: func(d *noderpc.Decoder) (any, error) { return decodeSettlements(d, model.LevelNewest) },
 			want: []entry{
 				{settlement{model.Settlement{Handle: model.Handle{Partition: 1, Offset: 2, Nonce: 3}, Op: model.Ack}, "t"}, nil},
 				{settlement{model.Settlement{Handle: model.Handle{Nonce: 1}, Op: model.Extend}, "u"}, nil}, {settlement{model.Settlement{Handle: model.Handle{Nonce: 1}, Op: model.Nack}, "t"}, nil},
@@ -393,7 +393,7 @@ func TestBounds(t *testing.T) {
 				appendSettlements(e, make([]settlement, n))
 				return nil
 			},
-			decode: func(d *noderpc.Decoder) (any, error) { return decodeSettlements(d) },
+			decode: func(d *noderpc.Decoder) (any, error) { return decodeSettlements(d, model.LevelNewest) },
 		}
 	}
 	tokens := func(n int) message {

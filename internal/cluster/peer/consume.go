@@ -55,6 +55,13 @@ func (m *consumeMessage) encode(e *noderpc.Encoder) ([]shape, error) {
 	e.AppendI64(m.offset)
 	e.AppendU32(uint32((m.Wait + time.Millisecond - 1) / time.Millisecond))
 	plain := shape{0, len(*e)}
+	if m.hasTerms() {
+		e.AppendBool(m.Claim)
+		e.AppendI32(int32(m.Max))
+		e.AppendStr(m.Claimer)
+		appendTerms(e, m.Terms)
+		return []shape{{featureTerms, len(*e)}}, nil
+	}
 	if !m.Claim && m.Max <= 1 {
 		return []shape{plain}, nil
 	}
@@ -81,6 +88,9 @@ func decodeConsume(d *noderpc.Decoder, level model.ReleaseLevel) (m consumeMessa
 	if supports(level, featureClaimer) && d.More() {
 		m.Claimer = d.Str()
 	}
+	if supports(level, featureTerms) && d.More() {
+		m.Terms = decodeTerms(d)
+	}
 	if !m.Claim {
 		m.Claimer = ""
 	}
@@ -100,7 +110,7 @@ func (m *consumeMessage) check() error {
 	if err := bounded("claimer", m.Claimer, nameBytesMax); err != nil {
 		return err
 	}
-	return topicName(m.Topic)
+	return cmp.Or(m.Terms.Check(), topicName(m.Topic))
 }
 
 // consumeGate picks the gate for a consume. A request that may wait holds no slot (NET-5).
@@ -185,6 +195,9 @@ func (c *Client) consume(ctx context.Context, addr string, budget time.Duration,
 	}
 	backlogged := decodeBacklogged(d)
 	decodeMessageIDs(d, len(out), func(i int) *model.MessageID { return &out[i].ID })
+	if m.hasTerms() {
+		decodeFirstDeliveries(d, out)
+	}
 	return out, backlogged, nil
 }
 
@@ -315,7 +328,11 @@ func serveConsume(ctx context.Context, q Queue, r ConsumeRequest) (noderpc.Respo
 	if r.Partition == AnyPartition {
 		backlogged = q.Backlogged(r.Topic)
 	}
-	appendAfterDeliveries(&res.Body, backlogged, got[:n])
+	if r.hasTerms() {
+		appendFirstDeliveries((*noderpc.Encoder)(&res.Body), backlogged, got[:n])
+	} else {
+		appendAfterDeliveries(&res.Body, backlogged, got[:n])
+	}
 	hs := handles(got)
 	if n < len(hs) {
 		q.Release(r.Topic, hs[n:])

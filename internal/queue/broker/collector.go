@@ -16,7 +16,8 @@ type collector struct {
 	b         *Broker
 	inventory *inventory
 
-	topic topicGauges
+	topic   topicGauges
+	blocked *prometheus.Desc
 
 	lag, age, dropped, inflight, ahead *prometheus.Desc
 	size, segments                     *prometheus.Desc
@@ -44,6 +45,8 @@ func newCollector(b *Broker) *collector {
 		ahead:     per("narad_acked_ahead_size", "Gaps between acked ranges, or returned messages, whichever is larger. At the topic's max_acked_ahead_per_partition, only those messages are delivered."),
 		size:      per("narad_partition_size_bytes", "Bytes of the partition's segments."),
 		segments:  per("narad_segments", "Segments of the partition."),
+		blocked: prometheus.NewDesc("narad_topic_blocked_partitions",
+			"Partitions led by this node whose ready messages are held back by the topic setting in cap.", []string{"topic", "cap"}, nil),
 		topic: topicGauges{
 			bytes:    perTopic("narad_topic_bytes", "Bytes of the topic's segments on this node."),
 			behind:   perTopic("narad_replica_lag_records", "Lag in records of the slowest follower, among the topic's partitions led by this node."),
@@ -60,7 +63,7 @@ func newCollector(b *Broker) *collector {
 // Describe implements prometheus.Collector.
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
-		c.lag, c.age, c.dropped, c.inflight, c.ahead, c.size, c.segments, c.openLogs, c.hung, c.restarts,
+		c.lag, c.age, c.dropped, c.inflight, c.ahead, c.size, c.segments, c.openLogs, c.hung, c.restarts, c.blocked,
 		c.topic.bytes, c.topic.behind, c.topic.ready, c.topic.leased, c.topic.readyAge,
 	} {
 		ch <- d
@@ -108,6 +111,7 @@ func (c *collector) collectTopic(ch chan<- prometheus.Metric, t *topic) {
 		bytes, behind int64 = 0, -1
 		sum           model.Depth
 		some, counted bool
+		blocked       = map[string]int{}
 	)
 	for p, s := range t.all() {
 		if v.OwnerOf(p) != c.b.opts.Node {
@@ -128,6 +132,7 @@ func (c *collector) collectTopic(ch chan<- prometheus.Metric, t *topic) {
 		bytes, some = bytes+g.SizeBytes, true
 		if g.Loaded {
 			sum.Add(d)
+			blocked[d.BlockedBy]++
 			counted = true
 		}
 	}
@@ -139,6 +144,9 @@ func (c *collector) collectTopic(ch chan<- prometheus.Metric, t *topic) {
 		gauge(c.topic.bytes, float64(bytes))
 	}
 	if counted {
+		for _, setting := range [...]string{model.BlockedByInFlight, model.BlockedByAckedAhead} {
+			gaugesOf(ch, t.name, setting)(c.blocked, float64(blocked[setting]))
+		}
 		gauge(c.topic.ready, float64(sum.Ready))
 		gauge(c.topic.leased, float64(sum.Leased))
 		gauge(c.topic.readyAge, float64(sum.OldestReadyAgeMS)/1000)

@@ -46,7 +46,7 @@ func (s *stamp) age(g *partition.Gauges, offset int64, now time.Time) int64 {
 // depth returns the queue depth for the state g. It does no I/O; see readAges.
 func (a *ages) depth(g *partition.Gauges, now time.Time) model.Depth {
 	return model.Depth{
-		Ready: g.Ready, Leased: g.Leased,
+		Ready: g.Ready, Leased: g.Leased, BlockedBy: g.BlockedBy,
 		OldestReadyAgeMS:     a.ready.Load().age(g, g.FirstReady, now),
 		OldestUnsettledAgeMS: a.unsettled.Load().age(g, g.FirstUnsettled, now),
 	}

@@ -69,7 +69,7 @@ func (r *roles) reconcile(name string) {
 			s.seen.CompareAndSwap(0, set.Epoch)
 		}
 		pt, leads := s.part.Load(), set.LedBy(r.b.self())
-		recheck := s.ledAt != 0 && s.ledAt != set.Epoch              // if the partition is closed, another node changed the set; see replica.RequestRecheck
+		recheck := s.ledAt != 0 && s.ledAt != set.Epoch               // if the partition is closed, another node changed the set; see replica.RequestRecheck
 		recheck = recheck || !s.led.Load() && v.DeadLetterTopic != "" // a new leader may inherit dying messages
 		gained := s.ledAt == 0
 		if s.ledAt = 0; leads {

@@ -138,6 +138,7 @@ func caps(v *model.TopicView) lease.Caps {
 		MaxInFlight:   v.MaxInFlight,
 		MaxAckedAhead: v.MaxAckedAhead,
 		Visibility:    time.Duration(v.VisibilityTimeoutMS) * time.Millisecond,
+		Backoff:       v.RetryBackoffMS,
 	}
 }
 

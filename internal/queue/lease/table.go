@@ -273,6 +273,19 @@ func (t *Table) Held(hwm int64) bool {
 	return fresh < hwm && !t.mayDeliverFresh(fresh)
 }
 
+// BlockedBy names the topic setting that holds back the ready records below hwm, if
+// there are any; "" if none does.
+func (t *Table) BlockedBy(hwm int64) string {
+	switch {
+	case t.caps.MaxInFlight == 0: // a table that is only looked at
+	case len(t.leases) >= t.caps.MaxInFlight:
+		return model.BlockedByInFlight
+	case t.Held(hwm):
+		return model.BlockedByAckedAhead
+	}
+	return ""
+}
+
 // blocked reports whether a cap prevents all deliveries.
 func (t *Table) blocked() bool {
 	return len(t.leases) >= t.caps.MaxInFlight || t.waiting.size == 0 && t.Held(math.MaxInt64)

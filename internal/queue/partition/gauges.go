@@ -9,14 +9,15 @@ import (
 // Gauges is a snapshot of a partition's state.
 type Gauges struct {
 	commitlog.Stats
-	lease.Depth       // of the records that are retained
-	Frontier    int64 // oldest unresolved offset
-	Dropped     int64 // unresolved records that retention has deleted
-	Scheduled   int64 // messages that wait for their due time
-	InFlight    int   // live leases
-	Gaps        int   // see lease.Table.Gaps
-	Loaded      bool  // the queue state is known; otherwise its fields are zero
-	EndOpen     bool  // more may be committed than the high watermark shows (see checkEnd), the log has lost its tail, or the schedule is being read
+	lease.Depth        // of the records that are retained
+	Frontier    int64  // oldest unresolved offset
+	Dropped     int64  // unresolved records that retention has deleted
+	Scheduled   int64  // messages that wait for their due time
+	InFlight    int    // live leases
+	Gaps        int    // see lease.Table.Gaps
+	Loaded      bool   // the queue state is known; otherwise its fields are zero
+	EndOpen     bool   // more may be committed than the high watermark shows (see checkEnd), the log has lost its tail, or the schedule is being read
+	BlockedBy   string // see model.Depth
 }
 
 // Gauges reads the state from memory, without I/O.
@@ -39,6 +40,9 @@ func (p *Partition) Gauges() Gauges {
 func (s *queue) gauges(g *Gauges) {
 	g.Frontier, g.InFlight, g.Gaps, g.Loaded = s.table.Frontier(), s.table.InFlight(), s.table.Gaps(), true
 	g.Depth = s.table.Depth(g.OldestOffset, g.HighWatermark)
+	if g.Ready > 0 {
+		g.BlockedBy = s.table.BlockedBy(g.HighWatermark)
+	}
 	if g.Frontier < g.OldestOffset {
 		deleted := s.table.Depth(g.Frontier, g.OldestOffset)
 		g.Dropped = deleted.Ready + deleted.Leased + deleted.Delayed + deleted.Dying

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/queue/lease"
@@ -25,14 +26,19 @@ const (
 type Budget struct {
 	Messages int
 	Bytes    int
+	Terms    model.LeaseTerms // of the leases
 }
 
 func (b *Budget) spent() bool { return b.Messages <= 0 || b.Bytes <= 0 }
 
+// Fleeting reports whether the leases may expire while the batch is being filled. A
+// second look at a partition could then put a message into the batch twice.
+func (b *Budget) Fleeting() bool { return b.Terms.Chosen && b.Terms.Length < time.Second }
+
 // Reserve leases up to limit records and appends them to dst. It appends nothing if
 // no record is available, or if the position could not be read by Open and no Take
 // has read it since. It does no I/O.
-func (p *Partition) Reserve(dst []lease.Lease, limit int) ([]lease.Lease, error) {
+func (p *Partition) Reserve(dst []lease.Lease, limit int, terms model.LeaseTerms) ([]lease.Lease, error) {
 	s := p.queue.Load()
 	if s == nil {
 		return dst, nil
@@ -49,7 +55,7 @@ func (p *Partition) Reserve(dst []lease.Lease, limit int) ([]lease.Lease, error)
 	}
 	s.table.SetWall(now, wall)
 	had := len(dst)
-	dst = s.table.Reserve(dst, now, hwm, limit)
+	dst = s.table.ReserveOn(terms, dst, now, hwm, limit)
 	if len(dst) == had {
 		p.indexInBackground(s, hwm)
 	}
@@ -124,7 +130,7 @@ func (p *Partition) Take(dst []model.Delivery, b *Budget) ([]model.Delivery, err
 			p.indexKeys(sc)
 		}
 		var err error
-		sc.leases, err = p.Reserve(sc.leases[:0], b.Messages)
+		sc.leases, err = p.Reserve(sc.leases[:0], b.Messages, b.Terms)
 		if err == nil && len(sc.leases) == 0 {
 			return dst, nil
 		}
@@ -138,7 +144,7 @@ func (p *Partition) Take(dst []model.Delivery, b *Budget) ([]model.Delivery, err
 			}
 			return dst, err
 		}
-		if b.spent() || len(dst)-before == len(sc.leases) {
+		if b.spent() || len(dst)-before == len(sc.leases) || len(dst) > had && b.Fleeting() {
 			return dst, nil
 		}
 		if sc.expired.records > expired && !p.passExpired(sc) {

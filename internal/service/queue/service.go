@@ -64,6 +64,10 @@ type Options struct {
 	Clock     clock.Clock
 	Logger    *slog.Logger
 	Registry  prometheus.Registerer // nil = metrics are not exported
+
+	// RequireFormat returns nil once the cluster may use a data format; see node.Node.RequireFormat.
+	// nil = it always may.
+	RequireFormat func(context.Context, model.DataFormat) error
 }
 
 // Service serves the data plane of one node. All front ends share it, and so its limits. It starts

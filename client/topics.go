@@ -104,6 +104,7 @@ type CreateTopic struct {
 	Replicas          int             `json:"replicas,omitempty"`    // of each partition, each on a different node
 	MinInSync         int             `json:"min_in_sync,omitempty"` // replicas that must store a message; 0 = a majority
 	Paused            bool            `json:"paused,omitempty"`      // deliver nothing until ResumeTopic
+	Ordering          string          `json:"ordering,omitempty"`    // OrderingKey delivers each key in order; cannot be changed
 	Schema            json.RawMessage `json:"schema,omitempty"`      // JSON Schema every payload must match
 	Parent            string          `json:"parent,omitempty"`      // make it a child of this topic
 	FanoutDelay       time.Duration   `json:"-"`                     // of a child

@@ -61,6 +61,7 @@ func checks() map[string]check {
 		deliveryCountChecks,
 		pauseChecks, redriveChecks,
 		retryChecks,
+		orderChecks,
 	} {
 		for id, c := range part {
 			if all[id] != nil {

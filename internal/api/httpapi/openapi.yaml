@@ -2717,6 +2717,9 @@ components:
         paused:
           type: boolean
           description: Consumers get no messages. Omitted if false.
+        ordering:
+          type: string
+          description: The messages of each key are delivered in order. Omitted if the topic is not ordered.
         owner:
           type: string
         role:
@@ -3315,6 +3318,9 @@ components:
         paused:
           type: boolean
           description: Deliver no messages until an alter sets this to false.
+        ordering:
+          type: string
+          description: With key, the messages of each key are delivered in order (FIFO), and the topic may have 1 or 2 partitions. Neither can be changed later.
         schema:
           type: [object, boolean]
           description: A JSON Schema, or true.
@@ -3375,10 +3381,13 @@ components:
         paused:
           type: boolean
           description: True stops deliveries and false resumes them. Produces, acks and fan-out continue.
+        ordering:
+          type: string
+          description: Fixed at create. Any value but the current one is rejected.
         partitions:
           type: integer
           format: int32
-          description: Can only be increased.
+          description: Can only be increased, and not on an ordered topic or its parent.
         schema:
           type: [object, boolean, "null"]
           description: The next schema version. null removes the schema.

@@ -8,6 +8,13 @@ const OrderingKey = "key"
 // Ordered reports whether the topic delivers the messages of each key in order.
 func (t *Topic) Ordered() bool { return t.Ordering == OrderingKey }
 
+func checkOrdering(t *Topic) error {
+	if t.Ordering != "" && !t.Ordered() {
+		return fmt.Errorf("ordering %.40q, want %q or none", t.Ordering, OrderingKey)
+	}
+	return nil
+}
+
 // MinPartitions returns the fewest partitions that the topic may have.
 func (t *Topic) MinPartitions() int {
 	if t.Ordered() {

@@ -64,6 +64,7 @@ type TopicSettings struct {
 	MaxAckedAhead       *int     `json:"max_acked_ahead_per_partition,omitempty"`
 	Replicas            *int     `json:"replicas,omitempty"`
 	MinInSync           *int     `json:"min_in_sync,omitempty"`
+	Ordering            *string  `json:"ordering,omitempty"`
 	Paused              *bool    `json:"paused,omitempty"`
 	MaxAgeMS            *int64   `json:"max_age_ms,omitempty"`
 	MaxDeliveries       *int     `json:"max_deliveries,omitempty"`
@@ -80,6 +81,7 @@ var topicSettings = []topicSetting{
 	{field: "MaxAckedAhead", group: "caps", min: 1, max: math.MaxInt32},
 	{field: "Replicas", group: "replicas", min: 1, max: ReplicasMax, check: checkMinInSync},
 	{field: "MinInSync", group: "replicas", check: checkMinInSync, show: showMinInSync},
+	{field: "Ordering", format: DataFormat3, fixed: true, check: checkOrdering},
 	{field: "Paused", format: DataFormat3},
 	{field: "MaxAgeMS", format: DataFormat3, min: MaxAgeMSMin, max: TTLMaxMS, zero: "no limit"},
 	{field: "MaxDeliveries", format: DataFormat3, min: 1, max: MaxDeliveriesMax, zero: "no limit"},

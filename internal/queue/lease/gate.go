@@ -23,7 +23,7 @@ type Key uint64
 // NoKey is the Key of a record without a key. Such records are not ordered.
 const NoKey Key = 0
 
-// gate decides which records of an ordered table are delivered (Q-21, SQS-73). It is only
+// gate decides which records of an ordered table are delivered. It is only
 // an index from keys to offsets, rebuilt from the log by every leader. The state of each
 // offset stays in the table.
 type gate struct {

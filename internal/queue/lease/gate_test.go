@@ -55,7 +55,7 @@ var (
 	nackIt = model.Settlement{Op: model.Nack}
 )
 
-func TestSQS73LeasesEndEachOnItsOwn(t *testing.T) {
+func TestQ21IndependentLeasesEndEachOnItsOwn(t *testing.T) {
 	k := newKeyed(t, 1, 2, 1, 1)
 	abc := k.want(3, model.Independent, 0, 2, 3)
 	k.settle(k.want(10, model.Independent, 1)[0], ackIt)
@@ -69,7 +69,7 @@ func TestSQS73LeasesEndEachOnItsOwn(t *testing.T) {
 	k.want(10, model.Independent, 3)
 }
 
-func TestSQS116LongRunHidesNoKeyUpToTheWindow(t *testing.T) {
+func TestQ21LongRunHidesNoKeyUpToTheWindow(t *testing.T) {
 	for waiting, seen := range map[int]bool{WindowMax - 1: true, WindowMax: false} {
 		k := newKeyed(t, append(slices.Repeat([]Key{1}, waiting), 2)...)
 		first := k.want(1, 0, 0)

@@ -95,7 +95,7 @@ func (p *Partition) removeExpiredRun(sc *scratch) (done bool) {
 		if p.ordered {
 			p.indexKeys(sc)
 		}
-		sc.leases, _ = p.Reserve(sc.leases[:0], model.ScanMessagesMax) // a closed partition has none
+		sc.leases, _ = p.Reserve(sc.leases[:0], model.ScanMessagesMax, model.LeaseTerms{}) // a closed partition has none
 		rest, alive := sc.leases, len(sc.leases) == 0
 		for len(rest) > 0 && !alive && !sc.expired.full() {
 			var err error

@@ -9,9 +9,8 @@ import (
 
 // Bounds of the gate.
 const (
-	// WindowMax is how many unsettled records of an ordered partition are indexed by key.
-	// Later ones are not delivered until there is room.
-	WindowMax = 1 << 17
+	// WindowMin is the smallest Table.window.
+	WindowMin = 1 << 17
 	// lookahead is how many records should be ready for their first delivery before the
 	// indexing pauses.
 	lookahead = 512
@@ -56,6 +55,10 @@ type keyQueue struct {
 	weight int
 }
 
+// window returns how many unsettled records are indexed by key. Later ones are not delivered
+// until there is room.
+func (t *Table) window() int { return max(WindowMin, t.caps.MaxAckedAhead) }
+
 // NextUnindexed returns the offset whose key the caller should read from the log and pass
 // to Index. ok is false if no key is needed now, and always on a table that is not ordered.
 func (t *Table) NextUnindexed(hwm int64) (offset int64, ok bool) {
@@ -66,7 +69,7 @@ func (t *Table) NextUnindexed(hwm int64) (offset int64, ok bool) {
 	t.Grow(hwm)
 	t.reopen()
 	offset = t.unindexed()
-	return offset, offset < hwm && !g.paused && len(g.of) < WindowMax && g.weight < lookahead
+	return offset, offset < hwm && !g.paused && len(g.of) < t.window() && g.weight < lookahead
 }
 
 // unindexed returns the lowest unsettled offset that is not indexed.
@@ -82,7 +85,7 @@ func (t *Table) unindexed() int64 {
 // next one that it needs, so concurrent readers of the log may all report what they read.
 func (t *Table) Index(offset int64, key Key) {
 	g := t.gate
-	if offset != t.unindexed() || len(g.of) >= WindowMax {
+	if offset != t.unindexed() || len(g.of) >= t.window() {
 		return
 	}
 	if g.of == nil {
@@ -105,7 +108,7 @@ func (t *Table) Index(offset int64, key Key) {
 // IndexKeyless indexes the unsettled offsets of [from, to) as records without a key. It is
 // for a damaged range, in which Corrupt has left the leased and delayed records.
 func (t *Table) IndexKeyless(from, to int64) {
-	for x := t.unindexed(); x >= from && x < to && len(t.gate.of) < WindowMax; x = t.unindexed() {
+	for x := t.unindexed(); x >= from && x < to && len(t.gate.of) < t.window(); x = t.unindexed() {
 		t.Index(x, NoKey)
 	}
 }

@@ -70,7 +70,7 @@ func TestQ21IndependentLeasesEndEachOnItsOwn(t *testing.T) {
 }
 
 func TestQ21LongRunHidesNoKeyUpToTheWindow(t *testing.T) {
-	for waiting, seen := range map[int]bool{WindowMax - 1: true, WindowMax: false} {
+	for waiting, seen := range map[int]bool{WindowMin - 1: true, WindowMin: false} {
 		k := newKeyed(t, append(slices.Repeat([]Key{1}, waiting), 2)...)
 		first := k.want(1, 0, 0)
 		if got := k.take(1, 0); seen != (len(got) == 1) || k.Held(k.end()) == seen {
@@ -78,9 +78,20 @@ func TestQ21LongRunHidesNoKeyUpToTheWindow(t *testing.T) {
 		}
 		if k.settle(first[0], ackIt); !seen {
 			k.want(1, 0, 1)
-			k.want(1, 0, WindowMax)
+			k.want(1, 0, WindowMin)
 		}
 	}
+}
+
+func TestQ21RaisingTheCapWidensTheWindow(t *testing.T) {
+	k := newKeyed(t, append(slices.Repeat([]Key{1}, WindowMin), 2)...)
+	k.want(1, 0, 0)
+	k.want(1, 0)
+	k.caps.MaxAckedAhead = WindowMin + 1
+	if !k.SetCaps(k.caps).Wake {
+		t.Error("nobody is woken")
+	}
+	k.want(1, 0, WindowMin)
 }
 
 func TestQ21FailingKeysHideNoKey(t *testing.T) {

@@ -69,8 +69,8 @@ type Caps struct {
 	// DeadLetters says that the topic has a dead-letter topic. Without one nothing dies.
 	DeadLetters   bool
 	MaxDeliveries int // a record dies after this many deliveries; 0 = never
-	// Ordered delivers the records of each key in order. It never changes. WindowMax then
-	// takes the place of MaxAckedAhead.
+	// Ordered delivers the records of each key in order. It never changes. MaxAckedAhead
+	// then limits the indexed records; see Table.window.
 	Ordered bool
 }
 
@@ -260,11 +260,11 @@ func (t *Table) mayDeliverFresh(fresh int64) bool {
 	return len(settled) > 0 && fresh < settled[len(settled)-1].Start
 }
 
-// Held reports whether Caps.MaxAckedAhead or WindowMax is holding back records below hwm.
+// Held reports whether Caps.MaxAckedAhead is holding back records below hwm.
 func (t *Table) Held(hwm int64) bool {
 	if t.gate != nil {
 		t.reopen()
-		return len(t.gate.of) >= WindowMax && t.gate.open == 0 && t.unindexed() < hwm
+		return len(t.gate.of) >= t.window() && t.gate.open == 0 && t.unindexed() < hwm
 	}
 	if t.Gaps() < t.caps.MaxAckedAhead {
 		return false

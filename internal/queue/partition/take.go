@@ -66,7 +66,7 @@ func (p *Partition) Reserve(dst []lease.Lease, limit int, terms model.LeaseTerms
 	if held && p.ordered {
 		p.opts.Limiter.Warn(p.logger, "held "+p.key.String(),
 			"new messages are held back: too many messages wait behind the leased or failing messages of their keys",
-			"topic", p.key.Topic, "partition", p.key.Partition, "limit", lease.WindowMax, "oldest_unacked", frontier)
+			"topic", p.key.Topic, "partition", p.key.Partition, "oldest_unacked", frontier)
 	} else if held {
 		p.opts.Limiter.Warn(p.logger, "held "+p.key.String(),
 			"new messages are held back: the nacked or unacked messages have reached max_acked_ahead_per_partition, and only those are delivered",

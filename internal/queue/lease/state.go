@@ -105,7 +105,10 @@ func Resume(caps Caps, s State, now int64, nonce func() int64) (*Table, bool) {
 		t.start(now, h.Offset, lease{nonce: h.Nonce, count: h.Count, firstAt: h.FirstAt, lengthMS: h.LengthMS, marks: h.Marks}, h.Left)
 	}
 	t.resumeTied(s.Tied)
-	apart := make(map[int64]Entry) // delayed or dying
+	if t.notes == nil && len(s.Entries) > 0 {
+		t.notes = make(map[int64]*note, len(s.Entries))
+	}
+	apart := make(map[int64]Entry, len(s.Entries)) // delayed or dying
 	for _, e := range s.Entries {
 		if t.unsettled(e.Offset) {
 			t.remember(e)

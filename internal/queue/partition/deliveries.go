@@ -14,12 +14,15 @@ type stored struct {
 }
 
 // readStored reads the consumer position and the delivery state. If it fails, the
-// result has what could be read.
+// result has what could be read. A leadership transfer brings its own entries, and
+// does not wait for the stored ones.
 func readStored(o *Options, key model.PartitionKey) (st stored, err error) {
 	if st.position, err = o.Committer.Load(key, o.Log.Dir, o.Log.Incarnation); err != nil {
 		return stored{position: model.NoPosition()}, err
 	}
-	st.entries, err = o.Committer.LoadDeliveries(key, o.Log.Dir, o.Log.Incarnation, st.position)
+	if o.Resume == nil {
+		st.entries, err = o.Committer.LoadDeliveries(key, o.Log.Dir, o.Log.Incarnation, st.position)
+	}
 	return st, err
 }
 
@@ -40,6 +43,12 @@ func (st stored) end() int64 {
 // The caller holds the queue lock.
 func (p *Partition) restoreDeliveries(s *queue, entries []lease.Entry, resumed bool) {
 	now, hwm := p.tell(s), p.log.HighWatermark()
+	if !resumed && p.opts.Resume != nil { // the transferred state was inconsistent
+		var err error
+		if entries, err = p.opts.Committer.LoadDeliveries(p.key, p.Dir(), p.opts.Log.Incarnation, s.table.Position(nil)); err != nil {
+			p.logger.Warn("cannot read the delivery state; counts start again", "topic", p.key.Topic, "partition", p.key.Partition, "err", err)
+		}
+	}
 	if !resumed {
 		s.table.Restore(now, hwm, entries)
 	}

@@ -29,8 +29,9 @@ type journal struct {
 	// held are the changes of the previous tick. They wait for one tick, so that the messages that are acked
 	// meanwhile, which is most of them, cost no write.
 	held    []deliveries.Entry
-	stale   bool   // the file lacks changes that are not in held, so only a snapshot brings it up to date
-	tried   uint64 // the calls of FlushDeliveries before the last snapshot; a later call ends the backoff
+	all     []deliveries.Entry // every entry, if this tick has listed them already
+	stale   bool               // the file lacks changes that are not in held, so only a snapshot brings it up to date
+	tried   uint64             // the calls of FlushDeliveries before the last snapshot; a later call ends the backoff
 	backoff clock.Backoff
 	again   time.Time // when the backoff ends
 }
@@ -56,9 +57,9 @@ func (t *Tracked) takeChanges(urgent bool) (due []deliveries.Entry) {
 	}
 	j := &t.journal
 	changed, reset := src.Deliveries(false)
-	if reset {
+	if j.all = nil; reset {
 		j.Abandon()
-		j.held = nil
+		j.held, j.all = nil, changed
 	}
 	j.stale = j.stale || (reset || t.journalFlushes.waiting()) && j.Inherited()
 	if due, j.held = j.held, changed; urgent {
@@ -73,7 +74,11 @@ func (t *Tracked) takeChanges(urgent bool) (due []deliveries.Entry) {
 func (t *Tracked) writeJournal(h *workspace, due []deliveries.Entry, pos model.Position, asked uint64) (changed bool, err error) {
 	j, now := &t.journal, t.c.opts.Clock.Now()
 	settled := func(e deliveries.Entry) bool { return deliveries.Settled(pos, e.Offset) }
-	due, j.held = slices.DeleteFunc(due, settled), slices.DeleteFunc(j.held, settled)
+	defer func() { j.all = nil }()
+	if !j.stale {
+		j.all = nil // it shares its memory with held
+		due, j.held = slices.DeleteFunc(due, settled), slices.DeleteFunc(j.held, settled)
+	}
 	if !j.stale && len(due) > 0 {
 		if err := t.checkSameFile(); err != nil {
 			j.stale = true
@@ -114,7 +119,10 @@ func (t *Tracked) writeSnapshot(h *workspace) error {
 	j := &t.journal
 	j.Abandon()
 	j.held = nil
-	all, _ := t.src.(DeliverySource).Deliveries(true)
+	all := j.all
+	if all == nil {
+		all, _ = t.src.(DeliverySource).Deliveries(true)
+	}
 	pos, ok := t.src.Position(h.runs)
 	if !ok {
 		return errGone

@@ -20,6 +20,7 @@ type Topic struct {
 	Partitions        int           `json:"partitions"`
 	Retention         time.Duration `json:"-"` // or Forever
 	VisibilityTimeout time.Duration `json:"-"`
+	DedupWindow       time.Duration `json:"-"` // how long idempotency keys are remembered; 0 = 10 minutes
 	MaxInFlight       int           `json:"max_in_flight_per_partition"`
 	MaxAckedAhead     int           `json:"max_acked_ahead_per_partition"`
 	CreatedAt         int64         `json:"created_at"`
@@ -99,6 +100,7 @@ type CreateTopic struct {
 	Partitions        int             `json:"partitions,omitempty"`
 	Retention         time.Duration   `json:"-"` // or Forever
 	VisibilityTimeout time.Duration   `json:"-"`
+	DedupWindow       time.Duration   `json:"-"` // how long idempotency keys are remembered, 1 s to 24 h
 	MaxInFlight       int             `json:"max_in_flight_per_partition,omitempty"`
 	MaxAckedAhead     int             `json:"max_acked_ahead_per_partition,omitempty"`
 	Replicas          int             `json:"replicas,omitempty"`    // of each partition, each on a different node
@@ -133,6 +135,7 @@ type CreateTopic struct {
 type AlterTopic struct {
 	Retention         time.Duration `json:"-"`                    // or Forever
 	VisibilityTimeout time.Duration `json:"-"`                    // of leases taken or extended from then on
+	DedupWindow       time.Duration `json:"-"`                    // how long idempotency keys are remembered, 1 s to 24 h
 	Partitions        *int          `json:"partitions,omitempty"` // can only grow
 	MaxInFlight       *int          `json:"max_in_flight_per_partition,omitempty"`
 	MaxAckedAhead     *int          `json:"max_acked_ahead_per_partition,omitempty"`
@@ -158,10 +161,11 @@ type topicDurations struct {
 	VisibilityTimeout *millis     `json:"visibility_timeout_ms,omitzero"`
 	FanoutDelay       *millis     `json:"fanout_delay_ms,omitzero"`
 	RetryBackoff      *millisList `json:"retry_backoff_ms,omitzero"`
+	DedupWindow       *millis     `json:"dedup_window_ms,omitzero"`
 }
 
-func durationsAt(keep, visibility, delay *time.Duration) topicDurations {
-	return topicDurations{Retention: (*retention)(keep), VisibilityTimeout: (*millis)(visibility), FanoutDelay: (*millis)(delay)}
+func durationsAt(keep, visibility, dedup, delay *time.Duration) topicDurations {
+	return topicDurations{Retention: (*retention)(keep), VisibilityTimeout: (*millis)(visibility), DedupWindow: (*millis)(dedup), FanoutDelay: (*millis)(delay)}
 }
 
 func (t *Topic) wire() any {
@@ -170,7 +174,7 @@ func (t *Topic) wire() any {
 		fieldsOnly
 		MaxAge *millis `json:"max_age_ms,omitzero"`
 		topicDurations
-	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay).withBackoff(&t.RetryBackoff)}
+	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.DedupWindow, &t.FanoutDelay).withBackoff(&t.RetryBackoff)}
 }
 
 // MarshalJSON encodes the value as the HTTP API does.
@@ -192,7 +196,7 @@ func (t *TopicDetails) wire() any {
 		fieldsOnly
 		MaxAge *millis `json:"max_age_ms,omitzero"`
 		topicDurations
-	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay).withBackoff(&t.RetryBackoff)}
+	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.DedupWindow, &t.FanoutDelay).withBackoff(&t.RetryBackoff)}
 }
 
 // MarshalJSON encodes the value as the HTTP API does.
@@ -214,7 +218,7 @@ func (t *CreateTopic) wire() any {
 		fieldsOnly
 		MaxAge *millis `json:"max_age_ms,omitzero"`
 		topicDurations
-	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay).withBackoff(&t.RetryBackoff)}
+	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.DedupWindow, &t.FanoutDelay).withBackoff(&t.RetryBackoff)}
 }
 
 // MarshalJSON encodes the value as the HTTP API does.
@@ -234,7 +238,7 @@ func (t *AlterTopic) wire() any {
 		fieldsOnly
 		MaxAge optionalMillis `json:"max_age_ms,omitzero"`
 		topicDurations
-	}{t, fieldsOnly{}, optionalMillis{&t.MaxAge}, durationsAt(&t.Retention, &t.VisibilityTimeout, nil).withBackoff(t.RetryBackoff)}
+	}{t, fieldsOnly{}, optionalMillis{&t.MaxAge}, durationsAt(&t.Retention, &t.VisibilityTimeout, &t.DedupWindow, nil).withBackoff(t.RetryBackoff)}
 }
 
 // MarshalJSON encodes the value as the HTTP API does.

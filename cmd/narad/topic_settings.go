@@ -28,6 +28,7 @@ var topicSettings = []struct {
 	{flag: "max-acked-ahead", field: "MaxAckedAhead", usage: "maximum gaps between the acked messages of a partition (0 = server default)"},
 	{flag: "replicas", field: "Replicas", usage: "replicas of each partition, each on a different node (0 = server default)"},
 	{flag: "min-in-sync", field: "MinInSync", usage: "replicas that must store a message before it is visible (0 = a majority)"},
+	{flag: "dedup-window", field: "DedupWindow", label: "Dedup window", usage: "how long idempotency keys are remembered, 1s to 24h (0 = 10m)", alterUsage: "how long idempotency keys are remembered, 1s to 24h"},
 	{flag: "paused", field: "Paused", label: "Paused", usage: "deliver no messages until 'narad topic resume'"},
 	{flag: "max-deliveries", field: "MaxDeliveries", label: "Max deliveries", usage: "move a message to the dead-letter topic after this many deliveries without an ack (0 = no limit)"},
 	{flag: "dead-letter-topic", field: "DeadLetterTopic", label: "Dead-letter topic", usage: "existing topic for dead letters (with --max-deliveries, the default is to create <topic>.dead)"},

@@ -58,6 +58,7 @@ func checks() map[string]check {
 		remoteChecks, accessChecks, userChecks, schemaChecks, compatibilityChecks, linkChecks,
 		deadLetterChecks,
 		remoteChildChecks,
+		keyChecks,
 		deliveryCountChecks,
 		pauseChecks, redriveChecks,
 		retryChecks,

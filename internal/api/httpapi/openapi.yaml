@@ -26,7 +26,7 @@ paths:
             default: 100
         - name: messages
           in: query
-          description: Include each topic's backlog (ready and leased messages).
+          description: Include each topic's backlog (ready, leased and delayed messages).
           schema:
             type: boolean
             default: false
@@ -225,10 +225,10 @@ paths:
       parameters:
         - name: state
           in: query
-          description: Whether to list ready or leased messages.
+          description: Which messages to list. A delayed message is scheduled, or waits for a retry.
           schema:
             type: string
-            enum: [ready, leased]
+            enum: [ready, leased, delayed]
             default: ready
         - name: after
           in: query
@@ -407,6 +407,12 @@ paths:
         - name: storage
           in: query
           description: Also delete the purged and the acked messages from disk.
+          schema:
+            type: boolean
+            default: false
+        - name: leased
+          in: query
+          description: Also discard leased messages. Their receipt handles then return 410.
           schema:
             type: boolean
             default: false
@@ -2699,6 +2705,10 @@ components:
           type: integer
           format: int32
           description: Number of replicas of each partition. Omitted if 1.
+        dedup_window_ms:
+          type: integer
+          format: int64
+          description: How long idempotency keys are remembered, from 1 s to 24 h. Omitted for the default of 10 minutes.
         min_in_sync:
           type: integer
           format: int32
@@ -3001,7 +3011,7 @@ components:
               description: The counts omit at least one partition.
     Depth:
       type: object
-      required: [ready, leased, oldest_ready_age_ms, oldest_unsettled_age_ms]
+      required: [ready, leased, delayed, oldest_ready_age_ms, oldest_unsettled_age_ms]
       properties:
         ready:
           type: integer
@@ -3009,6 +3019,10 @@ components:
         leased:
           type: integer
           format: int64
+        delayed:
+          type: integer
+          format: int64
+          description: Messages that are scheduled, or wait for a retry.
         oldest_ready_age_ms:
           type: integer
           format: int64
@@ -3020,7 +3034,7 @@ components:
         oldest_unsettled_age_ms:
           type: integer
           format: int64
-          description: The same for the oldest message that is ready or leased.
+          description: The same for the oldest message that is not acked, without the scheduled ones.
         pending:
           type: integer
           format: int64
@@ -3046,7 +3060,7 @@ components:
       allOf:
         - $ref: "#/components/schemas/Message"
         - type: object
-          required: [payload_truncated, size, age_ms, lease_ends_in_ms]
+          required: [payload_truncated, size, age_ms, lease_ends_in_ms, due_in_ms]
           properties:
             payload_truncated:
               type: boolean
@@ -3060,7 +3074,14 @@ components:
             lease_ends_in_ms:
               type: integer
               format: int64
-              description: 0 for a ready message.
+              description: 0 unless the message is leased.
+            due_in_ms:
+              type: integer
+              format: int64
+              description: Time until a delayed message is ready; otherwise 0.
+            last_reason:
+              type: string
+              description: The reason of the last nack. Omitted if there is none.
     Offsets:
       type: object
       required: [offsets]
@@ -3300,6 +3321,10 @@ components:
           type: integer
           format: int32
           description: Number of replicas of each partition, each on a different node.
+        dedup_window_ms:
+          type: integer
+          format: int64
+          description: How long idempotency keys are remembered, from 1 s to 24 h. 0 selects the default of 10 minutes.
         min_in_sync:
           type: integer
           format: int32
@@ -3363,6 +3388,10 @@ components:
           type: integer
           format: int32
           description: Can be raised or lowered. Existing partitions gain or lose replicas.
+        dedup_window_ms:
+          type: integer
+          format: int64
+          description: How long idempotency keys are remembered, from 1 s to 24 h. 0 selects the default of 10 minutes.
         min_in_sync:
           type: integer
           format: int32

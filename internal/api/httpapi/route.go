@@ -41,7 +41,7 @@ var routes = [...]route{
 	{method: "GET", path: "/v1/topics/{topic}/messages", op: "peek", handle: (*API).peek, params: []string{"state", "after", "limit", "preview_bytes", "partition"}},
 	{method: "GET", path: "/v1/topics/{topic}/offsets", op: "find offsets", handle: (*API).offsets, params: []string{"at", "partition"}},
 	{method: "GET", path: "/v1/topics/{topic}/replay", op: "replay", handle: (*API).replayBatch, params: []string{"partition", "offset", "max"}},
-	{method: "POST", path: "/v1/topics/{topic}/purge", op: "purge", handle: (*API).purge, params: []string{"storage", "acked_only", "partition"}, strict: true},
+	{method: "POST", path: "/v1/topics/{topic}/purge", op: "purge", handle: (*API).purge, params: []string{"storage", "acked_only", "leased", "partition"}, strict: true},
 	{method: "POST", path: "/v1/topics/{topic}/seek", op: "seek", handle: (*API).seek, params: []string{"partition"}, body: jsonBody, strict: true},
 	{method: "POST", path: "/v1/topics/{topic}/redrive", op: "start redrive", handle: (*API).startRedrive, body: jsonBody, strict: true},
 	{method: "GET", path: "/v1/topics/{topic}/redrive", op: "get redrive", handle: (*API).getRedrive},

@@ -1,6 +1,9 @@
 package model
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Bounds and default of a topic's dedup window, in milliseconds.
 const (
@@ -11,5 +14,5 @@ const (
 
 // DedupWindow returns for how long after its commit the idempotency key of a message is remembered.
 func (t *Topic) DedupWindow() time.Duration {
-	return time.Duration(DedupWindowMSDefault) * time.Millisecond
+	return time.Duration(cmp.Or(t.DedupWindowMS, DedupWindowMSDefault)) * time.Millisecond
 }

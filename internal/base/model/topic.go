@@ -29,6 +29,7 @@ type Topic struct {
 	Partitions          int         `json:"partitions"`
 	RetentionMS         int64       `json:"retention_ms"` // 0 keeps forever
 	VisibilityTimeoutMS int64       `json:"visibility_timeout_ms"`
+	DedupWindowMS       int64       `json:"dedup_window_ms,omitempty"` // 0 = the default; see DedupWindow
 	MaxInFlight         int         `json:"max_in_flight_per_partition"`
 	MaxAckedAhead       int         `json:"max_acked_ahead_per_partition"`
 	CreatedAt           int64       `json:"created_at"`                 // Unix seconds
@@ -60,6 +61,7 @@ type Topic struct {
 type TopicSettings struct {
 	RetentionMS         *int64   `json:"retention_ms,omitempty"`
 	VisibilityTimeoutMS *int64   `json:"visibility_timeout_ms,omitempty"`
+	DedupWindowMS       *int64   `json:"dedup_window_ms,omitempty"`
 	MaxInFlight         *int     `json:"max_in_flight_per_partition,omitempty"`
 	MaxAckedAhead       *int     `json:"max_acked_ahead_per_partition,omitempty"`
 	Replicas            *int     `json:"replicas,omitempty"`
@@ -82,6 +84,7 @@ var topicSettings = []topicSetting{
 	{field: "Replicas", group: "replicas", min: 1, max: ReplicasMax, check: checkMinInSync},
 	{field: "MinInSync", group: "replicas", check: checkMinInSync, show: showMinInSync},
 	{field: "Ordering", format: DataFormat3, fixed: true, check: checkOrdering},
+	{field: "DedupWindowMS", format: DataFormat3, min: DedupWindowMSMin, max: DedupWindowMSMax, zero: "10 minutes"},
 	{field: "Paused", format: DataFormat3},
 	{field: "MaxAgeMS", format: DataFormat3, min: MaxAgeMSMin, max: TTLMaxMS, zero: "no limit"},
 	{field: "MaxDeliveries", format: DataFormat3, min: 1, max: MaxDeliveriesMax, zero: "no limit"},

@@ -46,7 +46,7 @@ func (s *stamp) age(g *partition.Gauges, offset int64, now time.Time) int64 {
 // depth returns the queue depth for the state g. It does no I/O; see readAges.
 func (a *ages) depth(g *partition.Gauges, now time.Time) model.Depth {
 	return model.Depth{
-		Ready: g.Ready, Leased: g.Leased, BlockedBy: g.BlockedBy,
+		Ready: g.Ready, Leased: g.Leased, Delayed: g.Delayed + g.Scheduled, BlockedBy: g.BlockedBy,
 		OldestReadyAgeMS:     a.ready.Load().age(g, g.FirstReady, now),
 		OldestUnsettledAgeMS: a.unsettled.Load().age(g, g.FirstUnsettled, now),
 	}
@@ -147,8 +147,8 @@ func (b *Broker) depth(v *model.TopicView, p int, g *partition.Gauges) *model.De
 	if !g.Loaded || g.EndOpen {
 		return nil
 	}
-	if g.Ready+g.Leased == 0 {
-		return &model.Depth{}
+	if g.Unsettled() == 0 {
+		return &model.Depth{Delayed: g.Scheduled}
 	}
 	t, _, err := b.lookupIncarnation(v.Name, v.ID)
 	if err != nil {

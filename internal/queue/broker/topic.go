@@ -142,9 +142,13 @@ func caps(v *model.TopicView) lease.Caps {
 	}
 }
 
-// maxAge returns the retention of a view; 0 means forever.
+// maxAge returns how long records stay on disk; 0 means forever. That is the retention, or the dedup window if
+// it is longer, because idempotency keys are read from the log.
 func maxAge(v *model.TopicView) time.Duration {
-	return time.Duration(v.RetentionMS) * time.Millisecond
+	if v.RetentionMS == 0 {
+		return 0
+	}
+	return time.Duration(max(v.RetentionMS, v.DedupWindowMS)) * time.Millisecond
 }
 
 // lookup returns the entry and the current view of a topic. If nothing has changed

@@ -23,6 +23,9 @@ type Message struct {
 	// IdempotencyKey is the producer's id for the message. A duplicate with the same key is not stored
 	// again. Empty means no key.
 	IdempotencyKey string
+	// AsFirst makes a different message under a known idempotency key a duplicate, with the position and id of
+	// the first, instead of model.ErrKeyReused (SQS-114). A batch may then repeat a key. It needs data format 3.
+	AsFirst bool
 
 	// Trace is a trace context that came with the request unasked. It is kept where that costs nothing
 	// else; see keepTraces.
@@ -162,7 +165,7 @@ func (in *Ingress) records(ctx context.Context, view *model.TopicView, ms []Mess
 		if err != nil {
 			return nil, &MessageError{Index: i, Err: err}
 		}
-		attributed = attributed || len(records[i].Attrs) > 0
+		attributed = attributed || len(records[i].Attrs) > 0 || records[i].asFirst
 	}
 	if attributed {
 		if err := in.requireFormat(ctx, model.DataFormat3); err != nil {
@@ -221,7 +224,7 @@ func (in *Ingress) fill(r *record, view *model.TopicView, m Message, now int64) 
 	r.partition = int32(p)
 	r.Content, r.AcceptedAt, r.Incarnation, r.DedupID = m.Content, now, view.ID, in.dedupIDs.next()
 	if m.IdempotencyKey != "" {
-		r.DedupID = model.KeyDedupID(m.IdempotencyKey, &m.Content)
+		r.DedupID, r.asFirst = model.KeyDedupID(m.IdempotencyKey, &m.Content), m.AsFirst
 	} else if m.ID != nil {
 		*m.ID = r.MessageID(r.DedupID, view.ID, p, 0)
 	}

@@ -218,7 +218,10 @@ func (in *Ingress) commit(ctx context.Context, view *model.TopicView, ms []Messa
 	defer func() { in.metrics.committed.Observe(in.clock.Now().Sub(began).Seconds()) }()
 	places := make([]Position, len(ms))
 	if in.ordered(view, ms...) {
-		return places, in.commitInOrder(ctx, view, records, places)
+		if err = in.commitInOrder(ctx, view, records, places); err == nil {
+			reportKeyedIDs(records, ms, places)
+		}
+		return places, err
 	}
 	left, err := in.commitWithKeys(ctx, view, records, places)
 	if err == nil {

@@ -85,20 +85,6 @@ func (in *Ingress) commitInOrder(ctx context.Context, view *model.TopicView, rec
 	return errTooLate
 }
 
-// countIdempotencyKeys counts the records that have idempotency keys, and rejects a key that occurs twice.
-func countIdempotencyKeys(records []record) (int, error) {
-	first := map[model.DedupID]int{}
-	for i := range records {
-		if id := records[i].DedupID; id.HasKey() {
-			if same, ok := first[id.Name()]; ok {
-				return 0, &MessageError{i, fmt.Errorf("%w: it has the same idempotency key as message %d", model.ErrInvalid, same)}
-			}
-			first[id.Name()] = i
-		}
-	}
-	return len(first), nil
-}
-
 // sameKind counts the leading records of which that all have an idempotency key, or all have none. One commit
 // cannot carry both kinds.
 func sameKind(records []record, which []int) int {

@@ -19,6 +19,11 @@ type Depth struct {
 	FirstReady, FirstUnsettled int64
 }
 
+// Unsettled returns the number of offsets in all states.
+func (d Depth) Unsettled() int64 {
+	return d.Ready + d.Leased + d.Delayed + d.Dying
+}
+
 // Depth counts the offsets in [from, to). An offset is ready if it is neither
 // resolved nor leased, even if the caps prevent its delivery now. The cost depends
 // on the number of runs and leases, not on the number of offsets.
@@ -112,8 +117,8 @@ func (t *Table) unsettledAt(offset int64, count int, left int64) Unsettled {
 	return Unsettled{offset, count, time.Duration(left), t.entry(offset).Reason}
 }
 
-// lowest returns the limit lowest offsets of list, in order.
-func lowest(list []Unsettled, limit int) []Unsettled {
+// Lowest returns the limit lowest offsets of list, in order.
+func Lowest(list []Unsettled, limit int) []Unsettled {
 	slices.SortFunc(list, func(a, b Unsettled) int { return cmp.Compare(a.Offset, b.Offset) })
 	return list[:min(limit, len(list))]
 }
@@ -136,7 +141,7 @@ func (t *Table) Leased(now, from int64, limit int) (list []Unsettled) {
 			list = append(list, t.unsettledAt(d.offset, t.leases[d.offset].count, d.expires-now))
 		}
 	}
-	return lowest(list, limit)
+	return Lowest(list, limit)
 }
 
 // Delayed lists the lowest offsets at or after from that wait for a retry, at most limit.
@@ -144,7 +149,7 @@ func (t *Table) Delayed(now, from int64, limit int) (list []Unsettled) {
 	for offset, n := range t.delayedIn(from, t.next) {
 		list = append(list, Unsettled{offset, n.count, time.Duration(max(0, n.until-now)), n.reason})
 	}
-	return lowest(list, limit)
+	return Lowest(list, limit)
 }
 
 // EndLeases ends all leases as if no consumer had seen them, so that Purge settles

@@ -190,7 +190,7 @@ func TestQ21GateMatchesTheModel(t *testing.T) {
 }
 
 func gateAgainstModel(t *testing.T, r *rand.Rand) {
-	k, m, ties := newKeyed(t), plainGate{}, 0
+	k, m := newKeyed(t), plainGate{}
 	k.caps.DeadLetters, k.caps.MaxDeliveries = true, plainDeliveriesMax
 	k.SetCaps(k.caps)
 	keys := 1 + r.IntN(6)
@@ -220,31 +220,7 @@ func gateAgainstModel(t *testing.T, r *rand.Rand) {
 		}
 		switch {
 		case op < 45:
-			limit, marks := 1+r.IntN(6), model.LeaseMarks(r.IntN(2))*model.Independent
-			got := k.take(limit, marks)
-			for left := limit; len(got) > 0; {
-				run := m.run(k.now, got[0].Offset)
-				run = run[:min(len(run), left)]
-				if len(run) == 0 || len(run) > len(got) {
-					t.Fatalf("step %d: leased %v, but the run is %v", step, got, run)
-				}
-				ties++
-				for i, o := range run {
-					if m[o].count++; got[i].Offset != o || got[i].Count != m[o].count {
-						t.Fatalf("step %d: leased %v, want the run %v with count %d at %d", step, got, run, m[o].count, o)
-					}
-					if m[o].leased, m[o].until, m[o].lease, m[o].tie = true, got[i].Expires, got[i], ties; marks != 0 {
-						m[o].tie = 0
-					}
-				}
-				got, left = got[len(run):], left-len(run)
-				limit = left
-			}
-			for o := range k.end() {
-				if limit > 0 && len(m.run(k.now, o)) > 0 && !m[o].done {
-					t.Fatalf("step %d: offset %d was left out", step, o)
-				}
-			}
+			k.compareTake(m, step, 1+r.IntN(6), model.LeaseMarks(r.IntN(2))*model.Independent)
 		case op < 65:
 			if settle(ackIt) {
 				rec.done, rec.leased = true, false
@@ -296,6 +272,35 @@ func gateAgainstModel(t *testing.T, r *rand.Rand) {
 			for i := range m {
 				m[i] = plainRecord{key: k.log[i], done: int64(i) < offset}
 			}
+		}
+	}
+}
+
+// compareTake reserves, and checks that the leases are whole runs and that no open key is left out.
+func (k *keyed) compareTake(m plainGate, step, limit int, marks model.LeaseMarks) {
+	tie := step * model.ScanMessagesMax
+	got := k.take(limit, marks)
+	for left := limit; len(got) > 0; {
+		run := m.run(k.now, got[0].Offset)
+		run = run[:min(len(run), left)]
+		if len(run) == 0 || len(run) > len(got) {
+			k.t.Fatalf("step %d: leased %v, but the run is %v", step, got, run)
+		}
+		tie++
+		for i, o := range run {
+			if m[o].count++; got[i].Offset != o || got[i].Count != m[o].count {
+				k.t.Fatalf("step %d: leased %v, want the run %v with count %d at %d", step, got, run, m[o].count, o)
+			}
+			if m[o].leased, m[o].until, m[o].lease, m[o].tie = true, got[i].Expires, got[i], tie; marks != 0 {
+				m[o].tie = 0
+			}
+		}
+		got, left = got[len(run):], left-len(run)
+		limit = left
+	}
+	for o := range k.end() {
+		if limit > 0 && len(m.run(k.now, o)) > 0 && !m[o].done {
+			k.t.Fatalf("step %d: offset %d was left out", step, o)
 		}
 	}
 }

@@ -20,14 +20,12 @@ const (
 	indexBackoff = time.Second
 )
 
-// keySeed differs between processes, so nobody can choose keys that collide.
-var keySeed = maphash.MakeSeed()
-
-func hashKey(key []byte) lease.Key {
+// hashKey uses a random seed, so nobody can choose keys that collide.
+func (p *Partition) hashKey(key []byte) lease.Key {
 	if len(key) == 0 {
 		return lease.NoKey
 	}
-	return lease.Key(maphash.Bytes(keySeed, key) | 1)
+	return lease.Key(maphash.Bytes(p.keySeed, key) | 1)
 }
 
 // indexKeys reads keys for the lease table: once if the table asks for more, and then
@@ -42,7 +40,7 @@ func (p *Partition) indexKeys(sc *scratch) {
 		hwm := p.log.HighWatermark()
 		before := t.Available(hwm)
 		for i := range sc.stored {
-			t.Index(sc.stored[i].Offset, hashKey(sc.stored[i].Key))
+			t.Index(sc.stored[i].Offset, p.hashKey(sc.stored[i].Key))
 		}
 		from, wanted = t.NextUnindexed(hwm)
 		open = t.Available(hwm)

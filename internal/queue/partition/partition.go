@@ -2,6 +2,7 @@ package partition
 
 import (
 	"fmt"
+	"hash/maphash"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -88,7 +89,8 @@ type Partition struct {
 	loading sync.Mutex  // held while reading the position that Open could not read
 	queue   atomic.Pointer[queue]
 
-	ordered  bool        // see lease.Caps.Ordered
+	ordered  bool // see lease.Caps.Ordered
+	keySeed  maphash.Seed
 	indexing atomic.Bool // indexInBackground is running
 
 	state         sync.Mutex    // guards the fields below, opts.Caps and setting queue; taken before the queue lock
@@ -123,6 +125,7 @@ func Open(o Options) (*Partition, error) {
 		counters: o.Counters,
 		log:      log,
 		ordered:  o.Caps.Ordered,
+		keySeed:  maphash.MakeSeed(),
 		produce:  newProduceLock(),
 		purging:  newProduceLock(),
 	}

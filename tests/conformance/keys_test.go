@@ -36,7 +36,7 @@ func delayedBacklog(p *probe) {
 	s := p.undisturbed() // the series of many topics are merged (MET-7)
 	topic, ms := p.leased(s, 2, `"visibility_timeout_ms":600000`)
 	at := " /v1/topics/" + topic
-	p.settle(s, topic, ms[0].Handle, "0&retry_after=1h&reason=smtp+%22down%22").is(204, "")
+	p.ask(s, "POST"+at+"/ack?extend=0&retry_after=1h&reason=smtp+%22down%22&receipt_handle="+ms[0].Handle, "").is(204, "")
 	p.ask(s, "POST"+at+"/produce?partition=0&committed=true", `"now"`).is(200, "")
 	depths := func(ready, leased, delayed int) {
 		p.Helper()

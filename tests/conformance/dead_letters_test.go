@@ -2,6 +2,7 @@ package conformance
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 )
 
@@ -45,8 +46,14 @@ var deadLetterChecks = map[string]check{
 		topic, _ := p.withDeadLetters(s, 1)
 		p.produce(s, topic, "?partition=0", "1")
 		p.settle(s, topic, p.take(s, topic, "").Handle, "0").is(204, "")
+		p.produce(s, topic, "?partition=0", "2")
+		p.ask(s, "POST /v1/topics/"+topic+"/nack?dead=true&reason=free+text&receipt_handle="+p.take(s, topic, "").Handle, "").is(204, "")
+		p.produce(s, topic, "?partition=0&ttl=1ms", "3")
+		p.stored(s, topic, 0, 3)
+		p.parked()
+		p.empty(s, topic, "") // finds that it has expired
 		leader := reach(p.owner(s, topic, 0)).as(s.user, s.password)
-		for cause, n := range map[string]int{"max_deliveries": 1, "rejected": 0, "expired": 0} {
+		for cause, n := range map[string]int{"max_deliveries": 1, "rejected": 1, "expired": 1} {
 			line := fmt.Sprintf("narad_dead_letters_total{cause=%q,topic=%q} %d\n", cause, topic, n)
 			p.eventually(func() bool { return strings.Contains(p.ask(leader, "GET /metrics", "").body, line) }, line)
 		}
@@ -133,11 +140,28 @@ func deadLetterGrants(p *probe) {
 func deadLetterContent(p *probe) {
 	s := p.server()
 	topic, dead := p.withDeadLetters(s, 1)
-	p.produce(s, topic, "?key=k", "1")
-	p.settle(s, topic, p.take(s, topic, "").Handle, "0").is(204, "")
-	if m := p.take(s, dead, ""); *m.Key != "k" || string(m.Payload) != "1" {
-		p.Errorf("the dead letter: %+v", m)
+	type letter struct {
+		message
+		ID      string
+		Headers map[string]string
 	}
+	var sent, got letter
+	p.ask(s, "POST /v1/topics/"+topic+"/produce?key=k&ttl=1h", `{"to":"größer"}`, "Narad-Header-Tenant: acme").is(202, "")
+	p.ask(s, "GET /v1/topics/"+topic+"/consume?wait=10s", "").wants(200, &sent)
+	p.ask(s, "POST /v1/topics/"+topic+"/nack?reason=smtp+down&receipt_handle="+sent.Handle, "").is(204, "")
+	p.ask(s, "GET /v1/topics/"+dead+"/consume?wait=10s", "").wants(200, &got)
+	if got.ID == "" || got.ID != sent.ID || *got.Key != "k" || string(got.Payload) != string(sent.Payload) || got.Headers["narad-died-at"] == "" {
+		p.Errorf("%+v is no dead letter of %+v", got, sent)
+	}
+	want := map[string]string{
+		"narad-source-topic": topic, "narad-source-partition": fmt.Sprint(sent.Partition), "narad-source-offset": "0",
+		"narad-deliveries": "1", "narad-reason": "smtp down", "narad-died-at": got.Headers["narad-died-at"],
+	}
+	maps.Copy(want, sent.Headers)
+	if len(sent.Headers) != 1 || !maps.Equal(got.Headers, want) {
+		p.Errorf("headers %v, want %v", got.Headers, want)
+	}
+	p.ask(s, "GET /v1/topics/"+dead+"/messages?state=leased", "").says(200, `"narad-reason":"smtp down"`)
 }
 
 func deadLetterTopicInUse(p *probe) {

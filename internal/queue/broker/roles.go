@@ -69,8 +69,8 @@ func (r *roles) reconcile(name string) {
 			s.seen.CompareAndSwap(0, set.Epoch)
 		}
 		pt, leads := s.part.Load(), set.LedBy(r.b.self())
-		recheck := s.ledAt != 0 && s.ledAt != set.Epoch               // if the partition is closed, another node changed the set; see replica.RequestRecheck
-		recheck = recheck || !s.led.Load() && v.DeadLetterTopic != "" // a new leader may inherit dying messages
+		recheck := s.ledAt != 0 && s.ledAt != set.Epoch                                     // if the partition is closed, another node changed the set; see replica.RequestRecheck
+		recheck = recheck || v.DeadLetterTopic != "" && !s.led.Load() && s.seen.Load() != 0 // a new leader may inherit dying messages; seen is set once caught up
 		gained := s.ledAt == 0
 		if s.ledAt = 0; leads {
 			s.ledAt = set.Epoch

@@ -88,7 +88,7 @@ var floors = map[string]floor{
 // beside are the directories that stand beside the house. What is in them may
 // import anything, unless a rule below says otherwise; of the house, only tests may
 // import testutil, disktest and clocktest of internal/testing, and nothing else of these.
-var beside = []string{"client", "bench", "tests", "internal/testing/testutil", "internal/testing/disktest", "internal/testing/clocktest", "internal/testing/lint", "internal/deps"}
+var beside = []string{"client", "bench", "examples", "tests", "internal/testing/testutil", "internal/testing/disktest", "internal/testing/clocktest", "internal/testing/lint", "internal/deps"}
 
 // groups are the folders of internal, lowest first. A package imports only from its own group and lower ones.
 var groups = []string{"base", "storage", "cluster", "remote", "queue", "service", "api", "node"}

@@ -85,3 +85,44 @@ func TestQ13ALongRunOfExpiredMessagesStallsNoConsume(t *testing.T) {
 		t.Errorf("got %q, %v", payloads(got.ds), got.err)
 	}
 }
+
+func TestQ13AnExpiredMessageFreesItsKey(t *testing.T) {
+	r := newRig(t)
+	r.create(view("t", 1, func(v *model.TopicView) { v.Ordering = model.OrderingKey }))
+	batch := slices.Repeat([]model.Record{{Content: model.Content{Key: []byte("k"), Payload: []byte("expired"), Attrs: r.ttl(time.Second)}}}, 303)
+	for i, payload := range []string{"a", "b", "c"} {
+		batch[100*(i+1)+i].Content = model.Content{Key: []byte("k"), Payload: []byte(payload)}
+	}
+	if _, err := r.b.Commit(t.Context(), "t", 0, batch); err != nil {
+		t.Fatal(err)
+	}
+	r.clk.Advance(time.Second)
+	for _, want := range []string{"a", "b", "c"} {
+		got := receive(t, r.poll(t.Context(), model.ConsumeRequest{Topic: "t", Partition: -1, Max: 1, Wait: time.Hour}))
+		if got.err != nil || !slices.Equal(payloads(got.ds), []string{want}) || got.ds[0].Count != 1 {
+			t.Fatalf("got %+v, %v, want the first delivery of %s", got.ds, got.err, want)
+		}
+		r.none("t")
+		r.ack(got.ds[0])
+	}
+}
+
+// BenchmarkExpiredRun reports how long a consume without a wait takes in front of a million expired
+// messages, and how long it takes until the message behind them is delivered.
+func BenchmarkExpiredRun(b *testing.B) {
+	var first, all time.Duration
+	for b.Loop() {
+		r := newRig(b)
+		r.create(view("t", 1))
+		r.commitTimes("t", 1_000_000, "expired", r.ttl(time.Second))
+		r.commit("t", 0, "good")
+		r.clk.Advance(time.Second)
+		began := time.Now()
+		r.none("t")
+		first += time.Since(began)
+		<-r.poll(b.Context(), model.ConsumeRequest{Topic: "t", Partition: -1, Max: 1, Wait: time.Hour})
+		all += time.Since(began)
+	}
+	b.ReportMetric(first.Seconds()*1000/float64(b.N), "ms/consume")
+	b.ReportMetric(all.Seconds()*1000/float64(b.N), "ms/million")
+}

@@ -31,14 +31,14 @@ func (t *Table) note(offset int64) *note {
 			t.notes = make(map[int64]*note)
 		}
 		n = new(note)
-		t.notes[offset] = n
+		t.notes[offset], t.notedBelow = n, max(t.notedBelow, offset+1)
 	}
 	return n
 }
 
 // forget drops the note of an offset that is neither delayed nor dying.
 func (t *Table) forget(offset int64) {
-	if len(t.notes) > 0 {
+	if offset < t.notedBelow {
 		delete(t.notes, offset)
 	}
 }

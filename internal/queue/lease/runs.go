@@ -27,6 +27,9 @@ func (s *runs) append(r model.Run) {
 // after is the index in live of the first run that starts above offset.
 func (s *runs) after(offset int64) int {
 	live := s.live()
+	if n := len(live); n == 0 || live[n-1].Start <= offset {
+		return n // new messages, behind any number of gaps
+	}
 	return sort.Search(len(live), func(i int) bool { return live[i].Start > offset })
 }
 

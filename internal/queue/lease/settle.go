@@ -13,6 +13,9 @@ import (
 // has no leases.
 const keptEntries = 64
 
+// crowdedLeases is the number of leases from which their map no longer stays in the cache.
+const crowdedLeases = 4096
+
 // Settle applies s to the lease that its handle names. It returns false,
 // and settles nothing, if no live lease matches. Due leases are expired first, so a
 // lease that is due at now can no longer be settled. The event is valid in both
@@ -254,6 +257,11 @@ func (t *Table) drop(offset int64) {
 // compact drops stale deadlines once they outnumber the live ones, of which there
 // is one per lease; so the heap holds at most twice the leases plus one.
 func (t *Table) compact() {
+	// Behind many old leases, the newest deadlines are the last leaves. Dropping the stale
+	// ones at once avoids the pass below, which misses the cache at every old lease.
+	for len(t.leases) > crowdedLeases && !t.live(t.due[len(t.due)-1]) {
+		t.due = t.due[:len(t.due)-1]
+	}
 	if len(t.due) <= 2*len(t.leases) {
 		return
 	}

@@ -106,13 +106,14 @@ type Table struct {
 	corrupt   runs              // skipped as damaged, above the frontier; never persisted
 	hidden    bitset.Set        // untouched records that no consumer may get; see Hide
 
-	notes   map[int64]*note // of the records that came back from a consumer, or are dying
-	retries heap            // one live deadline per delayed record; the others are stale
-	delayed int             // delayed records
-	dying   runs
-	onDying func()
-	wall    wallTime
-	changes changeLog
+	notes      map[int64]*note // of the records that came back from a consumer, or are dying
+	notedBelow int64           // no offset from here on has a note
+	retries    heap            // one live deadline per delayed record; the others are stale
+	delayed    int             // delayed records
+	dying      runs
+	onDying    func()
+	wall       wallTime
+	changes    changeLog
 
 	gate *gate // nil = not ordered
 

@@ -45,7 +45,11 @@ func delayedBacklog(p *probe) {
 		p.ask(s, listing(topic), "").says(200, want)
 	}
 	depths(1, 1, 1)
-	p.ask(reach(p.owner(s, topic, 0)).as(s.user, s.password), "GET /metrics", "").says(200, fmt.Sprintf("narad_topic_delayed_messages{topic=%q} 1\n", topic))
+	metrics := p.ask(reach(p.owner(s, topic, 0)).as(s.user, s.password), "GET /metrics", "").body
+	_, rest, _ := strings.Cut(metrics, fmt.Sprintf("narad_topic_delayed_messages{topic=%q} ", topic))
+	if value, _, _ := strings.Cut(rest, "\n"); value != "1" {
+		p.Errorf("narad_topic_delayed_messages is %q", value)
+	}
 
 	const hourMS = 3_600_000
 	type page struct {

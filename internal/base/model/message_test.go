@@ -40,7 +40,7 @@ func TestVectorOfEveryAttribute(t *testing.T) {
 	}
 }
 
-func TestSQS105BoundsOfHeaders(t *testing.T) {
+func TestQ33BoundsOfHeaders(t *testing.T) {
 	long := strings.Repeat("é", HeaderNameMax)
 	var most []Header
 	for i := range HeadersMax + 1 {
@@ -86,11 +86,11 @@ func TestQ40WhatAnIDDependsOn(t *testing.T) {
 		}
 	}
 	if DeriveMessageID(keyed, "a", 1, 2) != DeriveMessageID(KeyDedupID("k", &Content{Payload: []byte("b")}), "a", 1, 2) {
-		t.Error("a duplicate with another payload cannot learn the first's id (SQS-114)")
+		t.Error("a duplicate with another payload cannot learn the first's id")
 	}
 }
 
-func TestSQS106IDAndSendTimeAreCarried(t *testing.T) {
+func TestQ40IDAndSendTimeAreCarried(t *testing.T) {
 	m := Message{ID: DeriveMessageID(DedupID{}, "a", 1, 2), CommittedAt: 5}
 	moved := Message{Content: m.Carried(), CommittedAt: 9}
 	if id := moved.MessageID(SequenceDedupID(1, 2), "b", 3, 4); id != m.ID || moved.SentAt() != 5 {

@@ -8,7 +8,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// ErrHeadersTooLarge rejects a message whose headers and payload exceed the bound that they share (SQS-105).
+// ErrHeadersTooLarge rejects a message whose headers and payload exceed the bound that they share.
 var ErrHeadersTooLarge = &model.Refusal{Status: 413, Code: ErrPayloadTooLarge.Code, Text: "message too large: payload and headers share 1 MiB"}
 
 // reservedPrefix begins the names of the headers that the server adds.

@@ -376,6 +376,7 @@ var notHere = []unshown{
 	{`/backup 409$`, "needs a dead member, or a backup that lasts"},
 	{`/(children|resume) (412|502)$|^Error\.not_answering$`, "needs a member that does not answer, or a proxy before a target"},
 	{`/(nack|extend) 502$`, "needs an owner that does not answer; ack shows it for the handler that all three share"},
+	{`^(POST /v1/topics|PATCH /v1/topics/[^/]+) 412$`, "needs a member of an older release"},
 	{`/redrive 412$`, "needs a member of an older release"},
 	{`/pause 409$`, "needs a change under the request"},
 	{`^Status\.degraded`, "needs expired Raft TLS"},

@@ -78,6 +78,8 @@ paths:
           $ref: "#/components/responses/NotFound"
         "409":
           $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/Precondition"
         "413":
           $ref: "#/components/responses/TooLarge"
         "415":
@@ -150,6 +152,8 @@ paths:
           $ref: "#/components/responses/NotFound"
         "409":
           $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/Precondition"
         "413":
           $ref: "#/components/responses/TooLarge"
         "415":

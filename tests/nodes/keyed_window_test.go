@@ -21,7 +21,7 @@ func (n *node) wantOffset(m ingress.Message, want int64) {
 	}
 }
 
-func TestSQS114AnotherMessageGetsTheResponseOfTheFirst(t *testing.T) {
+func TestQ20AnotherMessageGetsTheResponseOfTheFirst(t *testing.T) {
 	for _, ordering := range []string{"", model.OrderingKey} {
 		bubble(t, 2, func(t *testing.T, w *world) {
 			w.create("t", "n0")
@@ -57,7 +57,7 @@ func TestSQS114AnotherMessageGetsTheResponseOfTheFirst(t *testing.T) {
 	}
 }
 
-func TestSQS114PurgedKeysStayClearedAfterAFailover(t *testing.T) {
+func TestQ20PurgedKeysStayClearedAfterAFailover(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {
 		w.copies()
 		w.nodes[0].wantOffset(underKey("before", "m", false), 0)

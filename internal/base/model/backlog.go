@@ -94,8 +94,8 @@ type PeekPage struct {
 // PurgeRequest says what a purge does (Q-32).
 type PurgeRequest struct {
 	Settle  bool `json:"settle"`           // settle every ready and delayed message
-	Leased  bool `json:"leased,omitempty"` // with Settle, the leased ones too (SQS-120); needs data format 3
-	Keys    bool `json:"keys,omitempty"`   // forget the idempotency keys (SQS-114); needs data format 3
+	Leased  bool `json:"leased,omitempty"` // with Settle, the leased ones too; needs data format 3
+	Keys    bool `json:"keys,omitempty"`   // forget the idempotency keys; needs data format 3
 	Storage bool `json:"storage"`          // then remove the segments that are no longer needed
 }
 

@@ -24,7 +24,7 @@ type Message struct {
 	// again. Empty means no key.
 	IdempotencyKey string
 	// AsFirst makes a different message under a known idempotency key a duplicate, with the position and id of
-	// the first, instead of model.ErrKeyReused (SQS-114). A batch may then repeat a key. It needs data format 3.
+	// the first, instead of model.ErrKeyReused. A batch may then repeat a key. It needs data format 3.
 	AsFirst bool
 
 	// Trace is a trace context that came with the request unasked. It is kept where that costs nothing

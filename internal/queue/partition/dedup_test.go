@@ -24,8 +24,8 @@ const (
 
 func within(d *dedup.Budget) func(*Options) { return func(o *Options) { o.Dedup = d } }
 
-// SQS-114: a purge can clear the keys, for good. Later keys count as usual.
-func TestSQS114ClearedKeysStayCleared(t *testing.T) {
+// A purge can clear the keys, for good. Later keys count as usual.
+func TestQ20ClearedKeysStayCleared(t *testing.T) {
 	r := newRig(t)
 	commit := func(key string, want error) {
 		t.Helper()

@@ -63,7 +63,7 @@ func (p *Partition) KeysCleared() (dedup.KeysMark, error) {
 	return mark, nil
 }
 
-// clearKeys durably forgets the idempotency keys of all committed messages (SQS-114). The caller flushes the
+// clearKeys durably forgets the idempotency keys of all committed messages. The caller flushes the
 // followers.
 func (p *Partition) clearKeys(ctx context.Context) error {
 	return p.dedup.ClearKeys(ctx, func(mark dedup.KeysMark) error {

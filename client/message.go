@@ -38,6 +38,12 @@ type Message struct {
 	// again with the same key within 10 minutes is stored only once.
 	IdempotencyKey string
 
+	// Delay keeps the message from consumers for that long after the server accepts it, and DeliverAt until
+	// that time. Set at most one; each may be up to DelayMax. Without them the topic's DefaultDelay applies,
+	// which a DeliverAt in the past overrides.
+	Delay     time.Duration
+	DeliverAt time.Time
+
 	// Headers go with the message to its consumers. A name has 1 to 256 characters, keeps its case, and must
 	// not begin with "narad-". A value is any bytes. Headers and payload share MessageBytesMax.
 	Headers map[string]string

@@ -55,6 +55,7 @@ func produceRequest(topic string, m Message) (*request, error) {
 		return nil, fmt.Errorf("produce to %s: %w", topic, err)
 	}
 	q := m.Pin.query()
+	m.setDelay(q)
 	if len(m.Key) > 0 {
 		q.Set("key", string(m.Key))
 	}
@@ -132,6 +133,9 @@ func (m *Message) check() error {
 	case n > MessageBytesMax:
 		return fmt.Errorf("%w: %d bytes of payload, at most %d", ErrTooLarge, n, MessageBytesMax)
 	}
+	if err := m.checkDelay(); err != nil {
+		return err
+	}
 	if k := m.IdempotencyKey; len(k) > idempotencyKeyMax || !utf8.ValidString(k) || strings.ContainsFunc(k, unicode.IsControl) {
 		return fmt.Errorf("%w: an idempotency key has 1 to %d bytes of text", ErrBadRequest, idempotencyKeyMax)
 	}
@@ -176,6 +180,7 @@ func appendMessage(b []byte, m *Message) []byte {
 	if len(m.Key) > 0 {
 		b = appendKey(b, m.Key)
 	}
+	b = m.appendDelay(b)
 	if m.Pin.set() {
 		b = append(b, `,"partition":`...)
 		b = strconv.AppendInt(b, int64(m.Pin.number()), 10)

@@ -38,6 +38,8 @@ type Topic struct {
 
 	MaxAge time.Duration `json:"-"` // see CreateTopic
 
+	DefaultDelay time.Duration `json:"-"` // of messages without a delay of their own
+
 	Children      []string      `json:"children,omitempty"`       // of a parent, in the order they were attached
 	Parent        string        `json:"parent,omitempty"`         // of a child
 	AttachEpoch   string        `json:"attach_epoch,omitempty"`   // of a child; new on each attach
@@ -111,6 +113,8 @@ type CreateTopic struct {
 	Parent            string          `json:"parent,omitempty"`      // make it a child of this topic
 	FanoutDelay       time.Duration   `json:"-"`                     // of a child
 
+	DefaultDelay time.Duration `json:"-"` // of messages without a delay of their own, up to DelayMax
+
 	// MaxDeliveries is how often a message is delivered without an ack before it moves to DeadLetterTopic: 1 to
 	// 1,000, or 0 for no limit. Without a DeadLetterTopic, the server creates Name + ".dead".
 	MaxDeliveries   int    `json:"max_deliveries,omitempty"`
@@ -150,6 +154,8 @@ type AlterTopic struct {
 
 	RetryBackoff *[]time.Duration `json:"-"` // an empty list removes it
 
+	DefaultDelay *time.Duration `json:"-"` // of messages produced from then on; 0 = none
+
 	// Deprecated: Use Retention. Here nil means unchanged and 0 forever.
 	RetentionMS *int64 `json:"-"`
 }
@@ -174,7 +180,8 @@ func (t *Topic) wire() any {
 		fieldsOnly
 		MaxAge *millis `json:"max_age_ms,omitzero"`
 		topicDurations
-	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.DedupWindow, &t.FanoutDelay).withBackoff(&t.RetryBackoff)}
+		DefaultDelay *millis `json:"delay_ms,omitzero"`
+	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.DedupWindow, &t.FanoutDelay).withBackoff(&t.RetryBackoff), (*millis)(&t.DefaultDelay)}
 }
 
 // MarshalJSON encodes the value as the HTTP API does.
@@ -196,7 +203,8 @@ func (t *TopicDetails) wire() any {
 		fieldsOnly
 		MaxAge *millis `json:"max_age_ms,omitzero"`
 		topicDurations
-	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.DedupWindow, &t.FanoutDelay).withBackoff(&t.RetryBackoff)}
+		DefaultDelay *millis `json:"delay_ms,omitzero"`
+	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.DedupWindow, &t.FanoutDelay).withBackoff(&t.RetryBackoff), (*millis)(&t.DefaultDelay)}
 }
 
 // MarshalJSON encodes the value as the HTTP API does.
@@ -218,7 +226,8 @@ func (t *CreateTopic) wire() any {
 		fieldsOnly
 		MaxAge *millis `json:"max_age_ms,omitzero"`
 		topicDurations
-	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.DedupWindow, &t.FanoutDelay).withBackoff(&t.RetryBackoff)}
+		DefaultDelay *millis `json:"delay_ms,omitzero"`
+	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.DedupWindow, &t.FanoutDelay).withBackoff(&t.RetryBackoff), (*millis)(&t.DefaultDelay)}
 }
 
 // MarshalJSON encodes the value as the HTTP API does.
@@ -238,7 +247,8 @@ func (t *AlterTopic) wire() any {
 		fieldsOnly
 		MaxAge optionalMillis `json:"max_age_ms,omitzero"`
 		topicDurations
-	}{t, fieldsOnly{}, optionalMillis{&t.MaxAge}, durationsAt(&t.Retention, &t.VisibilityTimeout, &t.DedupWindow, nil).withBackoff(t.RetryBackoff)}
+		DefaultDelay optionalMillis `json:"delay_ms,omitzero"`
+	}{t, fieldsOnly{}, optionalMillis{&t.MaxAge}, durationsAt(&t.Retention, &t.VisibilityTimeout, &t.DedupWindow, nil).withBackoff(t.RetryBackoff), optionalMillis{&t.DefaultDelay}}
 }
 
 // MarshalJSON encodes the value as the HTTP API does.

@@ -25,6 +25,7 @@ type produceFlags struct {
 	rate      float64
 	committed bool
 
+	schedule       scheduleFlags
 	idempotencyKey string
 	ttl            time.Duration
 	headerFlags    []string
@@ -58,6 +59,9 @@ func produceCommand(r *app) *cobra.Command {
 			if f.headers, err = parseHeaders(f.headerFlags); err != nil {
 				return err
 			}
+			if err := f.schedule.parse(cmd); err != nil {
+				return err
+			}
 			cl, err := r.open()
 			if err != nil {
 				return err
@@ -79,6 +83,7 @@ func produceCommand(r *app) *cobra.Command {
 	c.Flags().StringVar(&f.idempotencyKey, "idempotency-key", "", "deduplication id: if the same message is sent with it again within 10 minutes, it is stored only once")
 	c.Flags().StringArrayVarP(&f.headerFlags, "header", "H", nil, "a header of each message, as name=value; may be repeated")
 	durationVar(c, &f.ttl, "ttl", 0, "time to live: after it the message is dead-lettered or dropped instead of delivered (0 = no limit)")
+	f.schedule.bind(c)
 	partitionVar(c, &f.partition, "send to this partition (-1 = by key, or round-robin without a key)")
 	c.Flags().StringVarP(&f.file, "file", "f", "", "read from this file instead of standard input")
 	c.Flags().BoolVar(&f.lines, "lines", false, "send each line as a message; blank lines are skipped")
@@ -89,7 +94,10 @@ func produceCommand(r *app) *cobra.Command {
 }
 
 func (f *produceFlags) message(body []byte) client.Message {
-	return client.Message{Key: []byte(f.key), Payload: body, Pin: client.Partition(f.partition), IdempotencyKey: f.idempotencyKey, Headers: f.headers, TTL: f.ttl}
+	return client.Message{
+		Key: []byte(f.key), Payload: body, Pin: client.Partition(f.partition), IdempotencyKey: f.idempotencyKey, Headers: f.headers,
+		TTL: f.ttl, Delay: f.schedule.delay, DeliverAt: f.schedule.deliverAt,
+	}
 }
 
 // fromInput produces the content of --file or standard input.

@@ -33,6 +33,7 @@ var topicSettings = []struct {
 	{flag: "max-deliveries", field: "MaxDeliveries", label: "Max deliveries", usage: "move a message to the dead-letter topic after this many deliveries without an ack (0 = no limit)"},
 	{flag: "dead-letter-topic", field: "DeadLetterTopic", label: "Dead-letter topic", usage: "existing topic for dead letters (with --max-deliveries, the default is to create <topic>.dead)"},
 	{flag: "ordering", field: "Ordering", label: "Ordering", usage: "'key' delivers the messages of each key in order (FIFO); cannot be changed later"},
+	{flag: "default-delay", field: "DefaultDelay", label: "Default delay", usage: "deliver each message this long after it arrives, unless it has a delay of its own (0 = none)"},
 	{flag: "parent", field: "Parent", usage: "create it as a child of this topic; it receives a copy of each message produced there from now on"},
 	{flag: "delay", field: "FanoutDelay", usage: "with --parent: copy each message this long after the parent committed it"},
 }

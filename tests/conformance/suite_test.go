@@ -63,6 +63,7 @@ func checks() map[string]check {
 		pauseChecks, redriveChecks,
 		retryChecks,
 		orderChecks,
+		schedulingChecks,
 	} {
 		for id, c := range part {
 			if all[id] != nil {

@@ -130,13 +130,14 @@ func must(t testing.TB, err error) {
 func (n *node) start() {
 	w := n.w
 	var in *ingress.Ingress
+	opened := make(chan struct{})
 	r := replica.New(replica.Options{
 		Self: n.volume(), FS: n.fs, Metadata: records{n}, Sender: wire{n}, InTouch: n.inTouch, Clock: clock.Real(), Logger: w.log,
 		CatchUpRate: w.catchUpRate,
 	})
 	b, err := broker.Open(broker.Options{
 		FS: n.fs, DataDir: dataDir, Node: n.id, Volume: n.volume().Instance, Topics: records{n}, Replicas: r, Clock: clock.Real(), Logger: w.log,
-		TakeSpace:    func(bytes int64) (func(), error) { return in.TakeSpace(bytes) },
+		TakeSpace:    func(bytes int64) (func(), error) { <-opened; return in.TakeSpace(bytes) },
 		IdleEviction: w.idle, ColdWalk: w.idle, Rewind: fanout.Rewind, Restored: n.older.Load,
 	})
 	must(w.t, err)
@@ -148,6 +149,7 @@ func (n *node) start() {
 		RequireFormat: func(context.Context, model.DataFormat) error { return nil },
 	})
 	must(w.t, err)
+	close(opened)
 	e, err := fanout.Open(fanout.Options{
 		FS: n.fs, DataDir: dataDir, Node: n.id, Replica: w, Leader: w, Parents: b, Placement: placement{n}, Peers: wire{n},
 		Clock: clock.Real(), Logger: w.log, Linger: 25 * time.Millisecond,
@@ -460,7 +462,7 @@ func (w *world) stored(topic string, p int) (payloads []string) {
 	for next := int64(0); ; {
 		s, err := b.Slab(topic, v.ID, p, nil, next, commitlog.SlabLimit{MaxRecords: 1000, MaxBytes: 1 << 20})
 		must(w.t, err)
-		if len(s.Records) == 0 {
+		if s.Next <= next {
 			return payloads
 		}
 		for _, r := range s.Records {

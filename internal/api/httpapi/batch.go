@@ -33,6 +33,7 @@ type batchElement struct {
 	ttlMS                    int64
 	pinned                   bool
 	idempotencyKey           []byte // nil = absent
+	delay                    model.Delay
 	source                   ingress.SourcePosition
 	headers, headerEncodings []model.Header   // while the element is read
 	given                    model.Attributes // attrs, the headers and the TTL
@@ -165,6 +166,10 @@ func batchField(s *rawjson.Scanner, name []byte, e *batchElement) (err error) {
 		e.headerEncodings, err = headersField(s, "header_encodings")
 	case "attributes":
 		e.attrs, err = attributesField(s)
+	case "delay_ms":
+		err = delayField(s, "delay_ms", &e.delay)
+	case "deliver_at_ms":
+		err = delayField(s, "deliver_at_ms", &e.delay)
 	case "idempotency_key":
 		e.idempotencyKey, _, err = s.OptionalText("idempotency_key")
 	default:
@@ -198,7 +203,7 @@ func encodingField(s *rawjson.Scanner, field string) (encoding, error) {
 
 // message checks and decodes one element. Its errors do not include the element's index.
 func (e *batchElement) message() (ingress.Message, error) {
-	m := ingress.Message{Content: model.Content{Payload: e.payload, Key: e.key, Attrs: e.given}, Partition: model.AnyPartition}
+	m := ingress.Message{Content: model.Content{Payload: e.payload, Key: e.key, Attrs: e.given}, Partition: model.AnyPartition, Delay: e.delay}
 	if e.payload == nil {
 		return m, queue.ErrNoPayload
 	}

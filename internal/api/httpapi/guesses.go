@@ -40,7 +40,7 @@ var guesses = [...]guess{
 	{[]string{"consume"}, "dryrun peek browse", valuesOff, "a consume leases messages; to look without a lease, use GET /v1/topics/{topic}/messages"},
 	{nil, "dryrun validateonly validate simulate preview noop whatif checkonly", valuesOff, "this route has no dry run, and nothing was done; leave the parameter out to do it for real"},
 
-	{[]string{"produce"}, stemsDelay, valuesOff, "a message has no delay of its own; consume from a child topic that was created with fanout_delay_ms"},
+	{[]string{"produce"}, stemsDelay, valuesOff, "use delay_ms in each message of a batch; a single produce takes delay with a duration such as 5m, or deliver_at with a time"},
 	{[]string{"produce"}, "ttl messagettl timetolive expiration expiry expire expires expiresin expiresat retention", valuesOff, "use ttl with a duration such as 10m on a single produce, or ttl_ms in each message of a batch"},
 	{[]string{"produce"}, "priority pri", valuesOff, "there are no priorities; use one topic for each"},
 	{[]string{"produce"}, "messagededuplicationid deduplicationid dedupid dedupeid dedupkey dedupekey deduplicationkey dedup dedupe idempotencyid idempotent", valuesOff,

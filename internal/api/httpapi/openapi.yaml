@@ -885,6 +885,16 @@ paths:
             type: string
             minLength: 1
             maxLength: 256
+        - name: delay
+          in: query
+          description: Keep the message from consumers for this long, such as 30s or 48h. Up to 366 days. 0 overrides the topic's delay_ms.
+          schema:
+            type: string
+        - name: deliver_at
+          in: query
+          description: Keep the message from consumers until this time, in RFC 3339 or Unix milliseconds. Not together with delay.
+          schema:
+            type: string
         - name: Content-Encoding
           in: header
           description: The body is decompressed before it is stored.
@@ -2721,6 +2731,10 @@ components:
           type: integer
           format: int64
           description: A message that was produced this long ago is dropped instead of delivered. 60000 to 31536000000, or 0 for no limit.
+        delay_ms:
+          type: integer
+          format: int64
+          description: The delay of messages that have none of their own, copies from a parent included. Up to 366 days; 0 or omitted means none.
         max_deliveries:
           type: integer
           format: int32
@@ -3337,6 +3351,10 @@ components:
           type: integer
           format: int64
           description: A message that was produced this long ago is dropped instead of delivered. 60000 to 31536000000, or 0 for no limit.
+        delay_ms:
+          type: integer
+          format: int64
+          description: The delay of messages that have none of their own, copies from a parent included. Up to 366 days; 0 or omitted means none.
         max_deliveries:
           type: integer
           format: int32
@@ -3404,6 +3422,10 @@ components:
           type: integer
           format: int64
           description: A message that was produced this long ago is dropped instead of delivered. 60000 to 31536000000, or 0 for no limit.
+        delay_ms:
+          type: integer
+          format: int64
+          description: The delay of messages that have none of their own, copies from a parent included. Up to 366 days; 0 or omitted means none.
         max_deliveries:
           type: integer
           format: int32
@@ -3511,6 +3533,16 @@ components:
               attributes:
                 type: string
                 description: only with origin; what a remote child sends of a message besides key and payload. Opaque, in base64
+              delay_ms:
+                description: Keep the message from consumers for this long. Up to 366 days. 0 overrides the topic's delay_ms.
+                type: integer
+                format: int64
+                minimum: 0
+              deliver_at_ms:
+                description: Keep the message from consumers until this Unix time in milliseconds. Not together with delay_ms.
+                type: integer
+                format: int64
+                minimum: 0
               idempotency_key:
                 description: Same as the Idempotency-Key header of a single produce.
                 type: string

@@ -42,6 +42,9 @@ func (a *API) produce(c *call, be *Backends) error {
 		if committed, err = boolParam(produceParams[2], q[2]); err != nil {
 			return err
 		}
+		if m.Delay, err = delayQuery(c.query); err != nil {
+			return err
+		}
 		if q[3].set && !slices.Equal(keys, []string{q[3].value}) {
 			keys = append(slices.Clip(keys), q[3].value) // two different keys are rejected
 		}

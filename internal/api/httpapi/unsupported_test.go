@@ -35,7 +35,7 @@ func TestBODY11AGuessDoesNotAck(t *testing.T) {
 func TestBODY11GuessesOnOtherRoutes(t *testing.T) {
 	s := serveFake(t, &fake{}, nil)
 	for line, advice := range map[string]string{ // "" = it asks for what the route does anyway
-		"POST t/produce?delay=60s": "fanout_delay_ms", "POST t/produce?DelaySeconds=0": "", "POST t/produce/batch?x-delay=1": "fanout_delay_ms",
+		"POST t/produce?run_at=60s": "deliver_at", "POST t/produce?DelaySeconds=5": "use delay", "POST t/produce?run_at=0": "", "POST t/produce/batch?x-delay=1": "delay_ms",
 		"POST t/produce?expiration=5": "use ttl", "POST t/produce?MessageGroupId=a": "use key", "POST t/produce?Idempotency-Key=a": "use idempotency_key",
 		"POST t/produce?MessageDeduplicationId=a": "Idempotency-Key", "POST t/produce?priority=9": "no priorities", "POST t/produce?dry_run=false": "",
 		"GET t/consume?ack_wait=60s": "give lease", "GET t/consume?WaitTimeSeconds=20": "use wait", "GET t/consume?wait_ms=20": "use wait",

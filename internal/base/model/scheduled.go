@@ -2,19 +2,16 @@ package model
 
 import (
 	"encoding/binary"
-	"fmt"
 	"math"
 )
 
 // DelayMSMax bounds the delay of a message and the default delay of a topic: a year, leap day included.
 const DelayMSMax int64 = 366 * 24 * 3_600_000
 
-// CheckDueAt rejects a due time, in Unix milliseconds, that is more than DelayMSMax after now.
-func CheckDueAt(due, now int64) error {
-	if due-now > DelayMSMax {
-		return fmt.Errorf("%w: the message is due in %d days, at most 366", ErrInvalid, (due-now)/(24*3_600_000))
-	}
-	return nil
+// Delay says when a producer wants a message delivered. The zero value leaves that to the topic's DelayMS.
+type Delay struct {
+	For, Until bool  // at most one of them is set
+	MS         int64 // For: milliseconds from now; Until: a Unix time in milliseconds
 }
 
 // MarkKind is what a record means to its partition's schedule. The numbers are stored.

@@ -72,6 +72,7 @@ type TopicSettings struct {
 	MaxDeliveries       *int     `json:"max_deliveries,omitempty"`
 	DeadLetterTopic     *string  `json:"dead_letter_topic,omitempty"`
 	RetryBackoffMS      *[]int64 `json:"retry_backoff_ms,omitempty"`
+	DelayMS             *int64   `json:"delay_ms,omitempty"`
 }
 
 // topicSettings has the rules of each setting, in the order in which they are checked (TV-4 to TV-9).
@@ -87,6 +88,7 @@ var topicSettings = []topicSetting{
 	{field: "DedupWindowMS", format: DataFormat3, min: DedupWindowMSMin, max: DedupWindowMSMax, zero: "10 minutes"},
 	{field: "Paused", format: DataFormat3},
 	{field: "MaxAgeMS", format: DataFormat3, min: MaxAgeMSMin, max: TTLMaxMS, zero: "no limit"},
+	{field: "DelayMS", format: DataFormat3, min: 1, max: DelayMSMax, zero: "no delay"},
 	{field: "MaxDeliveries", format: DataFormat3, min: 1, max: MaxDeliveriesMax, zero: "no limit"},
 	{field: "RetryBackoffMS", format: DataFormat3, max: BackoffStepsMax, check: checkBackoff},
 	{field: "DeadLetterTopic", format: DataFormat3, max: TopicNameStoredMax, check: checkDeadLetterName},

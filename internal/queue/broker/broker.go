@@ -109,6 +109,7 @@ type Broker struct {
 	onDying           atomic.Pointer[func(*partition.Partition)] // see WatchDying
 	deadLetterSources sync.Map                                   // the set of *topic that name a dead-letter topic
 
+	started  atomic.Bool // Recover was called, so the rest of the node is open
 	draining atomic.Bool // no more records are delivered
 	released atomic.Bool // no more consumers are parked
 	closed   atomic.Bool // no more logs are opened

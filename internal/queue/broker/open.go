@@ -145,6 +145,8 @@ func (b *Broker) open(t *topic, s *slot, p int, create bool) (*partition.Partiti
 			return nil, err
 		}
 	}
+	installed := make(chan struct{})
+	o.Installed = installed
 	pt, err := partition.Open(o)
 	if err != nil {
 		return nil, err
@@ -162,6 +164,7 @@ func (b *Broker) open(t *topic, s *slot, p int, create bool) (*partition.Partiti
 		return nil, errors.Join(err, pt.Close())
 	}
 	b.install(t, s, v, pt)
+	close(installed)
 	return pt, nil
 }
 

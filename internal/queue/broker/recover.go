@@ -25,6 +25,7 @@ const recoverTopicsMax = 8
 // cannot be opened is skipped with a warning and retried on first use. Recover
 // fails only if ctx ends or the topics cannot be listed.
 func (b *Broker) Recover(ctx context.Context, views iter.Seq[*model.TopicView]) error {
+	b.started.Store(true)
 	have, err := b.topicDirs()
 	if err != nil {
 		return err

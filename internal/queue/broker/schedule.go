@@ -27,6 +27,9 @@ func (b *Broker) admitOwn(records, bytes int) (done func(), err error) {
 	if b.opts.TakeSpace == nil {
 		return func() {}, nil
 	}
+	if !b.started.Load() { // a change of leader can open a partition first
+		return nil, model.ErrBehind
+	}
 	return b.opts.TakeSpace(int64(records*recordOverheadMax + bytes))
 }
 

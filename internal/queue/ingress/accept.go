@@ -33,6 +33,8 @@ type Message struct {
 
 	// ID, unless nil, receives the message's id when the produce succeeds. A stream reports no ids.
 	ID *model.MessageID
+
+	Delay model.Delay // package queue turns it into a due time
 }
 
 // MessageError says which message of a batch was rejected. It wraps the reason.

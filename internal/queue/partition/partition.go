@@ -53,6 +53,9 @@ type Options struct {
 	// Delay returns the topic's default delay in milliseconds, and whether the topic is
 	// ordered. It must not block; nil = neither.
 	Delay func() (ms int64, ordered bool)
+	// Installed is closed once the partition may commit by itself. Until Lead has been
+	// called, it would bypass its followers. nil = at once.
+	Installed <-chan struct{}
 	// Admit is called before the schedule commits records with so many bytes of content, and
 	// done afterwards. An error postpones the commit; nil = always admit.
 	Admit func(records, bytes int) (done func(), err error)

@@ -33,6 +33,12 @@ const (
 
 // runSchedule releases scheduled messages when they are due. It holds a timer only while messages wait.
 func (p *Partition) runSchedule(ctx context.Context, s *scheduler) {
+	if p.opts.Installed != nil {
+		select {
+		case <-p.opts.Installed:
+		case <-ctx.Done():
+		}
+	}
 	var backoff clock.Backoff
 	for ctx.Err() == nil {
 		err := p.stepSchedule(ctx, s)

@@ -272,3 +272,18 @@ func TestQ10ReleasedOnceWhateverFails(t *testing.T) {
 		}
 	}
 }
+
+// A new leader's partition is open before its replication has begun.
+func TestQ10NothingIsReleasedBeforeThePartitionIsInstalled(t *testing.T) {
+	scheduleTest(t, func(t *testing.T, r *rig) {
+		r.commitRecords(r.dueIn(time.Second, "a"))
+		installed := make(chan struct{})
+		r.reopen(func(o *Options) { o.Installed = installed })
+		if r.pass(time.Minute); r.Log().End() != 1 {
+			t.Fatal("released")
+		}
+		close(installed)
+		r.pass(0)
+		r.wantDelivered("a")
+	})
+}

@@ -1,7 +1,9 @@
 package client
 
 import (
+	"context"
 	"fmt"
+	"net/http"
 	"net/url"
 	"strconv"
 	"time"
@@ -9,6 +11,18 @@ import (
 
 // DelayMax is the longest delay of a message or topic.
 const DelayMax = 366 * 24 * time.Hour
+
+// Cancel keeps the message that was produced with an idempotency key from ever being delivered. key is its
+// message key, or nil. Cancelling it again succeeds too. The error matches [ErrConflict] if the message was already
+// delivered, and [ErrNotFound] if the server does not know it.
+func (c *Client) Cancel(ctx context.Context, topic, idempotencyKey string, key []byte) error {
+	q := url.Values{"idempotency_key": {idempotencyKey}}
+	if len(key) > 0 {
+		q.Set("key", string(key))
+	}
+	_, err := c.do(ctx, &request{op: opChange, method: http.MethodDelete, path: topicPath(topic, "/messages"), query: q, want: http.StatusNoContent})
+	return err
+}
 
 func (m *Message) checkDelay() error {
 	switch {

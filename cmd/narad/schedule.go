@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -35,4 +36,27 @@ func (f *scheduleFlags) parse(c *cobra.Command) (err error) {
 		f.deliverAt = time.Unix(0, 0)
 	}
 	return nil
+}
+
+func cancelCommand(r *app) *cobra.Command {
+	var key string
+	c := &cobra.Command{
+		Use: "cancel <topic> <idempotency-key>", Short: "Cancel a message that has not been delivered yet",
+		Long:    "Cancel a message that was produced with --idempotency-key. This fails once a consumer has received it.",
+		Example: "  narad produce mail '{\"to\":\"ann\"}' --delay 24h --idempotency-key reminder-7\n  narad cancel mail reminder-7",
+		Args:    cobra.ExactArgs(2),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			cl, err := r.open()
+			if err != nil {
+				return err
+			}
+			if err := cl.Cancel(cmd.Context(), args[0], args[1], []byte(key)); err != nil {
+				return fmt.Errorf("cancel %q in %q: %w", args[1], args[0], err)
+			}
+			fmt.Fprintln(r.err, "cancelled")
+			return nil
+		},
+	}
+	c.Flags().StringVarP(&key, "key", "k", "", "the message key, if it has one")
+	return c
 }

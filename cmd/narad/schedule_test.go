@@ -19,6 +19,7 @@ func TestQ10ScheduledMessagesSurviveBackupAndRestore(t *testing.T) {
 	must(t, "", "produce", "jobs", "1", "--delay", "0")
 	out, _ := must(t, "", "consume", "jobs", "--wait", "30s", "--ack")
 	want(t, "the message without a delay", out, `.* 1\n`)
+	must(t, "", "produce", "jobs", "0", "--idempotency-key", "a", "--key", "k")
 	due := time.Now().Add(time.Second)
 	must(t, "", "produce", "jobs", "2", "--at", due.Format(time.RFC3339Nano), "--committed")
 	from.Stop() // the ack is then on disk
@@ -36,6 +37,8 @@ func TestQ10ScheduledMessagesSurviveBackupAndRestore(t *testing.T) {
 	if want(t, "the scheduled message", out, `.* 2\n`); time.Now().Before(due) {
 		t.Error("it came early")
 	}
+	failsWith(t, "no message with", "", "cancel", "jobs", "a")
+	must(t, "", "cancel", "jobs", "a", "--key", "k")
 	replayed := ""
 	for d, err := range to.Client().Replay(t.Context(), "jobs", client.ReplayOptions{}) {
 		if replayed += string(d.Payload); err != nil {

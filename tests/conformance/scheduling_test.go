@@ -75,6 +75,30 @@ var schedulingChecks = map[string]check{
 		p.ask(s, "GET /v1/topics/"+topic+"/replay?partition=0&offset=0", "").is(200, "").mentions(`"offset"`, 1)
 		p.ask(s, "GET /v1/topics/"+topic+"/replay?partition=0&offset=2", "").is(204, "")
 	},
+	"Q-12": func(p *probe) {
+		s := p.server()
+		topic := p.newTopic(s)
+		produce, cancel := "POST /v1/topics/"+topic+"/produce?idempotency_key=", "DELETE /v1/topics/"+topic+"/messages?idempotency_key="
+		p.ask(s, cancel, "").is(400, "")
+		p.ask(s, cancel+"a&partition=0", "").is(400, "")
+		p.ask(s, cancel+"a", "").says(404, `"message_not_found"`)
+		for i, query := range []string{"&delay=1h", "&delay=1h&partition=0", "&delay=1h&partition=1", ""} {
+			id := fmt.Sprint(i)
+			p.ask(s, produce+id+"&key=k"+query, "0").is(202, "")
+			p.ask(s, cancel+id, "").is(404, "")
+			p.ask(s, cancel+id+"&key=k", "").is(204, "")
+			p.ask(s, cancel+id+"&key=k", "").is(204, "")
+			p.ask(s, produce+id+"&key=k"+query, "0").says(409, `"cancelled"`)
+		}
+		p.holds(s, topic, 0, 0)
+		p.ask(s, produce+"a&delay=1ms", "1").is(202, "")
+		m := p.take(s, topic, "")
+		p.ask(s, cancel+"a", "").says(409, `"already_delivered"`)
+		p.settle(s, topic, m.Handle, "").is(204, "")
+		p.ask(s, cancel+"a", "").says(409, `"already_delivered"`)
+		p.ask(s, produce+"a&delay=1ms", "1").is(202, "")
+		p.empty(s, topic, "")
+	},
 	"Q-11": func(p *probe) {
 		s := p.server()
 		topic := p.newTopic(s, `"max_in_flight_per_partition":1`, `"max_acked_ahead_per_partition":2`)

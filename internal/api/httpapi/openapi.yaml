@@ -291,6 +291,48 @@ paths:
           $ref: "#/components/responses/NoAnswer"
         "503":
           $ref: "#/components/responses/OwnerUnavailable"
+    delete:
+      operationId: cancel
+      summary: Cancel a message that has not been delivered yet
+      parameters:
+        - name: idempotency_key
+          in: query
+          required: true
+          description: The idempotency key that the message was produced with.
+          schema:
+            type: string
+            minLength: 1
+            maxLength: 256
+        - name: key
+          in: query
+          description: The message key, if it has one.
+          schema:
+            type: string
+      responses:
+        "204":
+          description: The message is cancelled and will not be delivered.
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/Refused"
+        "421":
+          $ref: "#/components/responses/Moved"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "502":
+          $ref: "#/components/responses/NoAnswer"
+        "503":
+          $ref: "#/components/responses/OwnerUnavailable"
   /v1/topics/{topic}/offsets:
     parameters:
       - $ref: "#/components/parameters/topic"
@@ -2627,6 +2669,9 @@ components:
             - not_blocked
             - unshipped_records
             - idempotency_key_reused
+            - cancelled
+            - already_delivered
+            - message_not_found
             - idempotency_key_unsettled
             - too_many_idempotency_keys
             - schema_version_conflict

@@ -39,6 +39,7 @@ var routes = [...]route{
 	{method: "DELETE", path: "/v1/topics/{topic}", op: "delete topic", handle: (*API).deleteTopic, params: []string{"force"}, strict: true},
 	{method: "GET", path: "/v1/topics/{topic}/schema", op: "get schema", handle: (*API).getSchema},
 	{method: "GET", path: "/v1/topics/{topic}/messages", op: "peek", handle: (*API).peek, params: []string{"state", "after", "limit", "preview_bytes", "partition"}},
+	{method: "DELETE", path: "/v1/topics/{topic}/messages", op: "cancel", handle: (*API).cancel, params: []string{"idempotency_key", "key"}, strict: true},
 	{method: "GET", path: "/v1/topics/{topic}/offsets", op: "find offsets", handle: (*API).offsets, params: []string{"at", "partition"}},
 	{method: "GET", path: "/v1/topics/{topic}/replay", op: "replay", handle: (*API).replayBatch, params: []string{"partition", "offset", "max"}},
 	{method: "POST", path: "/v1/topics/{topic}/purge", op: "purge", handle: (*API).purge, params: []string{"storage", "acked_only", "leased", "partition"}, strict: true},

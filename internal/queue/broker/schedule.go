@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"context"
 	"errors"
 	"slices"
 
@@ -10,6 +11,17 @@ import (
 	"github.com/narad-mq/narad/internal/queue/schedule"
 	"github.com/narad-mq/narad/internal/storage/datadir"
 )
+
+// Cancel cancels a message by its idempotency key; see partition.Partition.Cancel. found is false if the partition
+// does not know the message.
+func (b *Broker) Cancel(ctx context.Context, id model.PartitionID, q model.CancelRequest) (found bool, err error) {
+	return withPartition(b, id, func(pt *partition.Partition) (bool, error) {
+		if err := pt.Cancel(ctx, q); !errors.Is(err, model.ErrMessageNotFound) {
+			return true, err
+		}
+		return false, nil
+	})
+}
 
 // delay implements partition.Options.Delay.
 func (t *topic) delay() (ms int64, ordered bool) {

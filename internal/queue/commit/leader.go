@@ -109,6 +109,8 @@ func search(ctx context.Context, to peer.Committer, b model.Batch, results []mod
 			}
 		} else if offsets[0] == model.KeyConflict {
 			results[i].Outcome = model.Conflict
+		} else if offsets[0] == model.KeyCancelled {
+			results[i] = model.Result{Outcome: model.Conflict, Offset: model.KeyCancelled}
 		}
 		offsets = offsets[1:]
 	}

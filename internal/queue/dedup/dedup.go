@@ -47,6 +47,10 @@ type Index struct {
 	log *commitlog.Log
 	clk clock.Clock
 
+	// Held, if set, completes the results of a lookup of idempotency keys with the keys that outlast the window.
+	// It is called under the produce lock.
+	Held func(ids []model.DedupID, offsets []int64) error
+
 	keys          *keys
 	streams       *streams            // guarded by the produce lock; nil = no stream is known
 	recentLookups *recentLookups      // guarded by the produce lock

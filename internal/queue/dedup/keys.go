@@ -61,7 +61,27 @@ func (x *Index) lookUpKeys(ids []model.DedupID, now int64) ([]int64, error) {
 		k.reset()
 		return nil, ErrNotLoaded
 	}
+	if err == nil && x.Held != nil {
+		err = x.Held(ids, offsets)
+	}
 	return offsets, err
+}
+
+// Replace records a commit that was not admitted, because its records take the place of earlier ones with the
+// same idempotency keys. Their windows begin again. The caller holds the produce lock.
+func (x *Index) Replace(first int64, recs []commitlog.Record, committed bool) {
+	k := x.keys
+	for i := 0; i < len(recs) && k.complete; i++ {
+		switch r := &recs[i]; {
+		case !r.DedupID.HasKey():
+		case committed && (i%loadKeysBatch > 0 || k.MakeRoom() == nil):
+			k.Put(r.DedupID, first+int64(i), r.CommittedAt)
+		case committed:
+			k.complete, k.next = false, first
+		default:
+			k.complete, k.next = false, x.log.HighWatermark()
+		}
+	}
 }
 
 // checkKeys reports whether a batch has idempotency keys. It rejects the batch if a key is known or is used by an

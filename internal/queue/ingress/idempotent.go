@@ -132,6 +132,8 @@ func commitRecords(ctx context.Context, client commit.Client, key model.Partitio
 		return receipt, fmt.Errorf("%w: %s: %w", model.ErrKeyUnsettled, key, err)
 	case err != nil:
 		return receipt, ctx.Err()
+	case receipt.Conflict() >= 0 && receipt.At(receipt.Conflict()).Offset == model.KeyCancelled:
+		return receipt, &MessageError{which[receipt.Conflict()], model.ErrCancelled}
 	case receipt.Conflict() >= 0:
 		return receipt, &MessageError{which[receipt.Conflict()], model.ErrKeyReused}
 	}

@@ -1,12 +1,16 @@
 package lease
 
-import "github.com/narad-mq/narad/internal/base/model"
+import (
+	"slices"
 
-// Hide tells the table of committed records that no consumer may get, in ascending order. Each costs a bit until
+	"github.com/narad-mq/narad/internal/base/model"
+)
+
+// Hide tells the table of committed records that no consumer may get. Each costs a bit until
 // the deliveries reach it, and is then settled. So it leaves no gap of its own, however many records wait before it.
 // A leased record is left to its reader.
 func (t *Table) Hide(offsets []int64) (ev Event) {
-	t.Grow(offsets[len(offsets)-1] + 1)
+	t.Grow(slices.Max(offsets) + 1)
 	for _, offset := range offsets {
 		if _, leased := t.leases[offset]; leased || !t.unsettled(offset) {
 			continue

@@ -145,7 +145,10 @@ func (p *Partition) store(recs []commitlog.Record) (first int64, err error) {
 
 // Find returns the result of dedup.Index.Find, and counts the duplicates.
 func (p *Partition) Find(ctx context.Context, sources []model.DedupID, since int64) ([]int64, error) {
-	offsets, err := p.dedup.Find(ctx, sources, since)
+	offsets, err := p.find(ctx, sources, since)
+	if err == nil {
+		err = p.markCancelled(sources, offsets)
+	}
 	for _, o := range offsets {
 		if o >= 0 {
 			p.counters.Repeats.Inc()

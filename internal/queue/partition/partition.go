@@ -132,7 +132,11 @@ func Open(o Options) (*Partition, error) {
 		produce:  newProduceLock(),
 		purging:  newProduceLock(),
 	}
-	p.dedup = dedup.New(p, p.clk, o.Dedup)
+	if p.opts.Dedup == nil {
+		p.opts.Dedup = dedup.NewBudget(nil, dedup.Scratch{})
+	}
+	p.dedup = dedup.New(p, p.clk, p.opts.Dedup)
+	p.dedup.Held = p.heldKeys
 	p.maxAge.Store(o.Caps.MaxAgeMS)
 	p.combiner = combiner{produce: p.produce, buffers: o.Buffers, cycle: p.cycle}
 	if unread == nil || o.Resume != nil {

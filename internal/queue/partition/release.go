@@ -238,6 +238,7 @@ func (p *Partition) tendSchedule(ctx context.Context, s *scheduler) error {
 		return err
 	}
 	s.with((*schedule.Schedule).Compact)
+	p.expireHeld(s)
 	return p.saveStart(ctx, s)
 }
 

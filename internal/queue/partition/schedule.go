@@ -7,8 +7,10 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/narad-mq/narad/internal/base/bitset"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/workers"
+	"github.com/narad-mq/narad/internal/queue/dedup"
 	"github.com/narad-mq/narad/internal/queue/lease"
 	"github.com/narad-mq/narad/internal/queue/schedule"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
@@ -32,10 +34,15 @@ type scheduler struct {
 	reading produceLock        // held while the log is scanned or the start file is written; taken before the produce lock
 	saved   int64              // the offset in the start file, -1 = unknown; guarded by reading
 
-	mu    sync.Mutex // guards state and wakeAt; held across I/O; taken after the produce lock, before the queue lock
+	mu    sync.Mutex // guards the fields up to cancelling; held across I/O; taken after the produce lock, before the queue lock
 	state *schedule.Schedule
 	// wakeAt is the due time for which runSchedule sleeps.
 	wakeAt int64
+	// keys has the idempotency keys of the pending messages and of those in released; see heldKeys.
+	keys     *dedup.KeyMap
+	released bitset.Set // the released messages with such a key, from the frontier on
+	// cancelling has the messages that Cancel has settled, until their cancellation is committed.
+	cancelling bitset.Set
 
 	pending   atomic.Int64 // state.Len
 	start     atomic.Int64 // state.Start
@@ -69,7 +76,7 @@ func (p *Partition) startScheduler(files *schedule.Files, from, saved int64) *sc
 	ctx, stop := context.WithCancel(context.Background())
 	s := &scheduler{
 		files: files, stop: stop, poke: make(chan struct{}, 1), reading: newProduceLock(), saved: saved,
-		state: schedule.New(from, files),
+		state: schedule.New(from, files), keys: dedup.NewKeyMap(p.opts.Dedup),
 	}
 	s.start.Store(from)
 	s.rehide.Store(-1)
@@ -82,6 +89,7 @@ func (p *Partition) startScheduler(files *schedule.Files, from, saved int64) *sc
 func (p *Partition) closeSchedule() {
 	if s := p.scheduler.Load(); s != nil {
 		s.stop()
+		s.keys.Close()
 		s.files.Close()
 	}
 }
@@ -161,7 +169,7 @@ func (p *Partition) saveStart(ctx context.Context, s *scheduler) error {
 		return err
 	}
 	defer s.reading.Unlock()
-	start := min(s.start.Load(), p.firstHidden())
+	start := min(p.oldestHeld(s), p.firstHidden())
 	if start == s.saved {
 		return nil
 	}
@@ -207,12 +215,23 @@ func (p *Partition) scanSchedule(ctx context.Context, s *scheduler) error {
 			state.SkipTo(next)
 			p.hide(hidden)
 		})
+		_ = s.keys.MakeRoom() // on failure the keys stay in memory, and produces of further keys are rejected
 	})
 }
 
-// apply shows the schedule one record, and appends its offset to hidden if it is hidden. The caller holds mu.
+// apply shows the schedule one record, and appends the offsets that it hides to hidden. The caller holds mu.
 func (s *scheduler) apply(hidden []int64, offset int64, r *commitlog.Record) []int64 {
-	if s.state.Apply(offset, &r.Content).Kind > model.Released {
+	m := s.state.Apply(offset, &r.Content)
+	switch {
+	case m.Kind == model.Cancelled && m.Replaces >= 0:
+		s.cancelling.Remove(m.Replaces, m.Replaces+1)
+		hidden = append(hidden, m.Replaces)
+	case m.Kind != model.Unmarked && r.DedupID.HasKey():
+		if s.keys.Put(r.DedupID, offset, r.CommittedAt); m.Kind == model.Released {
+			s.released.Add(offset)
+		}
+	}
+	if m.Kind > model.Released {
 		return append(hidden, offset)
 	}
 	return hidden
@@ -307,6 +326,7 @@ func (p *Partition) noteCommit(first int64, recs []commitlog.Record, err error) 
 		}
 		p.hide(hidden)
 	})
+	_ = s.keys.MakeRoom() // as in scanSchedule
 }
 
 // rehideFrom has the scheduler find the hidden records again that a seek to offset made the lease table forget.
@@ -363,6 +383,7 @@ func (p *Partition) commitOwn(ctx context.Context, s *scheduler, build func() []
 		}
 		first, err := p.store(recs)
 		p.noteCommit(first, recs, err)
+		p.dedup.Replace(first, recs, err == nil)
 		return err
 	})
 }

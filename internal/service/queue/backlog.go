@@ -89,7 +89,7 @@ func (b *Browser) Replay(ctx context.Context, from router.PageCursor, limit int)
 func (s *Service) Purge(ctx context.Context, by request.Caller, topic string, partition int, q model.PurgeRequest) (done model.Purged, err error) {
 	err = s.manage(ctx, by, topic, func(ctx context.Context, view *model.TopicView) (err error) {
 		if q.Leased || q.Keys { // an older leader would ignore both
-			if err := s.requireRetries(ctx); err != nil {
+			if err := s.requireFormat3(ctx); err != nil {
 				return err
 			}
 		}

@@ -17,11 +17,11 @@ func (s *Service) allowTerms(ctx context.Context, req *model.ConsumeRequest) err
 	if _, err := s.topic(req.Topic); err != nil {
 		return err
 	}
-	return s.requireRetries(ctx)
+	return s.requireFormat3(ctx)
 }
 
-// requireRetries returns nil once the cluster may use delays, dead letters and chosen leases.
-func (s *Service) requireRetries(ctx context.Context) error {
+// requireFormat3 returns nil once the cluster may use delays, dead letters, chosen leases and cancellation.
+func (s *Service) requireFormat3(ctx context.Context) error {
 	if s.opts.RequireFormat == nil {
 		return nil
 	}
@@ -48,7 +48,7 @@ func (st *Settler) prepare(ctx context.Context, s model.Settlement) (model.Settl
 		s.Timed = false // it asks for what a plain nack does
 	}
 	if s.Timed || s.Dead || s.ByOffset {
-		err = st.s.requireRetries(ctx)
+		err = st.s.requireFormat3(ctx)
 	}
 	return s, err
 }

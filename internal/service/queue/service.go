@@ -52,6 +52,7 @@ type Router interface {
 	Offsets(ctx context.Context, view *model.TopicView, partition int, at int64) (router.Offsets, error)
 	Purge(ctx context.Context, view *model.TopicView, partition int, q model.PurgeRequest) (model.Purged, error)
 	Seek(ctx context.Context, view *model.TopicView, partition int, at int64) (router.Offsets, error)
+	Cancel(ctx context.Context, view *model.TopicView, q model.CancelRequest) error
 }
 
 // Options configures a Service.

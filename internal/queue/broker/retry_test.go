@@ -24,7 +24,7 @@ func TestQ2ARetryWakesAWaitingConsumer(t *testing.T) {
 	}
 }
 
-func TestSQS108And109ByOffsetAndLeasesOfZero(t *testing.T) {
+func TestQ3ByOffsetAndLeasesOfZero(t *testing.T) {
 	r := newRig(t)
 	r.create(view("t", 3))
 	r.commit("t", 0, "a", "b")

@@ -39,7 +39,7 @@ func TestQ4BackoffCountsOnlyNacksWithoutADelay(t *testing.T) {
 	}
 }
 
-func TestSQS117ALeaseCanDieLate(t *testing.T) {
+func TestQ5ALeaseCanDieLate(t *testing.T) {
 	table := retryTable(Caps{MaxInFlight: 9, MaxAckedAhead: 9, Visibility: 10, DeadLetters: true, MaxDeliveries: 1})
 	table.Reserve(nil, 0, 3, 1)
 	table.ReserveOn(model.LeaseTerms{Marks: model.DiesLate}, nil, 0, 3, 2)
@@ -69,7 +69,7 @@ func TestQ7DyingRecordsCountAgainstNoCapUpToTheirBound(t *testing.T) {
 
 // After any history, each record is in one state, Changes add up to Entries, and a
 // leadership transfer keeps the entries.
-func TestSQS108EveryStateSurvivesRandomSettlements(t *testing.T) {
+func TestQ2EveryStateSurvivesRandomSettlements(t *testing.T) {
 	const hwm = 40
 	caps := Caps{MaxInFlight: 12, MaxAckedAhead: 30, Visibility: 50 * time.Millisecond, DeadLetters: true, MaxDeliveries: 4, Backoff: []int64{20}}
 	for seed := range uint64(100) {

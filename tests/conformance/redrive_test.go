@@ -87,6 +87,7 @@ var redriveChecks = map[string]check{
 		}
 		p.ask(s, "GET /v1/topics/"+from, "").is(200, "").mentions("redrives", 0)
 		redriveToSources(p)
+		redriveInOrder(p)
 	},
 	"Q-8a": func(p *probe) {
 		s := p.server()
@@ -216,5 +217,23 @@ func redriveToSources(p *probe) {
 	p.holds(s, gone, 0, 0)
 	for _, source := range []string{first, second} {
 		p.ask(s, "GET /v1/topics/"+source+"/consume", "").mentions("narad-", 0).says(200, `"delivery_count":1`, `"key":"k"`)
+	}
+}
+
+// redriveInOrder: a key keeps its order between ordered topics, and is free in the source afterwards.
+func redriveInOrder(p *probe) {
+	s := p.server()
+	from, to := p.newTopic(s, `"ordering":"key"`), p.newTopic(s, `"ordering":"key"`)
+	for _, payload := range []string{"1", "2", "3"} {
+		p.produce(s, from, "?key=k", payload)
+	}
+	p.settle(s, from, p.take(s, from, "").Handle, "0").is(204, "")
+	p.wantRedrive(p.redriven(s, from, fmt.Sprintf(`{"to":%q,"limit":2}`, to)), "completed", 2, 0, 0)
+	for i, topic := range []string{to, to, from} {
+		m := p.take(s, topic, "")
+		if string(m.Payload) != fmt.Sprint(i+1) {
+			p.Errorf("%+v, want message %d", m, i+1)
+		}
+		p.settle(s, topic, m.Handle, "").is(204, "")
 	}
 }

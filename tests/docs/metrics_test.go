@@ -128,6 +128,9 @@ func TestMetricsDocument(t *testing.T) {
 			}
 		}
 	}
+	if _, err := c.Redrive(ctx, "orders", client.RedriveOptions{}); err != nil { // moves nothing, because no message is a dead letter
+		t.Fatal(err)
+	}
 	want := documented(t)
 	for _, name := range rare {
 		if want[name] == "" {

@@ -54,9 +54,9 @@ const (
 )
 
 var (
-	errNackOnly   = request.Invalid("a delay, a reason and dead belong to a nack; use POST /v1/topics/{topic}/nack")
-	errExtendOnly = request.Invalid("the length of a lease belongs to an extend; use POST /v1/topics/{topic}/extend")
-	errTwoTimes   = request.Invalid("the request gives its duration more than once")
+	errNackOnly   = &apiError{Status: 400, Code: request.CodeInvalid, Text: "invalid argument: a delay, a reason and dead belong to a nack; use POST /v1/topics/{topic}/nack"}
+	errExtendOnly = &apiError{Status: 400, Code: request.CodeInvalid, Text: "invalid argument: the length of a lease belongs to an extend; use POST /v1/topics/{topic}/extend"}
+	errTwoTimes   = &apiError{Status: 400, Code: request.CodeInvalid, Text: "invalid argument: the request gives its duration more than once"}
 )
 
 // settlement returns what the query asks for on the route of op. The parameter extend can turn an

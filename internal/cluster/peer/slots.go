@@ -247,7 +247,7 @@ func (c *Client) settleDetailed(ctx context.Context, addr string, list []settlem
 	}
 	for i, s := range list {
 		if s.detailed() {
-			errs = slices.Insert(errs, i, error(errNoDetails))
+			errs = slices.Insert(errs, i, errNoDetails())
 		}
 	}
 	return errs, nil

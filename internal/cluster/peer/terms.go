@@ -82,5 +82,7 @@ func (e *entry) decodeDetails(d *noderpc.Decoder) {
 }
 
 // errNoDetails is the result of a settlement with details that its leader does not know.
-var errNoDetails = toStatusError(noderpc.OpAckBatch,
-	fmt.Errorf("%w: the partition's leader runs a release that cannot delay a nack, keep its reason or choose the length of a lease", model.ErrHeldBack))
+func errNoDetails() error {
+	return toStatusError(noderpc.OpAckBatch,
+		fmt.Errorf("%w: the partition's leader runs a release that cannot delay a nack, keep its reason or choose the length of a lease", model.ErrHeldBack))
+}

@@ -70,7 +70,7 @@ func (a Attributes) Mark() Mark {
 func (a Attributes) Hidden() bool { return len(a) > 0 && a.Mark().Kind > Released }
 
 // FirstOffset returns the offset that the message's producer was told. It differs from Offset if the
-// message was scheduled (SQS-113).
+// message was scheduled (Q-10b).
 func (m *Message) FirstOffset() int64 {
 	if first := m.Attrs.Mark().First; first >= 0 {
 		return first

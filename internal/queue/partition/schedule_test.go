@@ -180,7 +180,7 @@ func TestQ10ReadersPassOverHiddenRecords(t *testing.T) {
 	})
 }
 
-func TestSQS113TopicDelayKeepsTheOrder(t *testing.T) {
+func TestQ10aTopicDelayKeepsTheOrder(t *testing.T) {
 	var delay atomic.Int64
 	ordered := func(o *Options) { o.Delay = func() (int64, bool) { return delay.Load(), true } }
 	scheduleTest(t, func(t *testing.T, r *rig) {

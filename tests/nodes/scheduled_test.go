@@ -18,7 +18,7 @@ import (
 func (w *world) schedule(r *rand.Rand, payload string, delay time.Duration) {
 	m := ingress.Message{Partition: ingress.AnyPartition, IdempotencyKey: payload}
 	m.Payload, m.Attrs = []byte(payload), m.Attrs.WithDueAt(time.Now().Add(delay).UnixMilli())
-	for ; ; clock.Sleep(w.t.Context(), clock.Real(), 20 * time.Millisecond) {
+	for ; ; clock.Sleep(w.t.Context(), clock.Real(), 20*time.Millisecond) {
 		w.mu.Lock()
 		in := w.nodes[r.IntN(len(w.nodes))].in
 		w.mu.Unlock()
@@ -105,7 +105,7 @@ func scheduledUnderFaults(t *testing.T, seed uint64, copies int) {
 			r := rand.New(rand.NewPCG(seed, 3))
 			for n := range 200 {
 				w.schedule(r, fmt.Sprint(n), time.Duration(r.IntN(8000))*time.Millisecond)
-				clock.Sleep(w.t.Context(), clock.Real(), time.Duration(r.IntN(50)) * time.Millisecond)
+				clock.Sleep(w.t.Context(), clock.Real(), time.Duration(r.IntN(50))*time.Millisecond)
 			}
 		})
 		r := rand.New(rand.NewPCG(seed, 2))

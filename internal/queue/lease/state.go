@@ -46,7 +46,8 @@ type Waiting struct {
 // State returns the table's state at now.
 func (t *Table) State(now int64) State {
 	t.expire(now)
-	s := State{Position: t.Position(nil), Next: t.fresh(), Tied: t.tiedRuns()}
+	next := t.fresh() // before the position is taken, because it may settle hidden records
+	s := State{Position: t.Position(nil), Next: next, Tied: t.tiedRuns()}
 	for _, d := range t.due {
 		if t.live(d) {
 			l := t.leases[d.offset]

@@ -37,6 +37,7 @@ func delayedBacklog(p *probe) {
 	topic, ms := p.leased(s, 2, `"visibility_timeout_ms":600000`)
 	at := " /v1/topics/" + topic
 	p.ask(s, "POST"+at+"/ack?extend=0&retry_after=1h&reason=smtp+%22down%22&receipt_handle="+ms[0].Handle, "").is(204, "")
+	p.ask(s, "POST"+at+"/produce?partition=0&committed=true&delay=2h", `"later"`, "Narad-Header-Kind: mail").is(200, "")
 	p.ask(s, "POST"+at+"/produce?partition=0&committed=true", `"now"`).is(200, "")
 	depths := func(ready, leased, delayed int) {
 		p.Helper()
@@ -44,10 +45,10 @@ func delayedBacklog(p *probe) {
 		p.ask(s, "GET"+at, "").says(200, want)
 		p.ask(s, listing(topic), "").says(200, want)
 	}
-	depths(1, 1, 1)
+	depths(1, 1, 2)
 	metrics := p.ask(reach(p.owner(s, topic, 0)).as(s.user, s.password), "GET /metrics", "").body
 	_, rest, _ := strings.Cut(metrics, fmt.Sprintf("narad_topic_delayed_messages{topic=%q} ", topic))
-	if value, _, _ := strings.Cut(rest, "\n"); value != "1" {
+	if value, _, _ := strings.Cut(rest, "\n"); value != "2" {
 		p.Errorf("narad_topic_delayed_messages is %q", value)
 	}
 
@@ -63,17 +64,21 @@ func delayedBacklog(p *probe) {
 		}
 		Next string
 	}
-	var retry page
+	var retry, scheduled page
 	a := p.ask(s, "GET"+at+"/messages?state=delayed&limit=1", "").wants(200, &retry)
 	if m := retry.Messages; len(m) != 1 || m[0].ID == "" || m[0].Count != 1 || m[0].Reason != `smtp "down"` || m[0].Due <= 0 || m[0].Due > hourMS || m[0].Lease != 0 {
 		a.fatalf("want the message that waits for a retry")
+	}
+	a = p.ask(s, "GET"+at+"/messages?state=delayed&after="+retry.Next, "").wants(200, &scheduled)
+	if m := scheduled.Messages; len(m) != 1 || m[0].Count != 0 || len(m[0].Headers) != 1 || m[0].Due <= hourMS || m[0].Due > 2*hourMS || scheduled.Next != "" {
+		a.fatalf("want the scheduled message")
 	}
 	p.ask(s, "GET"+at+"/messages?state=dead", "").says(400, "ready, leased or delayed")
 
 	p.ask(s, "POST"+at+"/purge?leased=true&acked_only=true", "").says(400, "one of the two")
 	p.ask(s, "POST"+at+"/purge?acked_only=true", "").says(200, `"purged":0`)
-	depths(1, 1, 1)
-	p.ask(s, "POST"+at+"/purge", "").says(200, `"purged":2`)
+	depths(1, 1, 2)
+	p.ask(s, "POST"+at+"/purge", "").says(200, `"purged":3`)
 	depths(0, 1, 0)
 	p.ask(s, "POST"+at+"/purge?leased=true", "").says(200, `"purged":1`)
 	depths(0, 0, 0)

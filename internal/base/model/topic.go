@@ -61,18 +61,18 @@ type Topic struct {
 type TopicSettings struct {
 	RetentionMS         *int64   `json:"retention_ms,omitempty"`
 	VisibilityTimeoutMS *int64   `json:"visibility_timeout_ms,omitempty"`
-	DedupWindowMS       *int64   `json:"dedup_window_ms,omitempty"`
 	MaxInFlight         *int     `json:"max_in_flight_per_partition,omitempty"`
 	MaxAckedAhead       *int     `json:"max_acked_ahead_per_partition,omitempty"`
 	Replicas            *int     `json:"replicas,omitempty"`
 	MinInSync           *int     `json:"min_in_sync,omitempty"`
 	Ordering            *string  `json:"ordering,omitempty"`
+	DedupWindowMS       *int64   `json:"dedup_window_ms,omitempty"`
 	Paused              *bool    `json:"paused,omitempty"`
 	MaxAgeMS            *int64   `json:"max_age_ms,omitempty"`
-	MaxDeliveries       *int     `json:"max_deliveries,omitempty"`
-	DeadLetterTopic     *string  `json:"dead_letter_topic,omitempty"`
-	RetryBackoffMS      *[]int64 `json:"retry_backoff_ms,omitempty"`
 	DelayMS             *int64   `json:"delay_ms,omitempty"`
+	MaxDeliveries       *int     `json:"max_deliveries,omitempty"`
+	RetryBackoffMS      *[]int64 `json:"retry_backoff_ms,omitempty"`
+	DeadLetterTopic     *string  `json:"dead_letter_topic,omitempty"`
 }
 
 // topicSettings has the rules of each setting, in the order in which they are checked (TV-4 to TV-9).

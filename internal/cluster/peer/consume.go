@@ -154,7 +154,7 @@ func (c *Client) Take(ctx context.Context, addr string, r ConsumeRequest) (got [
 	return got, backlogged, err
 }
 
-// Read replays one record. It returns false if the offset has not been written yet.
+// Read replays the message at an offset, or the next one if that record is hidden. It returns false at the log end.
 func (c *Client) Read(ctx context.Context, addr, topic string, partition int, offset int64) (model.Message, bool, error) {
 	if offset < 0 {
 		return model.Message{}, false, fmt.Errorf("%w: offset %d", model.ErrInvalid, offset)
@@ -165,7 +165,7 @@ func (c *Client) Read(ctx context.Context, addr, topic string, partition int, of
 		return model.Message{}, false, err
 	}
 	got := out[0].Message
-	if len(out) > 1 || got.Partition != partition || got.Offset != offset {
+	if len(out) > 1 || got.Partition != partition || got.Offset < offset {
 		return model.Message{}, false, fmt.Errorf("%s at %s: %d messages, first %d/%d, for a replay of %d/%d",
 			noderpc.OpConsume, addr, len(out), got.Partition, got.Offset, partition, offset)
 	}

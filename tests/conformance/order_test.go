@@ -37,6 +37,7 @@ var orderChecks = map[string]check{
 		topic := p.newTopic(s, byKey, `"partitions":1`)
 		p.ask(s, "GET /v1/topics/"+topic, "").says(200, `"ordering":"key"`)
 		p.ask(s, "PATCH /v1/topics/"+topic, `{"ordering":""}`).says(400, "ordering is fixed")
+		p.ask(s, "PATCH /v1/topics/"+topic, `{"ordering":"key"}`).says(200, `"ordering":"key"`)
 
 		p.produceKeyed(s, topic, "a1 b1 a2 a3 a4 _1 _2")
 		a := p.takeInOrder(s, topic, 3, "a1 a2 a3")

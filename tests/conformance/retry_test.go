@@ -54,6 +54,14 @@ var retryChecks = map[string]check{
 			invalidRetry("POST /v1/topics/{t}/ack", one+`"dead":true}`, "…belong to a nack…"),
 			invalidRetry("POST /v1/topics/{t}/nack", one+`"retry_after_ms":43200001}`, "retry_after_ms must be…"),
 			invalidRetry("POST /v1/topics/{t}/nack?retry_after=1s", one+`"retry_after_ms":1}`, "…more than once"))
+
+		topic, dead := p.withDeadLetters(s, 5, tenMinuteLeases)
+		p.produce(s, topic, "", "1")
+		p.settleAt(s, topic, "ack", p.take(s, topic, "").Handle, "&extend=0&dead=true").is(204, "")
+		p.take(s, dead, "")
+		p.produce(s, topic, "", "2")
+		p.ask(s, "POST /v1/topics/"+topic+"/nack", `{"receipt_handles":["`+p.take(s, topic, "").Handle+`"],"dead":true}`).says(200, `[{"status":204}]`)
+		p.take(s, dead, "")
 	},
 	"Q-3": func(p *probe) {
 		s := p.server()
@@ -78,6 +86,8 @@ var retryChecks = map[string]check{
 		}
 		p.settleAt(s, topic, "extend", m.Handle, "&visibility_timeout=12h").is(204, "")
 		leasedFor(11*time.Hour, 12*time.Hour)
+		p.settleAt(s, topic, "ack", m.Handle, "&extend=true&visibility_timeout=9h").is(204, "")
+		leasedFor(8*time.Hour, 9*time.Hour)
 		p.ask(s, "POST /v1/topics/"+topic+"/extend", `{"lease_ms":7200000,"receipt_handles":["`+m.Handle+`"]}`).says(200, `[{"status":204}]`)
 		leasedFor(time.Hour, 2*time.Hour)
 

@@ -143,8 +143,10 @@ func (p *Partition) release(ctx context.Context, s *scheduler, now int64) (relea
 	}
 	slices.SortFunc(byOffset, func(a, b *schedule.Entry) int { return cmp.Compare(a.Offset, b.Offset) })
 	copies := make(map[int64]commitlog.Record, len(due))
+	picker := p.log.Picker()
+	defer picker.Close()
 	for _, e := range byOffset {
-		r, err := p.log.Read(e.Offset)
+		r, err := picker.Read(e.Offset)
 		if err == nil {
 			copies[e.Offset] = p.successor(&r, model.Released)
 		} else if retry, ok := p.unreadableScheduled(s, e.Offset, err); ok {
@@ -153,6 +155,7 @@ func (p *Partition) release(ctx context.Context, s *scheduler, now int64) (relea
 			return false, false, err
 		}
 	}
+	picker.Close() // the commit may wait for replicas
 	recs := make([]commitlog.Record, 0, len(copies))
 	for _, e := range due {
 		if r, ok := copies[e.Offset]; ok {

@@ -1160,6 +1160,9 @@ paths:
           description: Older form of the extend route (true, 1, or the new length of the lease, such as 2m) and the nack route (0). If false or absent, the request acks.
           schema:
             type: string
+            anyOf:
+              - enum: ["false", "true", "0", "1"]
+              - pattern: "^[0-9.]+[a-zµ]"
         - $ref: "#/components/parameters/lease"
         - $ref: "#/components/parameters/visibilityTimeout"
         - $ref: "#/components/parameters/retryAfter"

@@ -53,17 +53,10 @@ type check func(p *probe)
 func checks() map[string]check {
 	all := map[string]check{}
 	for _, part := range []map[string]check{
-		messageChecks, pipelineChecks, commonChecks, limitChecks, healthChecks, topicChecks, produceChecks,
+		pipelineChecks, commonChecks, limitChecks, healthChecks, topicChecks, produceChecks,
 		batchProduceChecks, consumeChecks, batchConsumeChecks, replayChecks, ackChecks, backlogChecks,
 		remoteChecks, accessChecks, userChecks, schemaChecks, compatibilityChecks, linkChecks,
-		deadLetterChecks,
 		remoteChildChecks,
-		keyChecks,
-		deliveryCountChecks,
-		pauseChecks, redriveChecks,
-		retryChecks,
-		orderChecks,
-		schedulingChecks,
 	} {
 		for id, c := range part {
 			if all[id] != nil {

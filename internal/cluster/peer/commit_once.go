@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
@@ -35,9 +34,6 @@ func encodeReceipt(r model.Receipt) (e noderpc.Encoder) {
 		e.AppendU8(uint8(result.Outcome))
 		e.AppendI64(result.Offset)
 	}
-	if slices.ContainsFunc(r.Results, func(r model.Result) bool { return !r.FirstID.IsZero() }) {
-		appendMessageIDs(&e, len(r.Results), func(i int) *model.MessageID { return &r.Results[i].FirstID })
-	}
 	return e
 }
 
@@ -53,7 +49,6 @@ func decodeReceipt(d *noderpc.Decoder, records int) (model.Receipt, error) {
 			return r, fmt.Errorf("unknown outcome %d", result.Outcome)
 		}
 	}
-	decodeMessageIDs(d, n, func(i int) *model.MessageID { return &r.Results[i].FirstID })
 	return r, d.Err()
 }
 

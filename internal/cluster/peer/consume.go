@@ -55,13 +55,6 @@ func (m *consumeMessage) encode(e *noderpc.Encoder) ([]shape, error) {
 	e.AppendI64(m.offset)
 	e.AppendU32(uint32((m.Wait + time.Millisecond - 1) / time.Millisecond))
 	plain := shape{0, len(*e)}
-	if m.hasTerms() {
-		e.AppendBool(m.Claim)
-		e.AppendI32(int32(m.Max))
-		e.AppendStr(m.Claimer)
-		appendTerms(e, m.Terms)
-		return []shape{{featureTerms, len(*e)}}, nil
-	}
 	if !m.Claim && m.Max <= 1 {
 		return []shape{plain}, nil
 	}
@@ -88,9 +81,6 @@ func decodeConsume(d *noderpc.Decoder, level model.ReleaseLevel) (m consumeMessa
 	if supports(level, featureClaimer) && d.More() {
 		m.Claimer = d.Str()
 	}
-	if supports(level, featureTerms) && d.More() {
-		m.Terms = decodeTerms(d)
-	}
 	if !m.Claim {
 		m.Claimer = ""
 	}
@@ -110,7 +100,7 @@ func (m *consumeMessage) check() error {
 	if err := bounded("claimer", m.Claimer, nameBytesMax); err != nil {
 		return err
 	}
-	return cmp.Or(m.Terms.Check(), topicName(m.Topic))
+	return topicName(m.Topic)
 }
 
 // consumeGate picks the gate for a consume. A request that may wait holds no slot (NET-5).
@@ -154,7 +144,7 @@ func (c *Client) Take(ctx context.Context, addr string, r ConsumeRequest) (got [
 	return got, backlogged, err
 }
 
-// Read replays the message at an offset, or the next one if that record is hidden. It returns false at the log end.
+// Read replays one record. It returns false if the offset has not been written yet.
 func (c *Client) Read(ctx context.Context, addr, topic string, partition int, offset int64) (model.Message, bool, error) {
 	if offset < 0 {
 		return model.Message{}, false, fmt.Errorf("%w: offset %d", model.ErrInvalid, offset)
@@ -165,7 +155,7 @@ func (c *Client) Read(ctx context.Context, addr, topic string, partition int, of
 		return model.Message{}, false, err
 	}
 	got := out[0].Message
-	if len(out) > 1 || got.Partition != partition || got.Offset < offset {
+	if len(out) > 1 || got.Partition != partition || got.Offset != offset {
 		return model.Message{}, false, fmt.Errorf("%s at %s: %d messages, first %d/%d, for a replay of %d/%d",
 			noderpc.OpConsume, addr, len(out), got.Partition, got.Offset, partition, offset)
 	}
@@ -193,12 +183,7 @@ func (c *Client) consume(ctx context.Context, addr string, budget time.Duration,
 	if err != nil {
 		return nil, BacklogUnknown, fmt.Errorf("%s at %s: response: %w", noderpc.OpConsume, addr, err)
 	}
-	backlogged := decodeBacklogged(d)
-	decodeMessageIDs(d, len(out), func(i int) *model.MessageID { return &out[i].ID })
-	if m.hasTerms() {
-		decodeFirstDeliveries(d, out)
-	}
-	return out, backlogged, nil
+	return out, decodeBacklogged(d), nil
 }
 
 // deliveryBytesMin is the encoded size of a delivery without key and payload: partition, offset,
@@ -305,9 +290,7 @@ func serveRead(ctx context.Context, q Queue, m consumeMessage) (noderpc.Response
 	if err != nil || !ok {
 		return empty(), err
 	}
-	ds := []model.Delivery{{Message: got}}
-	res, _ := deliver(ds)
-	appendAfterDeliveries(&res.Body, BacklogUnknown, ds)
+	res, _ := deliver([]model.Delivery{{Message: got}})
 	return res, nil
 }
 
@@ -324,14 +307,8 @@ func serveConsume(ctx context.Context, q Queue, r ConsumeRequest) (noderpc.Respo
 		return empty(), nil
 	}
 	res, n := deliver(got)
-	backlogged := BacklogUnknown
 	if r.Partition == AnyPartition {
-		backlogged = q.Backlogged(r.Topic)
-	}
-	if r.hasTerms() {
-		appendFirstDeliveries((*noderpc.Encoder)(&res.Body), backlogged, got[:n])
-	} else {
-		appendAfterDeliveries(&res.Body, backlogged, got[:n])
+		(*noderpc.Encoder)(&res.Body).AppendI32(int32(q.Backlogged(r.Topic)))
 	}
 	hs := handles(got)
 	if n < len(hs) {
@@ -343,7 +320,7 @@ func serveConsume(ctx context.Context, q Queue, r ConsumeRequest) (noderpc.Respo
 
 // deliver encodes the response and returns how many of ds it carries.
 func deliver(ds []model.Delivery) (noderpc.Response, int) {
-	size := 2*lengthBytes + backloggedBytes + len(ds)*messageIDBytes
+	size := lengthBytes + backloggedBytes
 	for i := range ds {
 		size += deliverySize(&ds[i])
 	}

@@ -4,7 +4,6 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/queue/lease"
 	"github.com/narad-mq/narad/internal/queue/partition"
 )
@@ -19,7 +18,6 @@ type waiter struct {
 	pin        int  // partition, or anyPartition
 	max        int  // the most messages it can take
 	referable  bool // may be referred to other partition leaders
-	terms      model.LeaseTerms
 	prev, next *waiter
 	list       *fifo // nil once it left or was served
 

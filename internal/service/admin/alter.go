@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -22,9 +21,9 @@ func (s *Service) AlterTopic(ctx context.Context, by request.Caller, name string
 		return topic, err
 	}
 	defer s.Leader.WaitUntilShown(ctx)
-	denied := cmp.Or(s.mayManage(by, name), s.checkFormat(req.TopicSettings))
+	denied := s.mayManage(by, name)
 	if err = denied; err == nil {
-		topic, err = alterTopic().run(ctx, s, by, peer.Change{Topic: name, Force: req.AllowCycle}, req)
+		topic, err = alterTopic().run(ctx, s, by, peer.Change{Topic: name}, req)
 	}
 	groups := req.Groups()
 	if err == nil {
@@ -60,7 +59,7 @@ func (s *Service) auditAlter(by request.Caller, topic string, groups []string, s
 func alterTopic() change[topics.AlterRequest, model.Topic] {
 	return change[topics.AlterRequest, model.Topic]{op: noderpc.OpAlterTopic, name: "alter topic", status: 200,
 		apply: func(s *Service, ctx context.Context, ch peer.Change, req topics.AlterRequest) (topic model.Topic, err error) {
-			req.Caller, req.AllowCycle = ch.Caller, ch.Force
+			req.Caller = ch.Caller
 			applied := 0
 			for _, step := range req.Steps() {
 				if topic, err = shown(s.Topics.Alter(ctx, ch.Topic, step)); err != nil {

@@ -15,8 +15,13 @@ import (
 type Depth struct {
 	Ready              int64         `json:"ready"`
 	Leased             int64         `json:"leased"`
-	OldestReadyAge     time.Duration `json:"-"` // time since it was committed; 0 if no message is ready
-	OldestUnsettledAge time.Duration `json:"-"` // the same for the oldest message that is ready or leased
+	Delayed            int64         `json:"delayed"` // scheduled, or waiting for a retry
+	OldestReadyAge     time.Duration `json:"-"`       // time since it was committed; 0 if no message is ready
+	OldestUnsettledAge time.Duration `json:"-"`       // the same for the oldest unacked message that is not scheduled
+
+	// BlockedBy names the topic setting that keeps ready messages from being delivered:
+	// max_in_flight_per_partition or max_acked_ahead_per_partition. "" = none does.
+	BlockedBy string `json:"blocked_by,omitempty"`
 
 	// Pending is how many messages are accepted and not yet visible to consumers. It is set for
 	// a topic as a whole, not for its partitions.
@@ -27,6 +32,7 @@ type Depth struct {
 type PeekOptions struct {
 	Pin          Pin  // restricts the peek to one partition
 	Leased       bool // selects leased messages instead of ready ones
+	Delayed      bool // selects delayed messages instead: those that are scheduled or wait for a retry
 	PreviewBytes int  // bytes to return of each payload, up to 1 MiB; 0 = 1,024
 }
 
@@ -36,7 +42,9 @@ type Peeked struct {
 	Delivery
 	Size        int
 	Age         time.Duration // time since the message was committed
-	LeaseEndsIn time.Duration // 0 if the message is ready
+	LeaseEndsIn time.Duration // 0 unless the message is leased
+	DueIn       time.Duration // 0 unless the message is delayed
+	LastReason  string        // of the last nack
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
@@ -45,10 +53,12 @@ func (p *Peeked) UnmarshalJSON(b []byte) (err error) {
 		return err
 	}
 	return json.Unmarshal(b, &struct {
-		Size  *int    `json:"size"`
-		Age   *millis `json:"age_ms"`
-		Lease *millis `json:"lease_ends_in_ms"`
-	}{&p.Size, (*millis)(&p.Age), (*millis)(&p.LeaseEndsIn)})
+		Size   *int    `json:"size"`
+		Age    *millis `json:"age_ms"`
+		Lease  *millis `json:"lease_ends_in_ms"`
+		Due    *millis `json:"due_in_ms"`
+		Reason *string `json:"last_reason"`
+	}{&p.Size, (*millis)(&p.Age), (*millis)(&p.LeaseEndsIn), (*millis)(&p.DueIn), &p.LastReason})
 }
 
 // peekPageSize is how many messages one request of a Peek asks for.
@@ -61,7 +71,10 @@ func (c *Client) Peek(ctx context.Context, topic string, o PeekOptions) iter.Seq
 		q := o.Pin.query()
 		q.Set("limit", strconv.Itoa(peekPageSize))
 		if o.Leased {
-			q.Set("state", "leased")
+			q.Add("state", "leased")
+		}
+		if o.Delayed { // with both, the server rejects the request
+			q.Add("state", "delayed")
 		}
 		if o.PreviewBytes != 0 {
 			q.Set("preview_bytes", strconv.Itoa(o.PreviewBytes))
@@ -137,11 +150,12 @@ func (c *Client) offsets(ctx context.Context, r *request, in any) ([]Place, erro
 	return out.Offsets, err
 }
 
-// PurgeOptions configure Purge. The zero value acks all ready messages and keeps them on disk for replay.
+// PurgeOptions configure Purge. The zero value acks all ready and delayed messages and keeps them on disk for replay.
 type PurgeOptions struct {
 	Pin       Pin  // restricts the purge to one partition
 	Storage   bool // also deletes acked and purged messages from disk
 	AckedOnly bool // only deletes acked messages from disk, and keeps the ready ones
+	Leased    bool // also discards leased messages; their handles stop working
 }
 
 // Purged is the result of Purge.
@@ -153,12 +167,15 @@ type Purged struct {
 	Kept int64 `json:"kept"`
 }
 
-// Purge discards every message of a topic that is not leased. If the error is [Uncertain], the purge may be
-// partly applied. The client does not retry it then, because a retry would also discard newer messages.
+// Purge discards every message of a topic that is not leased; see [PurgeOptions]. If the error is [Uncertain],
+// the purge may be partly applied. The client does not retry it then, because a retry would also discard newer messages.
 func (c *Client) Purge(ctx context.Context, topic string, o PurgeOptions) (Purged, error) {
 	q := o.Pin.query()
 	q.Set("storage", strconv.FormatBool(o.Storage))
 	q.Set("acked_only", strconv.FormatBool(o.AckedOnly))
+	if o.Leased { // older servers reject the parameter
+		q.Set("leased", "true")
+	}
 	return fetch[Purged](ctx, c, &request{op: opChange, method: http.MethodPost, path: topicPath(topic, "/purge"), query: q, want: http.StatusOK}, nil)
 }
 

@@ -38,6 +38,7 @@ type request struct {
 type reply struct {
 	status    int
 	body      []byte
+	messageID string
 	attempts  int
 	uncertain bool // an earlier attempt may have taken effect
 }
@@ -174,7 +175,7 @@ func (c *Client) send(ctx context.Context, base string, r *request) (reply, erro
 	if err != nil {
 		return reply{}, &ConnError{Node: base, Sent: true, Err: fmt.Errorf("read response: %w", err)}
 	}
-	return reply{status: resp.StatusCode, body: b}, nil
+	return reply{status: resp.StatusCode, body: b, messageID: resp.Header.Get("Narad-Message-Id")}, nil
 }
 
 // open sends a request and returns a successful response, whose body the caller must close.

@@ -33,9 +33,10 @@ const (
 	settleWait = 5 * time.Second
 )
 
-// Handler processes one message. Returning nil acks the message. An error or a panic nacks it after a delay
-// that grows with its delivery count (see [WithBackoff]); it is then redelivered to any consumer, after the
-// messages that are already waiting. Returning [ErrLetLapse] neither acks nor nacks it.
+// Handler processes one message. Returning nil acks the message. An error or a panic nacks it, with the error's
+// text as the reason. The topic's RetryBackoff decides when it is redelivered, and its MaxDeliveries how often. On a
+// topic without RetryBackoff the nack itself waits, for a time that grows with the delivery count (see [WithBackoff]).
+// [RetryAfter] and [DeadLetter] decide for one message. Returning [ErrLetLapse] neither acks nor nacks it.
 //
 // The context is canceled when the grace period of a shutdown ends, and when the lease is lost. In the second
 // case its cause is [ErrLeaseLost], and the handler should stop because another consumer may have the message.
@@ -57,6 +58,9 @@ type ConsumeOptions struct {
 	Wait     time.Duration // duration of one long poll; default DefaultWait
 	Grace    time.Duration // time for running handlers to finish at shutdown; default DefaultGrace
 	Pin      Pin           // restricts the consumer to one partition
+	// Lease replaces the topic's visibility timeout for this consumer: 1 second to 12 hours. Leases are extended
+	// while their handlers run, so it is how long the messages of a crashed consumer stay hidden.
+	Lease time.Duration
 }
 
 func (o *ConsumeOptions) fill() error {
@@ -68,6 +72,8 @@ func (o *ConsumeOptions) fill() error {
 		return fmt.Errorf("narad client: consume: %d workers: want 1 to %d", o.Workers, workersMax)
 	case o.InFlight < o.Workers || o.InFlight > inFlightMax:
 		return fmt.Errorf("narad client: consume: InFlight %d with %d workers: want at least Workers, at most %d", o.InFlight, o.Workers, inFlightMax)
+	case o.Lease != 0 && (o.Lease < time.Second || o.Lease > leaseMax):
+		return fmt.Errorf("narad client: consume: a lease of %v: want 1s to 12h", o.Lease)
 	case min(o.Wait, o.Grace) < time.Millisecond:
 		return fmt.Errorf("narad client: consume: wait %v, grace %v: want 1ms or more, with a unit as in 30 * time.Second", o.Wait, o.Grace)
 	}
@@ -84,19 +90,26 @@ func (o *ConsumeOptions) fill() error {
 // nacked, or the attempts to do so have timed out. If a handler ignores the cancellation, Consume abandons it
 // and returns an error.
 //
-// Consume reads the topic's visibility timeout at the start, and again after a lost lease in case it changed.
+// On an ordered topic, the handlers of one key run one at a time and in order, whatever o.Workers is. After a
+// handler fails, the later messages of its key are not handled until the failed one is acked or dead-lettered.
+//
+// Consume reads the topic's settings at the start, and again after a lost lease or a failed handler in case they changed.
 func (c *Client) Consume(ctx context.Context, topic string, h Handler, o ConsumeOptions) error {
 	if err := o.fill(); err != nil {
 		return err
 	}
-	visibility, err := c.awaitVisibility(ctx, topic, o.Pin)
+	settings, err := c.awaitSettings(ctx, topic, o.Pin)
 	if err != nil {
 		if ctx.Err() != nil {
 			return nil
 		}
 		return fmt.Errorf("consume %s: %w", topic, err)
 	}
-	return newConsumer(c, topic, h, o, visibility).run(ctx)
+	k := newConsumer(c, topic, h, o, settings)
+	if settings.Ordering == OrderingKey {
+		k.order = &keyOrder{behind: map[string][]*lease{}}
+	}
+	return k.run(ctx)
 }
 
 // consumer is the state of one Consume call.
@@ -106,6 +119,7 @@ type consumer struct {
 	handle     Handler
 	opt        ConsumeOptions
 	visibility *visibility
+	order      *keyOrder // nil = the topic is not ordered
 
 	slots   *slots
 	work    chan *lease // leased messages for the next free worker; has room for every slot
@@ -121,11 +135,12 @@ type consumer struct {
 	busy   atomic.Int64 // handlers running
 }
 
-func newConsumer(c *Client, topic string, h Handler, o ConsumeOptions, visibility time.Duration) *consumer {
+func newConsumer(c *Client, topic string, h Handler, o ConsumeOptions, settings Topic) *consumer {
 	k := &consumer{
-		c: c, topic: topic, handle: h, opt: o, visibility: newVisibility(visibility),
+		c: c, topic: topic, handle: h, opt: o, visibility: newVisibility(cmp.Or(o.Lease, settings.VisibilityTimeout)),
 		slots: newSlots(o.InFlight), work: make(chan *lease, o.InFlight),
 	}
+	k.visibility.backoff.Store(len(settings.RetryBackoff) > 0)
 	k.leases = newLeases(k)
 	k.ackers = newSettler(k, modeAck)
 	k.nackers = newSettler(k, modeNack)
@@ -204,11 +219,11 @@ func (k *consumer) poll(ctx, receiving context.Context) error {
 		if n == 0 {
 			return nil
 		}
-		ds, err := k.c.Receive(receiving, k.topic, ReceiveOptions{Wait: k.opt.Wait, Max: n, Pin: k.opt.Pin})
+		ds, err := k.c.Receive(receiving, k.topic, ReceiveOptions{Wait: k.opt.Wait, Max: n, Pin: k.opt.Pin, Lease: k.opt.Lease})
 		now := time.Now()
 		k.slots.give(n - len(ds))
 		k.slots.waiting.Add(int64(len(ds)))
-		for _, l := range k.leases.add(ds, now) {
+		for _, l := range k.admit(k.leases.add(ds, now)) {
 			k.work <- l // has room for every slot
 		}
 		switch {
@@ -230,13 +245,18 @@ func (k *consumer) poll(ctx, receiving context.Context) error {
 
 // worker runs the handler on one message at a time. After ctx ends it nacks the messages instead.
 func (k *consumer) worker(ctx context.Context) {
-	for l := range k.work {
-		k.slots.taken()
+	run := func(l *lease) {
 		if ctx.Err() != nil {
+			if k.visibility.backoff.Load() {
+				l.nack.RetryAfter = RetryNow // it has not failed
+			}
 			k.nackers.put(l)
-			continue
+		} else {
+			k.process(ctx, l)
 		}
-		k.process(ctx, l)
+	}
+	for l := range k.work {
+		k.takeTurns(l, run)
 	}
 }
 
@@ -259,17 +279,22 @@ func (k *consumer) process(polling context.Context, l *lease) {
 // handleResult acks, nacks or abandons a message according to its handler's result.
 func (k *consumer) handleResult(polling context.Context, l *lease, err error) {
 	if err == nil {
+		l.handled = true
 		k.ackers.put(l)
 		return
 	}
 	about := []any{"topic", k.topic, "partition", l.d.Partition, "offset", l.d.Offset, "delivery", l.d.DeliveryCount, "err", err}
 	if errors.Is(err, ErrLetLapse) {
 		k.c.opt.log.Info("message will be redelivered when its lease expires", about...)
-		k.leases.drop(l)
-		k.slots.give(l.slots)
+		k.abandon(l)
 		return
 	}
 	k.c.opt.log.Warn("handler failed; message will be redelivered", about...)
+	k.visibility.markStale()
+	if l.nack = nackFor(err); l.nack.RetryAfter != 0 || l.nack.Dead || k.visibility.backoff.Load() {
+		k.nackers.put(l)
+		return
+	}
 	k.nackAfterDelay(polling, l)
 }
 

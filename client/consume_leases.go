@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -20,8 +21,13 @@ type lease struct {
 	lost   bool
 	cancel context.CancelCauseFunc // cancels the running handler; nil if none is running
 
-	slots     int  // slots held: 1, or 0 if it was freed during the nack delay
-	uncertain bool // an earlier ack or nack may have been applied; used only by its settler
+	nack      NackOptions // set before it is queued for a nack
+	slots     int         // slots held: 1, or 0 if it was freed during the nack delay
+	uncertain bool        // an earlier ack or nack may have been applied; used only by its settler
+
+	previous         *lease // on an ordered topic, the message of its key before it in its batch
+	handled          bool   // its handler returned nil
+	acked, ackFailed atomic.Bool
 }
 
 // leases tracks the messages that a consumer holds until they are queued for an ack or nack. It extends each
@@ -176,9 +182,13 @@ func (q *leases) extend(ctx context.Context, partition int, ls []*lease) {
 	}()
 	ctx, cancel := context.WithTimeout(ctx, max(q.k.visibility.get()/3, extendEvery))
 	defer cancel()
+	m := modeExtend
+	if length := q.k.opt.Lease; length != 0 {
+		m.extend = length.String()
+	}
 	for batch := range slices.Chunk(ls, ReceiveMax) {
 		now := time.Now()
-		errs, err := q.k.c.ExtendBatch(ctx, q.k.topic, handlesOf(batch))
+		errs, err := q.k.c.settleBatch(ctx, q.k.topic, handlesOf(batch), m, q.k.c.opt.retries)
 		if err != nil {
 			q.k.c.opt.log.Warn("failed to extend leases; retrying", "topic", q.k.topic, "partition", partition, "leases", len(ls), "err", err)
 			return

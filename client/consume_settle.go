@@ -10,6 +10,9 @@ import (
 // settlersMax bounds the ack batches in flight, not counting retries.
 const settlersMax = 4
 
+// nackRequestsMax bounds the concurrent requests for one batch of nacks with different reasons or delays.
+const nackRequestsMax = 8
+
 // settler acks or nacks finished messages in batches. A batch has the messages that are queued when the
 // previous request returns, and those that arrive within the linger time.
 type settler struct {
@@ -28,7 +31,11 @@ func newSettler(k *consumer, m mode) *settler {
 }
 
 func (s *settler) start(wg *sync.WaitGroup) {
-	for range min(settlersMax, 1+s.k.opt.InFlight/ReceiveMax) {
+	n := min(settlersMax, 1+s.k.opt.InFlight/ReceiveMax)
+	if s.k.order != nil {
+		n = 1 // see holdBack
+	}
+	for range n {
 		wg.Go(s.run)
 	}
 }
@@ -49,10 +56,37 @@ func (s *settler) run() {
 		if batch = s.gather(batch[:0]); len(batch) == 0 {
 			return
 		}
-		if again := s.settle(batch); len(again) > 0 {
-			s.retry.Go(func() { s.retryBatch(again) })
+		if s.mode == modeAck {
+			s.send(batch)
+		} else {
+			s.sendByOptions(batch)
 		}
 	}
+}
+
+// send settles leases that have the same options, and retries the failures in the background.
+func (s *settler) send(ls []*lease) {
+	if again := s.settle(ls); len(again) > 0 {
+		s.retry.Go(func() { s.retryBatch(again) })
+	}
+}
+
+// sendByOptions sends one request for each kind of nack in ls.
+func (s *settler) sendByOptions(ls []*lease) {
+	groups := map[NackOptions][]*lease{}
+	for _, l := range ls {
+		groups[l.nack] = append(groups[l.nack], l)
+	}
+	var requests sync.WaitGroup
+	turns := make(chan struct{}, nackRequestsMax)
+	for _, group := range groups {
+		turns <- struct{}{}
+		requests.Go(func() {
+			defer func() { <-turns }()
+			s.send(group)
+		})
+	}
+	requests.Wait()
 }
 
 // gather waits for a finished message, and adds those that arrive within the linger time. An empty result
@@ -104,9 +138,22 @@ func (s *settler) next(over <-chan time.Time) *lease {
 
 // settle sends one batch and returns the leases to retry. It frees the slots of all others.
 func (s *settler) settle(ls []*lease) (again []*lease) {
+	ls, later := s.holdBack(ls)
+	if len(ls) == 0 {
+		return later
+	}
 	ctx, cancel := context.WithTimeout(s.k.base, s.k.visibility.get())
 	defer cancel()
-	errs, err := s.k.c.settleBatch(ctx, s.k.topic, handlesOf(ls), s.mode, 1)
+	m := s.mode
+	m.nack = ls[0].nack
+	errs, err := s.k.c.settleBatch(ctx, s.k.topic, handlesOf(ls), m, 1)
+	if usual := (NackOptions{Reason: m.nack.Reason}); m.nack != usual && err != nil && !Retryable(err) && errors.As(err, new(*Error)) {
+		s.k.c.opt.log.Warn("the server cannot delay or dead-letter the message; nacking it as usual", "topic", s.k.topic, "err", err)
+		for _, l := range ls {
+			l.nack = usual
+		}
+		return ls
+	}
 	done := 0
 	for i, l := range ls {
 		e := err
@@ -116,11 +163,13 @@ func (s *settler) settle(ls []*lease) (again []*lease) {
 		switch {
 		case e == nil, s.mode.alreadyApplied(e, l.uncertain):
 			done += l.slots
+			l.acked.Store(true)
 		case Retryable(e) && s.k.leases.alive(l):
 			l.uncertain = l.uncertain || Uncertain(e)
 			again = append(again, l)
 		default:
 			done += l.slots
+			l.ackFailed.Store(true)
 			if errors.Is(e, ErrLeaseLost) {
 				s.k.visibility.markStale()
 			}
@@ -129,7 +178,7 @@ func (s *settler) settle(ls []*lease) (again []*lease) {
 		}
 	}
 	s.k.slots.give(done)
-	return again
+	return append(again, later...)
 }
 
 // retryBatch retries leases until they are settled or expire. Each batch has its own goroutine, so that one

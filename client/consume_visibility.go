@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -16,6 +17,7 @@ const visibilityRefreshMin = 5 * time.Second
 // the old value, it would extend too late and lose every slow message repeatedly.
 type visibility struct {
 	timeout        atomic.Int64
+	backoff        atomic.Bool   // the topic has a RetryBackoff
 	stale, changed chan struct{} // one slot each
 }
 
@@ -46,34 +48,39 @@ func (k *consumer) refreshVisibility(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		if timeout, err := k.c.visibilityOf(ctx, k.topic, k.opt.Pin); err == nil && timeout != k.visibility.get() {
+		t, err := k.c.settingsOf(ctx, k.topic, k.opt.Pin)
+		if err != nil {
+			continue
+		}
+		k.visibility.backoff.Store(len(t.RetryBackoff) > 0)
+		if timeout := cmp.Or(k.opt.Lease, t.VisibilityTimeout); timeout != k.visibility.get() {
 			k.visibility.timeout.Store(int64(timeout))
 			notify(k.visibility.changed)
 		}
 	}
 }
 
-// awaitVisibility retries visibilityOf, because a consumer may start before the nodes do.
-func (c *Client) awaitVisibility(ctx context.Context, topic string, pin Pin) (time.Duration, error) {
+// awaitSettings retries settingsOf, because a consumer may start before the nodes do.
+func (c *Client) awaitSettings(ctx context.Context, topic string, pin Pin) (Topic, error) {
 	for fails := 1; ; fails++ {
-		timeout, err := c.visibilityOf(ctx, topic, pin)
+		t, err := c.settingsOf(ctx, topic, pin)
 		if !Retryable(err) || ctx.Err() != nil || errors.As(err, new(*tls.CertificateVerificationError)) {
-			return timeout, err
+			return t, err
 		}
 		c.opt.log.Warn("failed to start consuming; retrying", "topic", topic, "err", err)
 		if !pause(ctx, c.backoff(fails)) {
 			<-ctx.Done() // pause returns early if the deadline is near
-			return 0, err
+			return Topic{}, err
 		}
 	}
 }
 
-// visibilityOf fetches a topic's visibility timeout. It describes one partition, so that only one leader is
+// settingsOf fetches a topic's settings. It describes one partition, so that only one leader is
 // contacted.
-func (c *Client) visibilityOf(ctx context.Context, topic string, pin Pin) (time.Duration, error) {
+func (c *Client) settingsOf(ctx context.Context, topic string, pin Pin) (Topic, error) {
 	t, err := c.describe(ctx, topic, Partition(max(pin.number(), 0)))
 	if err == nil && t.VisibilityTimeout <= 0 {
 		err = fmt.Errorf("visibility timeout of %v", t.VisibilityTimeout)
 	}
-	return t.VisibilityTimeout, err
+	return t.Topic, err
 }

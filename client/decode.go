@@ -153,6 +153,7 @@ func decodeMessage(p []byte, topic string) (Delivery, error) {
 		key                 string
 		hasKey              bool
 		keyCode, payloadEnc string
+		headers, headerEncs []byte
 	)
 	err := members(p, func(name, value []byte) (err error) {
 		switch string(name) {
@@ -179,6 +180,12 @@ func decodeMessage(p []byte, topic string) (Delivery, error) {
 		case "timestamp":
 			n, err = integer(value)
 			d.Timestamp = time.Unix(n, 0)
+		case "id":
+			d.ID, err = text(value)
+		case "headers":
+			headers = value
+		case "header_encodings":
+			headerEncs = value
 		case "receipt_handle":
 			d.Handle, err = text(value)
 		case "delivery_count":
@@ -187,6 +194,9 @@ func decodeMessage(p []byte, topic string) (Delivery, error) {
 		}
 		return err
 	})
+	if err == nil && headers != nil {
+		d.Headers, err = decodeHeaders(headers, headerEncs)
+	}
 	if err == nil && hasKey {
 		d.Key, err = decodeText(key, keyCode)
 	}

@@ -163,3 +163,20 @@ func (d Depth) MarshalJSON() ([]byte, error) { return json.Marshal(d.wire()) }
 
 // UnmarshalJSON decodes the JSON of the HTTP API.
 func (d *Depth) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, d.wire()) }
+
+// optionalMillis is a duration that may be absent, so that 0 is a value.
+type optionalMillis struct{ at **time.Duration }
+
+// IsZero supports the omitzero tag.
+func (o optionalMillis) IsZero() bool { return *o.at == nil }
+
+// MarshalJSON implements json.Marshaler.
+func (o optionalMillis) MarshalJSON() ([]byte, error) { return millis(**o.at).MarshalJSON() }
+
+// UnmarshalJSON implements json.Unmarshaler.
+func (o optionalMillis) UnmarshalJSON(b []byte) error {
+	m := (*millis)(nil)
+	err := json.Unmarshal(b, &m)
+	*o.at = (*time.Duration)(m)
+	return err
+}

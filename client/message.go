@@ -10,6 +10,7 @@ const (
 	MessageBytesMax  = 1 << 20  // payload of one message
 	BatchMessagesMax = 1000     // messages of one batch produce
 	BatchBytesMax    = 16 << 20 // body of one batch produce, as encoded
+	HeadersMax       = 128      // headers of one message
 	ReceiveMax       = 100      // messages of one Receive, handles of one batch ack
 )
 
@@ -36,6 +37,20 @@ type Message struct {
 	// IdempotencyKey is an optional deduplication id of 1 to 256 bytes of text. A message that is produced
 	// again with the same key within 10 minutes is stored only once.
 	IdempotencyKey string
+
+	// Delay keeps the message from consumers for that long after the server accepts it, and DeliverAt until
+	// that time. Set at most one; each may be up to DelayMax. Without them the topic's DefaultDelay applies,
+	// which a DeliverAt in the past overrides.
+	Delay     time.Duration
+	DeliverAt time.Time
+
+	// Headers go with the message to its consumers. A name has 1 to 256 characters, keeps its case, and must
+	// not begin with "narad-". A value is any bytes. Headers and payload share MessageBytesMax.
+	Headers map[string]string
+
+	// TTL is how long after it is due the message may still be delivered: 1 ms to 365 days, or 0 for no limit.
+	// Then it is dead-lettered, or dropped if the topic has no dead-letter topic.
+	TTL time.Duration
 }
 
 // Place is the position of a stored message.
@@ -54,7 +69,12 @@ type Delivery struct {
 	Payload       []byte    // the stored bytes
 	Timestamp     time.Time // commit time, to the second
 	Handle        string    // receipt handle for Ack, Nack and Extend; "" on a replay
-	DeliveryCount int       // 1 for the first delivery by the current leader process; 0 on a replay
+	DeliveryCount int       // 1 for the first delivery; 0 on a replay
+
+	// ID is the id that the produce returned. It is "" if a node of an older release served the message.
+	ID string
+	// Headers are the producer's headers and trace context, and for a dead letter those that begin with "narad-".
+	Headers map[string]string
 
 	// Raw is the payload as the response carried it: a JSON value.
 	//

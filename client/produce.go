@@ -19,17 +19,17 @@ import (
 // If a response is lost, the client retries, which may store the message twice. [WithCautiousRetries] disables
 // such retries. A message with an idempotency key is retried in either case, and stored once.
 func (c *Client) Produce(ctx context.Context, topic string, m Message) error {
-	r, err := produceRequest(topic, m)
-	if err != nil {
-		return err
-	}
-	_, err = c.do(ctx, r)
+	_, err := c.ProduceID(ctx, topic, m)
 	return err
 }
 
 // ProduceCommitted is like [Client.Produce], but waits until the message is visible to consumers and returns
 // its position. If that takes longer than 5 s, the error is [Uncertain].
 func (c *Client) ProduceCommitted(ctx context.Context, topic string, m Message) (Place, error) {
+	if len(m.Headers) > 0 {
+		_, at, err := c.produceAsBatch(ctx, topic, m, true)
+		return at, err
+	}
 	r, err := produceRequest(topic, m)
 	if err != nil {
 		return Place{}, err
@@ -55,8 +55,12 @@ func produceRequest(topic string, m Message) (*request, error) {
 		return nil, fmt.Errorf("produce to %s: %w", topic, err)
 	}
 	q := m.Pin.query()
+	m.setDelay(q)
 	if len(m.Key) > 0 {
 		q.Set("key", string(m.Key))
+	}
+	if m.TTL != 0 {
+		q.Set("ttl", strconv.FormatInt(m.TTL.Milliseconds(), 10)+"ms")
 	}
 	return &request{
 		op: opProduce, method: http.MethodPost, path: topicPath(topic, "/produce"), query: q,
@@ -116,7 +120,10 @@ func batchRequest(topic string, body []byte) *request {
 	}
 }
 
-const idempotencyKeyMax = 256
+const (
+	idempotencyKeyMax = 256
+	ttlMax            = 365 * 24 * time.Hour
+)
 
 // check rejects a message that no server would accept.
 func (m *Message) check() error {
@@ -126,10 +133,16 @@ func (m *Message) check() error {
 	case n > MessageBytesMax:
 		return fmt.Errorf("%w: %d bytes of payload, at most %d", ErrTooLarge, n, MessageBytesMax)
 	}
+	if err := m.checkDelay(); err != nil {
+		return err
+	}
 	if k := m.IdempotencyKey; len(k) > idempotencyKeyMax || !utf8.ValidString(k) || strings.ContainsFunc(k, unicode.IsControl) {
 		return fmt.Errorf("%w: an idempotency key has 1 to %d bytes of text", ErrBadRequest, idempotencyKeyMax)
 	}
-	return nil
+	if m.TTL != 0 && (m.TTL < time.Millisecond || m.TTL > ttlMax) {
+		return fmt.Errorf("%w: a TTL of %v: want 1ms to %v, or 0 for none", ErrBadRequest, m.TTL, ttlMax)
+	}
+	return m.checkHeaders()
 }
 
 // The frame of a batch body.
@@ -167,12 +180,19 @@ func appendMessage(b []byte, m *Message) []byte {
 	if len(m.Key) > 0 {
 		b = appendKey(b, m.Key)
 	}
+	b = m.appendDelay(b)
 	if m.Pin.set() {
 		b = append(b, `,"partition":`...)
 		b = strconv.AppendInt(b, int64(m.Pin.number()), 10)
 	}
 	if m.IdempotencyKey != "" {
 		b = appendString(append(b, `,"idempotency_key":`...), m.IdempotencyKey)
+	}
+	if m.TTL != 0 {
+		b = strconv.AppendInt(append(b, `,"ttl_ms":`...), m.TTL.Milliseconds(), 10)
+	}
+	if len(m.Headers) > 0 {
+		b = appendHeaders(b, m.Headers)
 	}
 	return append(b, '}')
 }

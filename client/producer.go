@@ -28,7 +28,8 @@ type ProducerOptions struct {
 	// flight, the message is sent at once.
 	Linger time.Duration
 	// InFlight is the maximum number of concurrent requests; the default is DefaultBatchesSent. Messages with
-	// the same key keep their order only if InFlight is 1, no request fails, and the client uses one node.
+	// the same key keep their order only if InFlight is 1, no request fails, and the topic is ordered or the
+	// client uses one node.
 	InFlight int
 	// BufferMessages and BufferBytes (after encoding) bound the messages that are queued or in flight. Send
 	// blocks while the buffer is full, but an empty buffer accepts any message. BufferMessages defaults to two

@@ -25,7 +25,8 @@ const (
 // ReadBatch returns up to limit consecutive messages of a partition, starting at offset, without
 // leasing them. limit is clamped to 1 to ReadMax. A short batch does not mean that the partition
 // ends there; an empty one means that offset is at or past the end. An error is about offset
-// itself, as with Read: a batch ends before a damaged record.
+// itself, as with Read: a batch ends before a damaged record. The offsets at which scheduled messages
+// were stored are left out, so continue after the Offset of the last message.
 //
 // With a server that has no batch reads it sends several single reads at once.
 func (c *Client) ReadBatch(ctx context.Context, topic string, partition int, offset int64, limit int) ([]Delivery, error) {
@@ -57,8 +58,8 @@ func (c *Client) readBatch(ctx context.Context, topic string, partition int, off
 		return nil, fmt.Errorf("narad client: read from %s: decode response: %w", topic, err)
 	}
 	n := 0
-	for n < min(len(ds), limit) && ds[n].Offset == offset+int64(n) {
-		n++
+	for next := offset; n < min(len(ds), limit) && ds[n].Offset >= next; n++ {
+		next = ds[n].Offset + 1
 	}
 	switch {
 	case n > 0:
@@ -88,7 +89,7 @@ func (c *Client) readEach(ctx context.Context, topic string, partition int, offs
 	}
 	reads.Wait()
 	n := 0
-	for n < len(ds) && found[n] {
+	for n < len(ds) && found[n] && (n == 0 || ds[n].Offset > ds[n-1].Offset) {
 		n++
 	}
 	if n == 0 {

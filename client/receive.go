@@ -14,6 +14,8 @@ type ReceiveOptions struct {
 	Wait time.Duration // how long the server waits for a message (long polling)
 	Max  int           // maximum number of messages, 1 to ReceiveMax; 0 means 1
 	Pin  Pin           // restricts the request to one partition
+	// Lease is how long the messages stay leased, 1 second to 12 hours; 0 = the topic's visibility timeout.
+	Lease time.Duration
 }
 
 // Receive leases up to o.Max messages. If none arrives within o.Wait, it returns an empty result and no error.
@@ -25,6 +27,9 @@ func (c *Client) Receive(ctx context.Context, topic string, o ReceiveOptions) ([
 	q := o.Pin.query()
 	q.Set("max", strconv.Itoa(max(o.Max, 1)))
 	r := request{op: opReceive, method: http.MethodGet, path: topicPath(topic, "/consume"), query: q, want: http.StatusOK, orEmpty: true}
+	if o.Lease != 0 {
+		q.Set("lease", o.Lease.String())
+	}
 	if o.Wait > 0 {
 		q.Set("wait", o.Wait.String())
 		r.wait = o.Wait + waitMargin

@@ -171,17 +171,20 @@ func (r *replay) readRange(ctx context.Context, at, end int64) (int64, error) {
 		if err != nil {
 			return at, fmt.Errorf("replay %s/%d@%d: %w", r.topic, r.partition, at, err)
 		}
-		if len(batch) == 0 { // the log is shorter than it was, so it has been replaced
+		if len(batch) == 0 { // only scheduled messages are left, or the log has been replaced
 			return end, nil
 		}
 		for _, d := range batch {
 			if err := ctx.Err(); err != nil {
 				return at, err
 			}
+			if d.Offset >= end { // the offsets before it hold scheduled messages
+				return end, nil
+			}
 			if !r.yield(d, nil) {
 				return at, errStopped
 			}
-			at++
+			at = max(at, d.Offset) + 1
 		}
 	}
 	return at, nil

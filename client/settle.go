@@ -8,19 +8,35 @@ import (
 	"net/url"
 )
 
-// mode is the value of the extend parameter for an ack, extend or nack.
-type mode string
+// mode is what an ack, extend or nack asks for.
+type mode struct {
+	extend string // the value of the extend parameter; "" for an ack
+	nack   NackOptions
+}
 
-const (
-	modeAck    mode = "false"
-	modeExtend mode = "true"
-	modeNack   mode = "0"
+var (
+	modeAck    = mode{}
+	modeExtend = mode{extend: "true"}
+	modeNack   = mode{extend: "0"}
 )
+
+// query returns the parameters of m. The reason is one of them, because a server that does not know it
+// must ignore it. The other options of a nack are in the body, where such a server rejects them.
+func (m mode) query() url.Values {
+	q := url.Values{}
+	if m.extend != "" {
+		q.Set("extend", m.extend)
+	}
+	if m.nack.Reason != "" {
+		q.Set("reason", m.nack.Reason)
+	}
+	return q
+}
 
 // alreadyApplied reports whether a lost lease shows that an earlier attempt, whose response was lost, was applied. An
 // ack or a nack ends the lease, but an extend does not.
 func (m mode) alreadyApplied(err error, uncertain bool) bool {
-	return uncertain && m != modeExtend && errors.Is(err, ErrLeaseLost)
+	return uncertain && (m == modeAck || m.extend == modeNack.extend) && errors.Is(err, ErrLeaseLost)
 }
 
 // Ack acknowledges a message, so that it is not delivered again. [ErrLeaseLost] means that the lease had
@@ -29,13 +45,14 @@ func (c *Client) Ack(ctx context.Context, topic, handle string) error {
 	return c.settle(ctx, topic, handle, modeAck)
 }
 
-// Extend resets a lease to the topic's full visibility timeout. The handle stays valid. After [ErrLeaseLost],
-// stop processing the message, because another consumer may have it.
+// Extend resets a lease to the topic's full visibility timeout, or to the length that it was received with
+// if that is longer. The handle stays valid. After [ErrLeaseLost], stop processing the message, because another consumer may have it.
 func (c *Client) Extend(ctx context.Context, topic, handle string) error {
 	return c.settle(ctx, topic, handle, modeExtend)
 }
 
-// Nack ends a lease and makes the message available for redelivery immediately.
+// Nack ends a lease and makes the message available for redelivery: immediately, or after the topic's
+// RetryBackoff. See also [Client.NackWith].
 func (c *Client) Nack(ctx context.Context, topic, handle string) error {
 	return c.settle(ctx, topic, handle, modeNack)
 }
@@ -44,10 +61,8 @@ func (c *Client) settle(ctx context.Context, topic, handle string, m mode) error
 	if handle == "" {
 		return ErrNoLease
 	}
-	q := url.Values{"receipt_handle": {handle}}
-	if m != modeAck {
-		q.Set("extend", string(m))
-	}
+	q := m.query()
+	q.Set("receipt_handle", handle)
 	rep, err := c.do(ctx, &request{op: opSettle, method: http.MethodPost, path: topicPath(topic, "/ack"), query: q, want: http.StatusNoContent})
 	if m.alreadyApplied(err, rep.uncertain) {
 		return nil
@@ -118,10 +133,10 @@ func (c *Client) settleBatch(ctx context.Context, topic string, handles []string
 
 // settleOnce sends one batch in at most limit attempts, and returns the error of each handle.
 func (c *Client) settleOnce(ctx context.Context, topic string, handles []string, m mode, limit int) ([]error, reply, error) {
-	r := request{op: opSettle, method: http.MethodPost, path: topicPath(topic, "/ack"), body: encodeHandles(handles),
+	r := request{op: opSettle, method: http.MethodPost, path: topicPath(topic, "/ack"), body: m.nack.addTo(encodeHandles(handles)),
 		contentType: jsonType, want: http.StatusOK, limit: limit}
 	if m != modeAck {
-		r.query = url.Values{"extend": {string(m)}}
+		r.query = m.query()
 	}
 	rep, err := c.do(ctx, &r)
 	if err != nil {

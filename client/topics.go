@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -19,6 +20,7 @@ type Topic struct {
 	Partitions        int           `json:"partitions"`
 	Retention         time.Duration `json:"-"` // or Forever
 	VisibilityTimeout time.Duration `json:"-"`
+	DedupWindow       time.Duration `json:"-"` // how long idempotency keys are remembered; 0 = 10 minutes
 	MaxInFlight       int           `json:"max_in_flight_per_partition"`
 	MaxAckedAhead     int           `json:"max_acked_ahead_per_partition"`
 	CreatedAt         int64         `json:"created_at"`
@@ -28,12 +30,24 @@ type Topic struct {
 	Replicas  int `json:"replicas,omitempty"`    // of each partition; 0 = one
 	MinInSync int `json:"min_in_sync,omitempty"` // replicas that must store a message before it is visible; 0 = one
 
+	Paused   bool   `json:"paused,omitempty"`   // consumers get no messages; see PauseTopic
+	Ordering string `json:"ordering,omitempty"` // OrderingKey; "" = no order
+
+	MaxDeliveries   int    `json:"max_deliveries,omitempty"`    // after which an unacked message is dead-lettered; 0 = no limit
+	DeadLetterTopic string `json:"dead_letter_topic,omitempty"` // "" = none
+
+	MaxAge time.Duration `json:"-"` // see CreateTopic
+
+	DefaultDelay time.Duration `json:"-"` // of messages without a delay of their own
+
 	Children      []string      `json:"children,omitempty"`       // of a parent, in the order they were attached
 	Parent        string        `json:"parent,omitempty"`         // of a child
 	AttachEpoch   string        `json:"attach_epoch,omitempty"`   // of a child; new on each attach
 	FanoutDelay   time.Duration `json:"-"`                        // of a delay child
 	AttachOffsets []int64       `json:"attach_offsets,omitempty"` // of a child: the first offset it receives, by parent partition
 	Remote        *RemoteChild  `json:"remote,omitempty"`         // of a remote child, which has no partitions here
+
+	RetryBackoff []time.Duration `json:"-"` // see CreateTopic
 
 	// Set by DescribeTopic and TopicsWithDepth.
 	Messages *Depth `json:"messages,omitempty"`
@@ -88,13 +102,29 @@ type CreateTopic struct {
 	Partitions        int             `json:"partitions,omitempty"`
 	Retention         time.Duration   `json:"-"` // or Forever
 	VisibilityTimeout time.Duration   `json:"-"`
+	DedupWindow       time.Duration   `json:"-"` // how long idempotency keys are remembered, 1 s to 24 h
 	MaxInFlight       int             `json:"max_in_flight_per_partition,omitempty"`
 	MaxAckedAhead     int             `json:"max_acked_ahead_per_partition,omitempty"`
 	Replicas          int             `json:"replicas,omitempty"`    // of each partition, each on a different node
 	MinInSync         int             `json:"min_in_sync,omitempty"` // replicas that must store a message; 0 = a majority
+	Paused            bool            `json:"paused,omitempty"`      // deliver nothing until ResumeTopic
+	Ordering          string          `json:"ordering,omitempty"`    // OrderingKey delivers each key in order; cannot be changed
 	Schema            json.RawMessage `json:"schema,omitempty"`      // JSON Schema every payload must match
 	Parent            string          `json:"parent,omitempty"`      // make it a child of this topic
 	FanoutDelay       time.Duration   `json:"-"`                     // of a child
+
+	DefaultDelay time.Duration `json:"-"` // of messages without a delay of their own, up to DelayMax
+
+	// MaxDeliveries is how often a message is delivered without an ack before it moves to DeadLetterTopic: 1 to
+	// 1,000, or 0 for no limit. Without a DeadLetterTopic, the server creates Name + ".dead".
+	MaxDeliveries   int    `json:"max_deliveries,omitempty"`
+	DeadLetterTopic string `json:"dead_letter_topic,omitempty"` // an existing topic
+
+	// MaxAge is how long after its produce a message is dropped instead of delivered: 1 minute to 365 days, or 0 for no limit.
+	MaxAge time.Duration `json:"-"`
+
+	// RetryBackoff has up to 10 delays, for a message's 1st, 2nd, … nack that names none. The last one repeats.
+	RetryBackoff []time.Duration `json:"-"`
 
 	// Deprecated: Use Retention. Here nil means the default and 0 forever.
 	RetentionMS *int64 `json:"-"`
@@ -109,11 +139,22 @@ type CreateTopic struct {
 type AlterTopic struct {
 	Retention         time.Duration `json:"-"`                    // or Forever
 	VisibilityTimeout time.Duration `json:"-"`                    // of leases taken or extended from then on
+	DedupWindow       time.Duration `json:"-"`                    // how long idempotency keys are remembered, 1 s to 24 h
 	Partitions        *int          `json:"partitions,omitempty"` // can only grow
 	MaxInFlight       *int          `json:"max_in_flight_per_partition,omitempty"`
 	MaxAckedAhead     *int          `json:"max_acked_ahead_per_partition,omitempty"`
 	Replicas          *int          `json:"replicas,omitempty"`    // can grow or shrink
 	MinInSync         *int          `json:"min_in_sync,omitempty"` // 0 = a majority
+	Paused            *bool         `json:"paused,omitempty"`
+
+	MaxDeliveries   *int    `json:"max_deliveries,omitempty"`    // 0 = no limit
+	DeadLetterTopic *string `json:"dead_letter_topic,omitempty"` // "" = none, or the default while there is a limit
+
+	MaxAge *time.Duration `json:"-"` // 0 = no limit
+
+	RetryBackoff *[]time.Duration `json:"-"` // an empty list removes it
+
+	DefaultDelay *time.Duration `json:"-"` // of messages produced from then on; 0 = none
 
 	// Deprecated: Use Retention. Here nil means unchanged and 0 forever.
 	RetentionMS *int64 `json:"-"`
@@ -122,21 +163,25 @@ type AlterTopic struct {
 // topicDurations has the JSON form of the settings that are durations. The other settings need only
 // their fields in Topic, CreateTopic and AlterTopic.
 type topicDurations struct {
-	Retention         *retention `json:"retention_ms,omitzero"`
-	VisibilityTimeout *millis    `json:"visibility_timeout_ms,omitzero"`
-	FanoutDelay       *millis    `json:"fanout_delay_ms,omitzero"`
+	Retention         *retention  `json:"retention_ms,omitzero"`
+	VisibilityTimeout *millis     `json:"visibility_timeout_ms,omitzero"`
+	FanoutDelay       *millis     `json:"fanout_delay_ms,omitzero"`
+	RetryBackoff      *millisList `json:"retry_backoff_ms,omitzero"`
+	DedupWindow       *millis     `json:"dedup_window_ms,omitzero"`
 }
 
-func durationsAt(keep, visibility, delay *time.Duration) topicDurations {
-	return topicDurations{(*retention)(keep), (*millis)(visibility), (*millis)(delay)}
+func durationsAt(keep, visibility, dedup, delay *time.Duration) topicDurations {
+	return topicDurations{Retention: (*retention)(keep), VisibilityTimeout: (*millis)(visibility), DedupWindow: (*millis)(dedup), FanoutDelay: (*millis)(delay)}
 }
 
 func (t *Topic) wire() any {
 	return &struct {
 		*Topic
 		fieldsOnly
+		MaxAge *millis `json:"max_age_ms,omitzero"`
 		topicDurations
-	}{t, fieldsOnly{}, durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
+		DefaultDelay *millis `json:"delay_ms,omitzero"`
+	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.DedupWindow, &t.FanoutDelay).withBackoff(&t.RetryBackoff), (*millis)(&t.DefaultDelay)}
 }
 
 // MarshalJSON encodes the value as the HTTP API does.
@@ -156,8 +201,10 @@ func (t *TopicDetails) wire() any {
 	return &struct {
 		*TopicDetails
 		fieldsOnly
+		MaxAge *millis `json:"max_age_ms,omitzero"`
 		topicDurations
-	}{t, fieldsOnly{}, durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
+		DefaultDelay *millis `json:"delay_ms,omitzero"`
+	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.DedupWindow, &t.FanoutDelay).withBackoff(&t.RetryBackoff), (*millis)(&t.DefaultDelay)}
 }
 
 // MarshalJSON encodes the value as the HTTP API does.
@@ -177,8 +224,10 @@ func (t *CreateTopic) wire() any {
 	return &struct {
 		*CreateTopic
 		fieldsOnly
+		MaxAge *millis `json:"max_age_ms,omitzero"`
 		topicDurations
-	}{t, fieldsOnly{}, durationsAt(&t.Retention, &t.VisibilityTimeout, &t.FanoutDelay)}
+		DefaultDelay *millis `json:"delay_ms,omitzero"`
+	}{t, fieldsOnly{}, (*millis)(&t.MaxAge), durationsAt(&t.Retention, &t.VisibilityTimeout, &t.DedupWindow, &t.FanoutDelay).withBackoff(&t.RetryBackoff), (*millis)(&t.DefaultDelay)}
 }
 
 // MarshalJSON encodes the value as the HTTP API does.
@@ -196,18 +245,30 @@ func (t *AlterTopic) wire() any {
 	return &struct {
 		*AlterTopic
 		fieldsOnly
+		MaxAge optionalMillis `json:"max_age_ms,omitzero"`
 		topicDurations
-	}{t, fieldsOnly{}, durationsAt(&t.Retention, &t.VisibilityTimeout, nil)}
+		DefaultDelay optionalMillis `json:"delay_ms,omitzero"`
+	}{t, fieldsOnly{}, optionalMillis{&t.MaxAge}, durationsAt(&t.Retention, &t.VisibilityTimeout, &t.DedupWindow, nil).withBackoff(t.RetryBackoff), optionalMillis{&t.DefaultDelay}}
 }
 
 // MarshalJSON encodes the value as the HTTP API does.
 func (t AlterTopic) MarshalJSON() ([]byte, error) {
+	if t.RetryBackoff != nil && *t.RetryBackoff == nil {
+		t.RetryBackoff = &[]time.Duration{}
+	}
 	overrideRetentionMS(&t.Retention, t.RetentionMS)
 	return json.Marshal(t.wire())
 }
 
 // UnmarshalJSON decodes the JSON of the HTTP API.
-func (t *AlterTopic) UnmarshalJSON(b []byte) error { return json.Unmarshal(b, t.wire()) }
+func (t *AlterTopic) UnmarshalJSON(b []byte) error {
+	t.RetryBackoff = cmp.Or(t.RetryBackoff, new([]time.Duration))
+	err := json.Unmarshal(b, t.wire())
+	if *t.RetryBackoff == nil {
+		t.RetryBackoff = nil
+	}
+	return err
+}
 
 // CreateTopic creates a topic, which is ready for use when the call returns. It returns ErrExists
 // if the name is in use. After an Uncertain error, check whether the topic exists.

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/narad-mq/narad/client"
+	"github.com/narad-mq/narad/internal/base/model"
 )
 
 // settlement is Ack, Nack or Extend of the client.
@@ -34,11 +36,51 @@ func ackCommand(r *app) *cobra.Command {
 }
 
 func nackCommand(r *app) *cobra.Command {
-	return settleCommand(r, "nack", "Release leased messages for immediate redelivery", (*client.Client).Nack)
+	var o client.NackOptions
+	c := settleCommand(r, "nack", "Release leased messages for redelivery, now or after a delay",
+		func(cl *client.Client, ctx context.Context, topic, handle string) error {
+			return cl.NackWith(ctx, topic, handle, o)
+		})
+	c.Example += "\n  narad nack orders \"$handle\" --retry-after 30s --reason 'mail server is down'"
+	durationVar(c, &o.RetryAfter, "retry-after", 0, "deliver the messages again after this time, up to 12h (default: the topic's backoff)")
+	c.Flags().StringVar(&o.Reason, "reason", "", "why they failed; shown by 'narad topic peek' and in dead letters")
+	c.Flags().BoolVar(&o.Dead, "dead", false, "send them to the topic's dead-letter topic now")
+	c.PreRunE = func(c *cobra.Command, _ []string) error {
+		switch given := c.Flags().Changed("retry-after"); {
+		case given && o.Dead:
+			return usagef("--retry-after and --dead exclude each other")
+		case o.RetryAfter < 0 || o.RetryAfter > model.LeaseMax:
+			return usagef("--retry-after %v: want 0 to 12h", o.RetryAfter)
+		case given && o.RetryAfter == 0:
+			o.RetryAfter = client.RetryNow
+		}
+		return nil
+	}
+	return c
 }
 
 func extendCommand(r *app) *cobra.Command {
-	return settleCommand(r, "extend", "Reset the leases of messages to the topic's full visibility timeout", (*client.Client).Extend)
+	var length time.Duration
+	c := settleCommand(r, "extend", "Reset the leases of messages to the topic's full visibility timeout, or to --lease",
+		func(cl *client.Client, ctx context.Context, topic, handle string) error {
+			if length == 0 {
+				return cl.Extend(ctx, topic, handle)
+			}
+			return cl.ExtendFor(ctx, topic, handle, length)
+		})
+	leaseVar(c, &length, "end the leases this long from now")
+	return c
+}
+
+// leaseVar adds the flag --lease to a command that has no PreRunE.
+func leaseVar(c *cobra.Command, to *time.Duration, usage string) {
+	durationVar(c, to, "lease", 0, usage+", 1s to 12h (default: the topic's visibility timeout)")
+	c.PreRunE = func(c *cobra.Command, _ []string) error {
+		if c.Flags().Changed("lease") && (*to < time.Second || *to > model.LeaseMax) {
+			return usagef("--lease %v: want 1s to 12h", *to)
+		}
+		return nil
+	}
 }
 
 // settleCommand returns a command that calls settle for each receipt handle and reports those that failed.

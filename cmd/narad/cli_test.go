@@ -63,7 +63,7 @@ func TestCommandsAgainstANode(t *testing.T) {
 		t.Errorf("topic create: %v, %s", err, out)
 	}
 	out, _ = must(t, "", "topic", "list")
-	want(t, "topic list", out, `NAME    PARTITIONS  RETENTION  ROLE  READY  LEASED  OLDEST READY\norders  4           forever    -     0      0       -\n`)
+	want(t, "topic list", out, `NAME    PARTITIONS  RETENTION  ROLE  READY  LEASED  DELAYED  OLDEST READY\norders  4           forever    -     0      0       0        -\n`)
 	out, _ = must(t, "", "topic", "alter", "orders", "--retention", "48h", "--partitions", "6")
 	want(t, "topic alter", out, `(?s)Topic: +orders\nPartitions: +6\n.*Retention: +2d\nVisibility timeout: +1m\n.*`)
 	for _, verb := range []string{"create", "alter"} {
@@ -233,7 +233,7 @@ func TestBenchVerbs(t *testing.T) {
 		}
 	}
 	out, _ := must(t, "", "topic", "list", "-s", node.URL)
-	want(t, "topics after the benches", out, `NAME  PARTITIONS  RETENTION  ROLE  READY  LEASED  OLDEST READY\n`)
+	want(t, "topics after the benches", out, `NAME  PARTITIONS  RETENTION  ROLE  READY  LEASED  DELAYED  OLDEST READY\n`)
 }
 
 func TestUsageErrorsExit64(t *testing.T) {

@@ -24,6 +24,7 @@ type consumeFlags struct {
 	partition int
 	max       int
 	wait      time.Duration
+	lease     time.Duration
 	follow    bool
 	ack       bool
 	raw       bool
@@ -53,7 +54,7 @@ func consumeCommand(r *app) *cobra.Command {
 			}
 			for until := time.Now().Add(f.wait); ; { // the server limits the length of one long poll
 				left := max(time.Until(until), 0)
-				ds, err := cl.Receive(cmd.Context(), args[0], client.ReceiveOptions{Wait: left, Max: f.max, Pin: client.Partition(f.partition)})
+				ds, err := cl.Receive(cmd.Context(), args[0], client.ReceiveOptions{Wait: left, Max: f.max, Pin: client.Partition(f.partition), Lease: f.lease})
 				if err != nil {
 					return fmt.Errorf("consume %q: %w", args[0], err)
 				}
@@ -66,6 +67,7 @@ func consumeCommand(r *app) *cobra.Command {
 	partitionVar(c, &f.partition, "consume from this partition only (-1 = any)")
 	c.Flags().IntVar(&f.max, "max", 1, "maximum number of messages per request, 1 to 100")
 	durationVar(c, &f.wait, "wait", 0, "how long to wait for a message if none is ready")
+	leaseVar(c, &f.lease, "how long the messages stay leased")
 	c.Flags().BoolVar(&f.follow, "follow", false, "keep consuming until interrupted")
 	c.Flags().BoolVar(&f.ack, "ack", false, "ack each message after printing it")
 	c.Flags().BoolVar(&f.raw, "raw", false, "print only the payloads, unescaped")
@@ -77,7 +79,7 @@ func (f *consumeFlags) run(ctx context.Context, cl *client.Client, r *app, topic
 	c := f.consumer(cl, r, topic)
 	retry := retrier{notes: r.err, what: fmt.Sprintf("consume %q", topic)}
 	for ctx.Err() == nil {
-		ds, err := cl.Receive(ctx, topic, client.ReceiveOptions{Wait: followWait, Max: f.max, Pin: client.Partition(f.partition)})
+		ds, err := cl.Receive(ctx, topic, client.ReceiveOptions{Wait: followWait, Max: f.max, Pin: client.Partition(f.partition), Lease: f.lease})
 		if err != nil && len(ds) == 0 {
 			if err := retry.failed(ctx, err); err != nil {
 				return err

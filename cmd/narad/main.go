@@ -94,7 +94,7 @@ func newRoot(io stdio) *cobra.Command {
 	}
 	root.AddCommand(
 		serveCommand(io), serverCommand(r), versionCommand(r), contextCommand(r),
-		topicCommand(r), produceCommand(r), consumeCommand(r), subscribeCommand(r), replayCommand(r),
+		topicCommand(r), produceCommand(r), cancelCommand(r), consumeCommand(r), subscribeCommand(r), replayCommand(r),
 		ackCommand(r), nackCommand(r), extendCommand(r),
 		userCommand(r), remoteCommand(r), clusterCommand(r), benchCommand(r),
 		backupCommand(r), restoreCommand(r), migrateCommand(r),

@@ -57,6 +57,7 @@ func messageLine(d client.Delivery, dated bool) string {
 			fmt.Fprintf(&b, "key=%s(binary) ", hex.EncodeToString(d.Key))
 		}
 	}
+	b.WriteString(headersText(d.Headers))
 	layout := time.TimeOnly
 	if dated {
 		layout = time.DateTime
@@ -94,6 +95,10 @@ func jsonMessage(d client.Delivery) map[string]any {
 			m["key"], m["key_encoding"] = d.Key, "base64"
 		}
 	}
+	if d.ID != "" {
+		m["id"] = d.ID
+	}
+	addHeaders(m, d.Headers)
 	if d.Handle != "" {
 		m["receipt_handle"], m["delivery_count"] = d.Handle, d.DeliveryCount
 	}

@@ -25,7 +25,11 @@ type produceFlags struct {
 	rate      float64
 	committed bool
 
+	schedule       scheduleFlags
 	idempotencyKey string
+	ttl            time.Duration
+	headerFlags    []string
+	headers        map[string]string // from headerFlags
 }
 
 func produceCommand(r *app) *cobra.Command {
@@ -51,6 +55,13 @@ func produceCommand(r *app) *cobra.Command {
 			if f.idempotencyKey != "" && (f.lines || f.count > 1) {
 				return usagef("--idempotency-key identifies one message: it cannot be used with --lines or --count")
 			}
+			var err error
+			if f.headers, err = parseHeaders(f.headerFlags); err != nil {
+				return err
+			}
+			if err := f.schedule.parse(cmd); err != nil {
+				return err
+			}
 			cl, err := r.open()
 			if err != nil {
 				return err
@@ -70,6 +81,9 @@ func produceCommand(r *app) *cobra.Command {
 	}
 	c.Flags().StringVarP(&f.key, "key", "k", "", "message key; messages with the same key go to the same partition")
 	c.Flags().StringVar(&f.idempotencyKey, "idempotency-key", "", "deduplication id: if the same message is sent with it again within 10 minutes, it is stored only once")
+	c.Flags().StringArrayVarP(&f.headerFlags, "header", "H", nil, "a header of each message, as name=value; may be repeated")
+	durationVar(c, &f.ttl, "ttl", 0, "time to live: after it the message is dead-lettered or dropped instead of delivered (0 = no limit)")
+	f.schedule.bind(c)
 	partitionVar(c, &f.partition, "send to this partition (-1 = by key, or round-robin without a key)")
 	c.Flags().StringVarP(&f.file, "file", "f", "", "read from this file instead of standard input")
 	c.Flags().BoolVar(&f.lines, "lines", false, "send each line as a message; blank lines are skipped")
@@ -80,7 +94,10 @@ func produceCommand(r *app) *cobra.Command {
 }
 
 func (f *produceFlags) message(body []byte) client.Message {
-	return client.Message{Key: []byte(f.key), Payload: body, Pin: client.Partition(f.partition), IdempotencyKey: f.idempotencyKey}
+	return client.Message{
+		Key: []byte(f.key), Payload: body, Pin: client.Partition(f.partition), IdempotencyKey: f.idempotencyKey, Headers: f.headers,
+		TTL: f.ttl, Delay: f.schedule.delay, DeliverAt: f.schedule.deliverAt,
+	}
 }
 
 // fromInput produces the content of --file or standard input.

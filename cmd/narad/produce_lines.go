@@ -110,7 +110,13 @@ func (l *lineProducer) add(line []byte, number int) {
 	l.pendingBytes += batchShare(m)
 }
 
-func batchShare(m client.Message) int { return len(m.Payload) + len(m.Key) + batchOverhead }
+func batchShare(m client.Message) int {
+	n := len(m.Payload) + len(m.Key) + batchOverhead
+	for name, value := range m.Headers {
+		n += len(name) + len(value) + len(`"":"",`)
+	}
+	return n
+}
 
 // nextBatch returns how many of the pending messages fit into a request, and their size.
 func (l *lineProducer) nextBatch() (n, size int) {

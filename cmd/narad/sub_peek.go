@@ -163,7 +163,7 @@ func (t *tail) read(ctx context.Context, c *tailCursor, p *client.PartitionStats
 			if err := t.format.print(t.out, d); err != nil {
 				return err
 			}
-			c.next++
+			c.next = d.Offset + 1
 			t.printed++
 		}
 	}

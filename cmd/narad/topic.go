@@ -20,7 +20,7 @@ func topicCommand(r *app) *cobra.Command {
 	c := group("topic", "Manage topics, their messages and their children (fan-out copies of a topic)",
 		topicCreate(r), topicList(r), topicDescribe(r), topicAlter(r), topicSchema(r), topicDelete(r),
 		topicAttach(r), topicDetach(r), topicChildren(r), topicWait(r), topicPause(r), topicResume(r), topicSkip(r),
-		topicPeek(r), topicPurge(r), topicSeek(r))
+		topicPeek(r), topicPurge(r), topicSeek(r), topicRedrive(r))
 	c.Aliases = []string{"topics"}
 	return c
 }

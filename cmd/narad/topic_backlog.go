@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -22,7 +23,7 @@ func topicPeek(r *app) *cobra.Command {
 	var o client.PeekOptions
 	var partition, limit int
 	c := &cobra.Command{
-		Use: "peek <name>", Short: "Show ready or leased messages without consuming them", Args: cobra.ExactArgs(1),
+		Use: "peek <name>", Short: "Show ready, leased or delayed messages without consuming them", Args: cobra.ExactArgs(1),
 		Example: "  narad topic peek orders\n  narad topic peek orders --leased --limit 100",
 		RunE: r.ask("peek at topic", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
 			o.Pin = client.Partition(partition)
@@ -38,31 +39,44 @@ func topicPeek(r *app) *cobra.Command {
 			if failed != nil && seen == nil {
 				return nil, failed
 			}
-			return nil, errors.Join(r.show(jsonPeeked(seen), func(w io.Writer) { printPeeked(w, seen) }), failed)
+			return nil, errors.Join(r.show(jsonPeeked(seen), func(w io.Writer) { printPeeked(w, seen, o.Delayed) }), failed)
 		}),
 	}
 	partitionVar(c, &partition, partitionUsage)
 	c.Flags().BoolVar(&o.Leased, "leased", false, "show leased (in-flight) messages instead of ready ones")
+	c.Flags().BoolVar(&o.Delayed, "delayed", false, "show messages that are scheduled or wait for a retry instead of ready ones")
+	c.MarkFlagsMutuallyExclusive("leased", "delayed")
 	c.Flags().IntVar(&limit, "limit", 20, "maximum number of messages to show (0 = all)")
 	c.Flags().IntVar(&o.PreviewBytes, "preview-bytes", 120, "bytes to show of each payload")
 	return c
 }
 
-func printPeeked(w io.Writer, seen []client.Peeked) {
+func printPeeked(w io.Writer, seen []client.Peeked, delayed bool) {
+	until, reasons := "LEASE ENDS IN", slices.ContainsFunc(seen, func(m client.Peeked) bool { return m.LastReason != "" })
+	if delayed {
+		until = "DUE IN"
+	}
+	if reasons {
+		until += "\tLAST REASON"
+	}
 	cell := func(b []byte) string {
 		if !utf8.Valid(b) {
 			return hex.EncodeToString(b)
 		}
 		return cmp.Or(printable(strings.Join(strings.Fields(string(b)), " "), true), "-")
 	}
-	fmt.Fprintln(w, "PARTITION\tOFFSET\tAGE\tDELIVERIES\tLEASE ENDS IN\tSIZE\tKEY\tPAYLOAD")
+	fmt.Fprintln(w, "PARTITION\tOFFSET\tAGE\tDELIVERIES\t"+until+"\tSIZE\tKEY\tPAYLOAD")
 	for _, m := range seen {
+		left := ageText(cmp.Or(m.LeaseEndsIn, m.DueIn))
+		if reasons {
+			left += "\t" + cell([]byte(m.LastReason))
+		}
 		payload := cell(m.Payload)
 		if len(m.Payload) < m.Size {
 			payload += "..."
 		}
 		fmt.Fprintf(w, "%d\t%d\t%s\t%d\t%s\t%s\t%s\t%s\n", m.Partition, m.Offset, ageText(m.Age), m.DeliveryCount,
-			ageText(m.LeaseEndsIn), sizeText(int64(m.Size)), cell(m.Key), payload)
+			left, sizeText(int64(m.Size)), cell(m.Key), payload)
 	}
 }
 
@@ -73,6 +87,9 @@ func jsonPeeked(seen []client.Peeked) []map[string]any {
 		m := jsonMessage(p.Delivery)
 		m["size"], m["payload_truncated"], m["delivery_count"] = p.Size, len(p.Payload) < p.Size, p.DeliveryCount
 		m["age_ms"], m["lease_ends_in_ms"] = p.Age.Milliseconds(), p.LeaseEndsIn.Milliseconds()
+		if m["due_in_ms"] = p.DueIn.Milliseconds(); p.LastReason != "" {
+			m["last_reason"] = p.LastReason
+		}
 		list[i] = m
 	}
 	return list
@@ -95,17 +112,21 @@ func topicPurge(r *app) *cobra.Command {
 	var partition int
 	var force bool
 	c := &cobra.Command{
-		Use: "purge <name>", Short: "Discard all ready messages, or free the disk space of acked ones", Args: cobra.ExactArgs(1),
+		Use: "purge <name>", Short: "Discard all ready and delayed messages, or free the disk space of acked ones", Args: cobra.ExactArgs(1),
 		Example: "  narad topic purge orders\n  narad topic purge orders --storage\n  narad topic purge orders --acked-only",
 		PreRunE: func(_ *cobra.Command, args []string) error {
-			question := "discard every ready message of %s without delivering it?"
+			states := "ready and delayed"
+			if o.Leased {
+				states = "ready, delayed and leased"
+			}
+			question := "discard every " + states + " message of %s without delivering it?"
 			switch {
 			case force:
 				return nil
 			case o.AckedOnly:
 				question = "permanently delete the acked messages of %s?"
 			case o.Storage:
-				question = "permanently delete the ready and the acked messages of %s?"
+				question = "permanently delete the " + states + " messages of %s, and the acked ones?"
 			}
 			return confirm(r.stdio, fmt.Sprintf(question, scopeText(args[0], partition)))
 		},
@@ -116,7 +137,7 @@ func topicPurge(r *app) *cobra.Command {
 				return nil, err
 			}
 			return nil, r.show(done, func(w io.Writer) {
-				fmt.Fprintf(w, "%d ready message(s) purged, %s freed\n", done.Messages, sizeText(done.FreedBytes))
+				fmt.Fprintf(w, "%d message(s) purged, %s freed\n", done.Messages, sizeText(done.FreedBytes))
 				if done.Kept > 0 {
 					fmt.Fprintf(w, "%d message(s) stay on disk: only whole segment files are deleted, oldest first, and the next has a message that is not acked "+
 						"or not yet copied to a child.\nAck the remaining messages, let the children catch up, and purge again.\n", done.Kept)
@@ -127,6 +148,8 @@ func topicPurge(r *app) *cobra.Command {
 	partitionVar(c, &partition, partitionUsage)
 	c.Flags().BoolVar(&o.Storage, "storage", false, "also delete the purged and the acked messages from disk; replay and seek cannot bring them back")
 	c.Flags().BoolVar(&o.AckedOnly, "acked-only", false, "only delete acked messages from disk; keep the ready ones")
+	c.Flags().BoolVar(&o.Leased, "leased", false, "also discard leased (in-flight) messages")
+	c.MarkFlagsMutuallyExclusive("leased", "acked-only")
 	c.Flags().BoolVarP(&force, "force", "f", false, "do not ask for confirmation")
 	return c
 }

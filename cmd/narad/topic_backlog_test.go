@@ -44,7 +44,7 @@ func TestQ39BacklogCommandsAcrossKills(t *testing.T) {
 		t.Errorf("a purge of partition -2 was done: %+v", done)
 	}
 	for _, step := range []struct{ args, says, ready string }{
-		{"purge orders -f", `2 ready message\(s\) purged, 0B freed\n`, "0"},
+		{"purge orders -f", `2 message\(s\) purged, 0B freed\n`, "0"},
 		{"seek orders -f --to 1h --partition 1", `PARTITION +GOES ON AT\n1 +0\n`, "2"},
 	} {
 		topic(step.args, step.says)
@@ -52,7 +52,7 @@ func TestQ39BacklogCommandsAcrossKills(t *testing.T) {
 		node.Start()
 		topic("list", `.*\norders +3 +7d +- +`+step.ready+` +0 .*`)
 	}
-	topic("purge orders -f --storage", `2 ready message\(s\) purged, [1-9]\d+B freed\n`)
+	topic("purge orders -f --storage", `2 message\(s\) purged, [1-9]\d+B freed\n`)
 }
 
 func TestQ32PurgeSaysWhyMessagesStay(t *testing.T) {

@@ -12,17 +12,17 @@ import (
 )
 
 func printTopics(w io.Writer, topics []client.Topic) {
-	fmt.Fprintln(w, "NAME\tPARTITIONS\tRETENTION\tROLE\tREADY\tLEASED\tOLDEST READY")
+	fmt.Fprintln(w, "NAME\tPARTITIONS\tRETENTION\tROLE\tREADY\tLEASED\tDELAYED\tOLDEST READY")
 	for _, t := range topics {
 		if t.Remote != nil {
-			fmt.Fprintf(w, "%s\t-\t-\tchild on remote %s\t-\t-\t-\n", t.Name, t.Remote.Name)
+			fmt.Fprintf(w, "%s\t-\t-\tchild on remote %s\t-\t-\t-\t-\n", t.Name, t.Remote.Name)
 			continue
 		}
 		depth := depthColumns(t.Messages)
 		if d := t.Messages; d != nil && t.Partial {
-			depth = atLeast(d.Ready) + "\t" + atLeast(d.Leased) + "\t? (some partitions did not respond: see 'narad topic describe " + t.Name + "')"
+			depth = atLeast(d.Ready) + "\t" + atLeast(d.Leased) + "\t" + atLeast(d.Delayed) + "\t? (some partitions did not respond: see 'narad topic describe " + t.Name + "')"
 		}
-		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\n", t.Name, t.Partitions, durationText(t.Retention), roleText(t.Role), depth)
+		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\n", t.Name, t.Partitions, durationText(t.Retention), roleText(t.Role), depth+blockedText(t.Messages))
 	}
 }
 
@@ -34,12 +34,20 @@ func atLeast(n int64) string {
 	return fmt.Sprintf("%d+", n)
 }
 
-// depthColumns are READY, LEASED and OLDEST READY.
+// depthColumns are READY, LEASED, DELAYED and OLDEST READY.
 func depthColumns(d *client.Depth) string {
 	if d == nil {
-		return "?\t?\t?"
+		return "?\t?\t?\t?"
 	}
-	return fmt.Sprintf("%d\t%d\t%s", d.Ready, d.Leased, ageText(d.OldestReadyAge))
+	return fmt.Sprintf("%d\t%d\t%d\t%s", d.Ready, d.Leased, d.Delayed, ageText(d.OldestReadyAge))
+}
+
+// blockedText names the cap that holds back ready messages, if one does.
+func blockedText(d *client.Depth) string {
+	if d == nil || d.BlockedBy == "" {
+		return ""
+	}
+	return " (blocked by " + d.BlockedBy + ")"
 }
 
 func partialText(t client.Topic) string {
@@ -88,19 +96,22 @@ func printTopicDetails(w io.Writer, t client.TopicDetails) {
 	}
 	printSchemaVersion(w, t.SchemaVersion, t.Schema)
 	if d := t.Messages; d != nil {
-		fmt.Fprintf(w, "Messages:\t%d ready, %d leased%s\n", d.Ready, d.Leased, partialText(t.Topic))
+		fmt.Fprintf(w, "Messages:\t%d ready, %d leased, %d delayed%s\n", d.Ready, d.Leased, d.Delayed, partialText(t.Topic))
+		if d.BlockedBy != "" {
+			fmt.Fprintf(w, "Blocked:\tready messages wait because of %s; settle messages, or raise it with 'narad topic alter'\n", d.BlockedBy)
+		}
 		if d.Pending > 0 {
 			fmt.Fprintf(w, "Pending:\t%d accepted, not yet visible to consumers\n", d.Pending)
 		}
 		fmt.Fprintf(w, "Oldest unsettled:\t%s\n", ageText(d.OldestUnsettledAge))
 	}
-	fmt.Fprintln(w, "\nPARTITION\tLEADER\tREPLICAS\tIN SYNC\tREADY\tLEASED\tOLDEST READY\tFIRST\tEND\tSIZE\tSTATUS")
+	fmt.Fprintln(w, "\nPARTITION\tLEADER\tREPLICAS\tIN SYNC\tREADY\tLEASED\tDELAYED\tOLDEST READY\tFIRST\tEND\tSIZE\tSTATUS")
 	for _, p := range t.PartitionStats {
 		leader := cmp.Or(p.OwnerNode, "-")
 		fmt.Fprintf(w, "%d\t%s\t%s\t%s\t", p.Index, leader, cmp.Or(strings.Join(p.Replicas, ","), leader), cmp.Or(strings.Join(p.InSync, ","), leader))
 		fmt.Fprintf(w, "%s\t", depthColumns(p.Messages))
 		if p.Answered() {
-			fmt.Fprintf(w, "%d\t%d\t%s\t%s\n", p.OldestOffset, p.HighWatermark, sizeText(p.SizeBytes), p.Status)
+			fmt.Fprintf(w, "%d\t%d\t%s\t%s\n", p.OldestOffset, p.HighWatermark, sizeText(p.SizeBytes), p.Status+blockedText(p.Messages))
 		} else {
 			fmt.Fprintf(w, "?\t?\t?\t%s (%s)\n", p.Status, p.OwnerLiveness)
 		}

@@ -28,30 +28,6 @@ func attachRemote(ctx context.Context, r *app, cl *client.Client, parent, child 
 	return r.say(got, "%s %s %s to remote %s, starting at offsets %v", child, verb, parent, to.Remote, got.Offsets)
 }
 
-func topicPause(r *app) *cobra.Command {
-	var reason string
-	c := &cobra.Command{
-		Use: "pause <parent> <child>", Short: "Pause a remote child; the parent's retention still applies", Args: cobra.ExactArgs(2),
-		RunE: r.ask("pause", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
-			return cl.PauseChild(ctx, args[0], args[1], reason)
-		}),
-	}
-	c.Flags().StringVar(&reason, "reason", "", "note to show in 'narad topic children'")
-	return c
-}
-
-func topicResume(r *app) *cobra.Command {
-	var accept bool
-	c := &cobra.Command{
-		Use: "resume <parent> <child>", Short: "Check a remote child's target and resume it immediately", Args: cobra.ExactArgs(2),
-		RunE: r.ask("resume", func(ctx context.Context, cl *client.Client, args []string) (any, error) {
-			return cl.ResumeChild(ctx, args[0], args[1], accept)
-		}),
-	}
-	c.Flags().BoolVar(&accept, "accept-target", false, "resume even if the target topic was recreated or restored; messages sent to the old topic are not sent again")
-	return c
-}
-
 func topicSkip(r *app) *cobra.Command {
 	var at client.Place
 	c := &cobra.Command{

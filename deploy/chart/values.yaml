@@ -51,8 +51,8 @@ narad:
   # 12 hours, where the binary has 7 days. Older messages are deleted, acked or not.
   defaultRetentionAgeMs: 43200000
   defaultVisibilityTimeoutMs: 30000
-  defaultMaxInFlightPerPartition: 1024
-  defaultMaxAckedAheadPerPartition: 1024
+  defaultMaxInFlightPerPartition: 131072
+  defaultMaxAckedAheadPerPartition: 131072
   # Above 10s, set NARAD_HTTP_SHUTDOWN_GRACE in extraEnv to as much.
   maxConsumeWait: 10s
   # How long a pod keeps serving after SIGTERM, while Services and proxies stop sending it requests.

@@ -178,12 +178,19 @@ groups:
           runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradconsumersbehind
 
       - alert: NaradAckedAheadFull
-        expr: max by (namespace, job, topic) (narad_acked_ahead_size) >= 1024
+        expr: max by (namespace, job, topic) (narad_topic_blocked_partitions{cap="max_acked_ahead_per_partition"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "A partition of {{ $labels.topic }} delivers only messages that have failed."
           runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naradackedaheadfull
+
+      - alert: NaradDeadLettersGrowing
+        expr: sum by (namespace, job, topic) (increase(narad_dead_letters_total[30m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The dead-letter topic of {{ $labels.topic }} is growing."
+          runbook_url: https://github.com/narad-mq/narad/blob/main/docs/runbooks.md#naraddeadlettersgrowing
 
       - alert: NaradMessagesExpired
         expr: |

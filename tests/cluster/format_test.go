@@ -144,7 +144,7 @@ func (n *node) switchTo(binary string) {
 }
 
 func attributesOf(payload string) string {
-	return string(model.Attributes(nil).With(model.TagTest, []byte("attribute of "+payload)))
+	return string(testutil.HeaderAttributes("of", payload))
 }
 
 // produceWithAttributes sends a message as a remote child does. The error has the status and the response.

@@ -69,7 +69,7 @@ var commonChecks = map[string]check{
 	),
 	"BODY-11": rows(
 		row{"POST /v1/topics/{t}/ack?receipt_handle=0:0:1&nack=true", "", 400, `invalid argument: query parameter "nack" is not supported: …`, nil},
-		row{"POST /v1/topics/{t}/produce?delay=60s", "x", 400, "…fanout_delay_ms", nil},
+		row{"POST /v1/topics/{t}/produce?run_at=60s", "x", 400, "…or deliver_at with a time", nil},
 		row{"POST /v1/topics/{t}/produce?delay=0&idempotency_key=a", "x", 202, "", nil},
 		row{"GET /v1/topics/{t}/consume?Wait=1s", "", 400, "…use wait in the query", nil},
 		row{"DELETE /v1/cluster/members/n1/decommission?dry_run=true", "", 400, "…no dry run…", nil},

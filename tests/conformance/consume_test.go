@@ -219,9 +219,9 @@ func consumeMessage(p *probe) {
 		if prefix := fmt.Sprintf(`{"topic":%q,"partition":0,"offset":%d,%s`, topic, i, c.want); a.status != 200 || !strings.HasPrefix(a.body, prefix) {
 			a.fatalf("want to begin with %s", prefix)
 		}
-		var m message
+		var m labelled
 		a.wants(200, &m)
-		tail := fmt.Sprintf(`,"timestamp":%d,"receipt_handle":%q,"delivery_count":1}`+"\n", m.Timestamp, m.Handle)
+		tail := fmt.Sprintf(`,"timestamp":%d,"id":%q,"receipt_handle":%q,"delivery_count":1}`+"\n", m.Timestamp, m.ID, m.Handle)
 		if !strings.HasSuffix(a.body, tail) {
 			a.fatalf("want to end with %s", tail)
 		}
@@ -508,7 +508,7 @@ var replayChecks = map[string]check{
 			a := p.ask(s, replay(topic, i), "")
 			var m message
 			a.wants(200, &m)
-			want := []string{"topic", "partition", "offset", "key", "payload", "timestamp"}
+			want := []string{"topic", "partition", "offset", "key", "payload", "timestamp", "id"}
 			if string(m.Payload) != fmt.Sprint(i) || !slices.Equal(fieldsOf(a.body), want) {
 				a.fatalf("want the fields %v", want)
 			}

@@ -227,7 +227,7 @@ var linkChecks = map[string]check{
 			p.Fatalf("%+v", got)
 		}
 		p.ask(s, "POST /v1/topics", fmt.Sprintf(`{"name":%q,"fanout_delay_ms":5}`, p.name())).is(400, "invalid argument: …")
-		p.ask(s, "POST /v1/topics", fmt.Sprintf(`{"name":%q,"parent":%q,"delay_ms":5}`, p.name(), parent)).is(400, `invalid json: json: unknown field "delay_ms"`)
+		p.ask(s, "POST /v1/topics", fmt.Sprintf(`{"name":%q,"parent":%q,"delay":5}`, p.name(), parent)).is(400, `invalid json: json: unknown field "delay"`)
 	},
 	"TC-7": func(p *probe) {
 		s := p.server()

@@ -372,9 +372,11 @@ var notHere = []unshown{
 	{` 421$|/abort 204$|^Move\.|^PartitionStats\.(behind_bytes|stuck)`, "needs partitions that move"},
 	{`/(forget|decommission|rebalance|abort|recover) 501$`, "needs a leader of an older release"},
 	{`^POST \S+/decommission 204$|^Member\.decommission_blocked`, "takes a node out of the cluster"},
+	{`/(produce|produce/batch|consume|ack|nack|extend|messages|redrive) 412$`, "needs a member of an older release"},
 	{`/backup 409$`, "needs a dead member, or a backup that lasts"},
 	{`/(children|resume) (412|502)$|^Error\.not_answering$`, "needs a member that does not answer, or a proxy before a target"},
 	{`/(nack|extend) 502$`, "needs an owner that does not answer; ack shows it for the handler that all three share"},
+	{`^(POST /v1/topics|PATCH /v1/topics/[^/]+) 412$`, "needs a member of an older release"},
 	{`/pause 409$`, "needs a change under the request"},
 	{`^Status\.degraded`, "needs expired Raft TLS"},
 	{`^(PATCH|DELETE) /v1/remotes/\S+ (409|412)$|/reencrypt-remotes 409$|^Reencrypted\.failed\[`, "needs a change under the request, or of the nodes' secrets"},
@@ -533,7 +535,7 @@ func TestOpenAPIAgainstTheCode(t *testing.T) {
 	}
 	for _, body := range []any{
 		admin.CreateTopicRequest{}, topics.AlterRequest{}, admin.AttachRequest{}, topics.Pause{}, topics.Resume{}, topics.Skip{},
-		admin.CreateUserRequest{}, admin.GrantsRequest{}, admin.PasswordRequest{}, admin.CreateRemoteRequest{}, admin.TestRemoteRequest{},
+		admin.CreateUserRequest{}, admin.GrantsRequest{}, admin.PasswordRequest{}, admin.CreateRemoteRequest{}, admin.TestRemoteRequest{}, admin.RedriveRequest{},
 	} {
 		for _, f := range reflect.VisibleFields(reflect.TypeOf(body)) {
 			if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" && name != "-" {
@@ -541,8 +543,9 @@ func TestOpenAPIAgainstTheCode(t *testing.T) {
 			}
 		}
 	}
-	inBodies = append(inBodies, "messages", "receipt_handles") // read by a scanner of their own
-	inBodies = append(inBodies, "origin", "topic_id")          // the same
+	inBodies = append(inBodies, "messages", "receipt_handles")        // read by a scanner of their own
+	inBodies = append(inBodies, "retry_after_ms", "lease_ms", "dead") // the same
+	inBodies = append(inBodies, "origin", "topic_id")                 // the same
 	for what, sets := range map[string][2][]string{
 		"routes": {routes, inRoutes}, "request fields": {requested, inBodies}, "error codes": {codes, errorCodes()},
 	} {

@@ -23,7 +23,7 @@ var pipelineChecks = map[string]check{
 	"PIPE-5": routeMatch,
 	"PIPE-5a": func(p *probe) {
 		s := p.secured()
-		const line = "POST /v1/topics/missing/produce?ttl=1"
+		const line = "POST /v1/topics/missing/produce?priority=1"
 		p.ask(s.anonymous(), line, "x").is(401, textAuthRequired)
 		p.ask(p.newUser(s), line, "x").is(400, "…is not supported…")
 	},

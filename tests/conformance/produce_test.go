@@ -268,7 +268,7 @@ var batchProduceChecks = map[string]check{
 		topic := p.newTopic(s)
 		line := "POST /v1/topics/" + topic + "/produce/batch?committed="
 		p.ask(s, line+"true", batch(`{"payload":1,"partition":2},{"payload":2,"partition":0},{"payload":3,"partition":2}`)).is(200, "").
-			equals(`{"accepted":3,"positions":[{"partition":2,"offset":0},{"partition":0,"offset":0},{"partition":2,"offset":1}]}`)
+			accepts(`{"accepted":3,"positions":[{"partition":2,"offset":0},{"partition":0,"offset":0},{"partition":2,"offset":1}]}`, 3)
 		for at, payload := range map[string]string{"partition=2&offset=0": "1", "partition=0&offset=0": "2", "partition=2&offset=1": "3"} {
 			if a := p.ask(s, "GET /v1/topics/"+topic+"/consume?"+at, "").is(200, ""); !strings.Contains(a.body, `"payload":`+payload+",") {
 				a.fatalf("want payload %s", payload)
@@ -276,7 +276,7 @@ var batchProduceChecks = map[string]check{
 		}
 		p.ask(s, line+"true", batch(`{"payload":1},{"payload":1,"partition":3}`)).is(400, "message 1: "+textRange)
 		p.ask(s, line+"yes", batch(`{"payload":1}`)).is(400, "invalid argument: …")
-		p.ask(s, line+"false", batch(`{"payload":1}`)).is(202, "").equals(`{"accepted":1}`)
+		p.ask(s, line+"false", batch(`{"payload":1}`)).is(202, "").accepts(`{"accepted":1}`, 1)
 	},
 }
 
@@ -291,7 +291,7 @@ func batchStored(p *probe) {
 		{"payload":null,"key":"k","partition":1,"key_encoding":null,"payload_encoding":null},
 		{"payload":"\u00e9","partition":1},
 		{"payload":"hi","payload_encoding":"json","partition":1} ] } `)
-	a.is(202, "").equals(`{"accepted":6}`)
+	a.is(202, "").accepts(`{"accepted":6}`, 6)
 	for i, want := range []string{
 		`"payload":{"a" : [1, 2.50e+1]},`,
 		`"key":"/w==","key_encoding":"base64","payload":"AP8=","payload_encoding":"base64",`,

@@ -53,10 +53,17 @@ type check func(p *probe)
 func checks() map[string]check {
 	all := map[string]check{}
 	for _, part := range []map[string]check{
-		pipelineChecks, commonChecks, limitChecks, healthChecks, topicChecks, produceChecks,
+		messageChecks, pipelineChecks, commonChecks, limitChecks, healthChecks, topicChecks, produceChecks,
 		batchProduceChecks, consumeChecks, batchConsumeChecks, replayChecks, ackChecks, backlogChecks,
 		remoteChecks, accessChecks, userChecks, schemaChecks, compatibilityChecks, linkChecks,
+		deadLetterChecks,
 		remoteChildChecks,
+		keyChecks,
+		deliveryCountChecks,
+		pauseChecks, redriveChecks,
+		retryChecks,
+		orderChecks,
+		schedulingChecks,
 	} {
 		for id, c := range part {
 			if all[id] != nil {

@@ -179,7 +179,7 @@ func createTopic(p *probe) {
 		return // somebody else's defaults
 	}
 	got.ID, got.CreatedAt, got.Owner = "", 0, ""
-	if w := (topic{Name: name, Partitions: 3, RetentionMS: 604_800_000, VisibilityMS: 30_000, MaxInFlight: 1024, MaxAckedAhead: 1024}); !equal(got, w) {
+	if w := (topic{Name: name, Partitions: 3, RetentionMS: 604_800_000, VisibilityMS: 30_000, MaxInFlight: 131072, MaxAckedAhead: 131072}); !equal(got, w) {
 		p.Errorf("created %+v, want the defaults %+v", got, w)
 	}
 }
@@ -328,7 +328,7 @@ func alterTopic(p *probe) {
 	}
 	if s.node != nil { // 0 is the server's default
 		p.ask(s, line, `{"max_in_flight_per_partition":0,"max_acked_ahead_per_partition":0}`).wants(200, &got)
-		if got.MaxInFlight != 1024 || got.MaxAckedAhead != 1024 {
+		if got.MaxInFlight != 131072 || got.MaxAckedAhead != 131072 {
 			p.Errorf("caps %d and %d, want the defaults", got.MaxInFlight, got.MaxAckedAhead)
 		}
 	}

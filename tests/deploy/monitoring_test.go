@@ -145,6 +145,7 @@ func TestDEP8_EverySeriesExists(t *testing.T) {
 		"topic create orders --retention 3d",
 		"topic create later --parent orders --delay 1s",
 		"topic create target",
+		"topic create jobs --max-deliveries 5",
 		"user add link --grant produce:target --user-password-stdin",
 		"remote add self --username link --remote-password-stdin --url " + shell.env["NARAD_ADDR"] + " --remote-ca-file " + shell.env["NARAD_CA_FILE"],
 		"topic attach orders away --remote self --remote-topic target",

@@ -108,7 +108,7 @@ func TestMetricsDocument(t *testing.T) {
 	node.Start()
 	c := node.Client()
 	ctx := context.Background()
-	if _, err := c.CreateTopic(ctx, client.CreateTopic{Name: "orders"}); err != nil {
+	if _, err := c.CreateTopic(ctx, client.CreateTopic{Name: "orders", MaxDeliveries: 5}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.CreateTopic(ctx, client.CreateTopic{Name: "orders-due", Parent: "orders", FanoutDelay: time.Millisecond}); err != nil {
@@ -127,6 +127,9 @@ func TestMetricsDocument(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+	}
+	if _, err := c.Redrive(ctx, "orders", client.RedriveOptions{}); err != nil { // moves nothing, because no message is a dead letter
+		t.Fatal(err)
 	}
 	want := documented(t)
 	for _, name := range rare {

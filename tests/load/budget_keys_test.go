@@ -1,68 +1,46 @@
 package load
 
 import (
-	"errors"
 	"fmt"
-	"net/http"
-	"sync/atomic"
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/narad-mq/narad/client"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
-// Three million idempotency keys come to 24 partitions. The node takes those that fit its budget and rejects the
-// rest. It forgets none that it took, also after a crash, and has room again when the topic is deleted.
-func TestP26ThreeMillionKeysFitTheBudget(t *testing.T) {
-	const partitions, batches, batch, acceptedMin = 24, 3000, 1000, 1_500_000
+// Ten million idempotency keys come to three partitions. The node takes them all within its budget. It forgets
+// none, also after a crash, and frees their memory and files when the topic is deleted.
+func TestQ20TenMillionKeysFitTheBudget(t *testing.T) {
+	const partitions, batches, batch = 3, 10_000, 1000
 	node := startLimited(t, containerLimit)
 	connect := func() *client.Client {
 		return node.Client(client.WithRetries(1), client.WithIdleConnections(idleWorkers))
 	}
 	c := connect()
-	for _, name := range []string{"keys", "other"} {
-		if _, err := c.CreateTopic(t.Context(), client.CreateTopic{Name: name, Partitions: partitions}); err != nil {
-			t.Fatal(err)
-		}
+	if _, err := c.CreateTopic(t.Context(), client.CreateTopic{Name: "keys", Partitions: partitions}); err != nil {
+		t.Fatal(err)
 	}
-	// A batch has one key and so one partition: it is stored or rejected as a whole.
-	produce := func(topic string, b int) (accepted bool, err error) {
+	produce := func(b int) error {
 		ms := make([]client.Message, batch)
 		for i := range ms {
-			ms[i] = client.Message{Key: fmt.Append(nil, b), Payload: []byte("1"), IdempotencyKey: fmt.Sprint(b, "-", i)}
+			ms[i] = client.Message{Payload: []byte("1"), IdempotencyKey: fmt.Sprint(b, "-", i)}
 		}
-		err = c.ProduceBatch(t.Context(), topic, ms)
-		if e, ok := errors.AsType[*client.Error](err); ok && e.Status == http.StatusTooManyRequests && e.Code == "too_many_idempotency_keys" && e.RetryAfter > 0 {
-			return false, nil
-		}
-		return err == nil, err
+		return c.ProduceBatch(t.Context(), "keys", ms)
 	}
-	var accepted [batches]bool
-	var count atomic.Int64
-	workers(t, batches, func(b int) (err error) {
-		if accepted[b], err = produce("keys", b); accepted[b] {
-			count.Add(batch)
-		}
-		return err
-	})
-	t.Logf("%d keys accepted in %s", count.Load(), mib(poolMetric(t, node, "used_bytes", "dedup")))
-	if n := count.Load(); n < acceptedMin || n == batches*batch {
-		t.Errorf("%d keys were accepted, want %d or more, and not all", n, acceptedMin)
+	workers(t, batches, produce)
+	used := poolMetric(t, node, "used_bytes", "dedup")
+	t.Logf("%d keys take %s", batches*batch, mib(used))
+	if size := poolMetric(t, node, "budget_bytes", "dedup"); used > size {
+		t.Errorf("the keys take %s of %s", mib(used), mib(size))
 	}
 
 	retry := func() {
 		t.Helper()
-		workers(t, batches/10, func(i int) error {
-			if !accepted[10*i] {
-				return nil
-			}
-			if ok, err := produce("keys", 10*i); err != nil || !ok {
-				return errors.Join(errors.New("a retry of known keys was not accepted"), err)
-			}
-			return nil
-		})
-		if n := storedIn(t, c, "keys"); n != count.Load() {
-			t.Errorf("%d messages are stored, %d were accepted", n, count.Load())
+		workers(t, batches/100, func(i int) error { return produce(100 * i) })
+		if n := storedIn(t, c, "keys"); n != batches*batch {
+			t.Errorf("%d messages are stored, %d were accepted", n, batches*batch)
 		}
 		wantPeakBelow(t, node, containerBytes)
 	}
@@ -70,13 +48,14 @@ func TestP26ThreeMillionKeysFitTheBudget(t *testing.T) {
 	node.Kill()
 	node.Start()
 	c = connect()
+	testutil.Eventually(t, patience, func() bool { return produce(0) == nil }, "the keys to be read from the log")
 	retry()
 
 	if err := c.DeleteTopic(t.Context(), "keys"); err != nil {
 		t.Fatal(err)
 	}
-	testutil.Eventually(t, patience, func() bool { return poolMetric(t, node, "used_bytes", "dedup") == 0 }, "the deleted topic's keys to be freed")
-	if ok, err := produce("other", 0); !ok {
-		t.Errorf("new keys are not accepted after that: %v", err)
-	}
+	testutil.Eventually(t, patience, func() bool {
+		files, err := os.ReadDir(filepath.Join(node.Dir, "keys"))
+		return err == nil && len(files) == 0 && poolMetric(t, node, "used_bytes", "dedup") == 0
+	}, "the deleted topic's keys to be freed")
 }

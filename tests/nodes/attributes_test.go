@@ -8,6 +8,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/queue/ingress"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // produceAttributed accepts count messages. Every other one repeats its payload in an attribute.
@@ -16,7 +17,7 @@ func (n *node) produceAttributed(topic string, count int) {
 		m := ingress.Message{Content: model.Content{Payload: []byte("plain")}, Partition: ingress.AnyPartition}
 		if i%2 == 0 {
 			m.Payload = []byte(text("m%03d", i))
-			m.Attrs = m.Attrs.With(model.TagTest, m.Payload)
+			m.Attrs = testutil.HeaderAttributes("of", string(m.Payload))
 		}
 		must(n.w.t, n.in.Accept(n.w.t.Context(), topic, m))
 	}
@@ -31,7 +32,7 @@ func (w *world) holdsAttributed(topic string, count int) {
 		w.t.Fatalf("%s holds %d records, want %d: %v", topic, len(s.Records), count, err)
 	}
 	for _, r := range s.Records {
-		if plain := string(r.Payload) == "plain"; plain != (r.Attrs == nil) || !plain && string(r.Attrs.Get(model.TagTest)) != string(r.Payload) {
+		if plain := string(r.Payload) == "plain"; plain != (r.Attrs == nil) || !plain && string(r.Attrs) != string(testutil.HeaderAttributes("of", string(r.Payload))) {
 			w.t.Errorf("%s: %s has the attributes %q", topic, r.Payload, r.Attrs)
 		}
 	}

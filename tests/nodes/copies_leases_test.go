@@ -11,7 +11,6 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/testing/disktest"
-	narad "github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // leased stores so many messages at a node, and leases them all.
@@ -26,25 +25,6 @@ func (n *node) leased(count int) (all []model.Delivery) {
 		all = append(all, ds...)
 	}
 	return all
-}
-
-// Leases go along up to the bound of what is handed over. Past it the lead goes all the same, and their messages come again.
-func TestRS9ManyLeasesAreHandedOver(t *testing.T) {
-	narad.Long(t)
-	for count, want := range map[int]error{90_000: nil, 130_000: model.ErrNoLease} {
-		bubble(t, 2, func(t *testing.T, w *world) {
-			w.copies()
-			w.alter(func(v *model.Topic) { v.MaxInFlight = count })
-			all := w.nodes[0].leased(count)
-			w.nodes[0].running().TransferAll(t.Context(), w.Range, func(string) bool { return true })
-			pass(time.Second)
-			b := w.nodes[1].running()
-			again, _ := b.Consume(t.Context(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
-			if err := b.Settle(t.Context(), "t", model.Settlement{Handle: all[count-1].Handle, Op: model.Ack}); !errors.Is(err, want) || (len(again) == 0) != (want == nil) {
-				t.Errorf("%d leases: ack: %v; %d delivered again", count, err, len(again))
-			}
-		})
-	}
 }
 
 // The successor refuses again and again, so the lead never moves.

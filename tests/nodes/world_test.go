@@ -23,6 +23,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 	"github.com/narad-mq/narad/internal/queue/broker"
 	"github.com/narad-mq/narad/internal/queue/commit"
+	"github.com/narad-mq/narad/internal/queue/deadletter"
 	"github.com/narad-mq/narad/internal/queue/fanout"
 	"github.com/narad-mq/narad/internal/queue/ingress"
 	"github.com/narad-mq/narad/internal/queue/replica"
@@ -43,7 +44,8 @@ type world struct {
 	log   *slog.Logger
 	nodes []*node
 
-	catchUpRate int64 // of the nodes that start from now on
+	catchUpRate int64       // of the nodes that start from now on
+	loseCommits atomic.Bool // the responses to commits from other nodes are lost; replication goes on
 
 	mu      sync.Mutex // guards what follows
 	views   map[string]*model.TopicView
@@ -74,6 +76,7 @@ type node struct {
 	r         *replica.Node
 	in        *ingress.Ingress
 	e         *fanout.Engine
+	mover     *deadletter.Mover
 	calls     atomic.Int64           // commits that arrived from other nodes
 	wiped     atomic.Int64           // how often its volume was exchanged
 	older     atomic.Bool            // it knows that its volume was put back
@@ -127,13 +130,14 @@ func must(t testing.TB, err error) {
 func (n *node) start() {
 	w := n.w
 	var in *ingress.Ingress
+	opened := make(chan struct{})
 	r := replica.New(replica.Options{
 		Self: n.volume(), FS: n.fs, Metadata: records{n}, Sender: wire{n}, InTouch: n.inTouch, Clock: clock.Real(), Logger: w.log,
 		CatchUpRate: w.catchUpRate,
 	})
 	b, err := broker.Open(broker.Options{
 		FS: n.fs, DataDir: dataDir, Node: n.id, Volume: n.volume().Instance, Topics: records{n}, Replicas: r, Clock: clock.Real(), Logger: w.log,
-		TakeSpace:    func(bytes int64) (func(), error) { return in.TakeSpace(bytes) },
+		TakeSpace:    func(bytes int64) (func(), error) { <-opened; return in.TakeSpace(bytes) },
 		IdleEviction: w.idle, ColdWalk: w.idle, Rewind: fanout.Rewind, Restored: n.older.Load,
 	})
 	must(w.t, err)
@@ -145,11 +149,13 @@ func (n *node) start() {
 		RequireFormat: func(context.Context, model.DataFormat) error { return nil },
 	})
 	must(w.t, err)
+	close(opened)
 	e, err := fanout.Open(fanout.Options{
 		FS: n.fs, DataDir: dataDir, Node: n.id, Replica: w, Leader: w, Parents: b, Placement: placement{n}, Peers: wire{n},
 		Clock: clock.Real(), Logger: w.log, Linger: 25 * time.Millisecond,
 	})
 	must(w.t, err)
+	n.moveDeadLetters(b)
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	n.b, n.e, n.in, n.r = b, e, in, r
@@ -165,6 +171,7 @@ func (n *node) stop() {
 		return
 	}
 	in.StopDispatch()
+	_ = n.mover.Close()
 	_ = e.Close()
 	_ = b.Close()
 	_ = r.Close()
@@ -173,6 +180,7 @@ func (n *node) stop() {
 
 // kill takes the node down as a power cut does: its volume keeps what was synced.
 func (n *node) kill(seed int64) {
+	_ = n.mover.Close() // or it would act on what it syncs to the volume that is gone
 	after := n.fs.Crash(seed)
 	n.stop() // what it writes now is on the volume that is gone
 	n.fs = after
@@ -376,6 +384,9 @@ func (r remote) commit(ctx context.Context, b model.Batch) (receipt model.Receip
 		receipt, err = commit.Local(local{n})(ctx, model.Batch{PartitionKey: b.PartitionKey, Records: copies, Since: b.Since})
 		return err
 	})
+	if r.from.w.loseCommits.Load() {
+		return model.Receipt{}, errLost
+	}
 	return receipt, err
 }
 
@@ -451,7 +462,7 @@ func (w *world) stored(topic string, p int) (payloads []string) {
 	for next := int64(0); ; {
 		s, err := b.Slab(topic, v.ID, p, nil, next, commitlog.SlabLimit{MaxRecords: 1000, MaxBytes: 1 << 20})
 		must(w.t, err)
-		if len(s.Records) == 0 {
+		if s.Next <= next {
 			return payloads
 		}
 		for _, r := range s.Records {

@@ -11,8 +11,6 @@ import (
 	"github.com/narad-mq/narad/internal/service/request"
 )
 
-var ackParams = [...]string{"receipt_handle", "extend"}
-
 var errBodyWithHandle = &apiError{Status: 400, Code: request.CodeInvalid, Text: "invalid argument: a request with receipt_handle in the query takes no body: the route (ack, nack or extend) says what to do, " +
 	"and a list of receipt_handles goes in the body without that parameter"}
 
@@ -25,27 +23,27 @@ func (a *API) nack(c *call, be *Backends) error { return a.settle(c, be, model.N
 // extend serves POST /v1/topics/{topic}/extend (SET-5).
 func (a *API) extend(c *call, be *Backends) error { return a.settle(c, be, model.Extend) }
 
-// settle applies op to the handle in the query or, without one, to the list in the body. The
-// parameter extend can turn an ack into either of the other two.
+// settle applies op to the handle in the query or, without one, to the list in the body.
 func (a *API) settle(c *call, be *Backends, op model.SettleOp) error {
 	settler, err := be.Queue.AdmitSettle(c.by(), c.topic)
 	if err != nil {
 		return err
 	}
-	var p [len(ackParams)]param
-	if err := onceEach(c.query, ackParams[:], p[:]); err != nil {
+	var p settleQuery
+	if err := onceEach(c.query, settleParams[:], p[:]); err != nil {
 		return err
 	}
-	if op == model.Ack {
-		if op, err = settleOp(p[1]); err != nil {
-			return err
-		}
+	s, err := p.settlement(op)
+	if err != nil {
+		return err
 	}
-	s := model.Settlement{Op: op}
-	if !p[0].set {
+	if op == model.Ack && s.Op != model.Nack && p[paramReason].set {
+		c.ignoreReason()
+	}
+	if !p[paramHandle].set {
 		return a.settleBatch(c, settler, s)
 	}
-	if p[0].value == "" {
+	if p[paramHandle].value == "" {
 		return queue.ErrNoHandle
 	}
 	if c.req.ContentLength != 0 {
@@ -53,24 +51,15 @@ func (a *API) settle(c *call, be *Backends, op model.SettleOp) error {
 			return cmp.Or[error](err, errBodyWithHandle)
 		}
 	}
-	s.Handle, _ = model.ParseHandle(p[0].value) // the service rejects the zero handle
+	s.Handle, _ = model.ParseHandle(p[paramHandle].value) // the service rejects the zero handle
 	if err := settler.One(c.req.Context(), s); err != nil {
 		return err
 	}
+	if settler.ReasonDropped {
+		c.ignoreReason()
+	}
 	c.empty(204)
 	return nil
-}
-
-func settleOp(extend param) (model.SettleOp, error) {
-	switch {
-	case !extend.set || extend.value == "false":
-		return model.Ack, nil
-	case extend.value == "true" || extend.value == "1":
-		return model.Extend, nil
-	case extend.value == "0":
-		return model.Nack, nil
-	}
-	return 0, request.Invalid("extend must be true or 1 to extend, 0 to nack, or false")
 }
 
 // settleBatch applies s to each handle in the body, and responds with one result each (AB-1, AB-2).
@@ -90,6 +79,9 @@ func (a *API) settleBatch(c *call, settler queue.Settler, s model.Settlement) er
 	if err != nil {
 		return err
 	}
+	if settler.ReasonDropped {
+		c.ignoreReason()
+	}
 	buf := a.buffers.get(16 + 96*len(list))
 	defer a.buffers.put(buf)
 	*buf = appendResults(*buf, c.route.op, errs)
@@ -97,8 +89,8 @@ func (a *API) settleBatch(c *call, settler queue.Settler, s model.Settlement) er
 	return nil
 }
 
-// decodeHandles reads {"receipt_handles":[...]} into a copy of each for every handle, and stops at the
-// 101st. A malformed handle becomes the zero handle.
+// decodeHandles reads {"receipt_handles":[...]} into a copy of each for every handle, with the body's
+// other fields applied, and stops at the 101st. A malformed handle becomes the zero handle.
 func decodeHandles(body []byte, each model.Settlement) ([]model.Settlement, error) {
 	s := rawjson.NewScanner(body)
 	var list []model.Settlement
@@ -113,13 +105,13 @@ func decodeHandles(body []byte, each model.Settlement) ([]model.Settlement, erro
 		if err != nil {
 			return err
 		}
-		each.Handle, _ = model.ParseHandle(string(text))
-		list = append(list, each)
+		handle, _ := model.ParseHandle(string(text))
+		list = append(list, model.Settlement{Handle: handle})
 		return nil
 	}
 	err := s.Object("body", func(name []byte) error {
 		if string(name) != "receipt_handles" {
-			return rawjson.UnknownField(name)
+			return decodeSettleField(s, string(name), &each)
 		}
 		if null, err := s.Null(); null {
 			return err
@@ -131,6 +123,10 @@ func decodeHandles(body []byte, each model.Settlement) ([]model.Settlement, erro
 	})
 	if err != nil {
 		return nil, err
+	}
+	for i := range list {
+		each.Handle = list[i].Handle
+		list[i] = each
 	}
 	return list, s.End()
 }

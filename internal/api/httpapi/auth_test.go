@@ -201,7 +201,7 @@ func TestPIPE6_Grants(t *testing.T) {
 		{"P-7", "POST", "alice-nope/produce", "1", "cara", 404, "topic not found"},
 		{"P-6 before P-2 and P-4", "POST", "alice-1/produce?key=a&key=b", "", "bob", 403, "produce not allowed"},
 		{"P-4", "POST", "alice-1/produce?key=a&key=b", "1", "cara", 400, "more than once"},
-		{"PB-1", "POST", "alice-1/produce/batch", `{"messages":[{"payload":1}]}`, "cara", 202, `{"accepted":1}`},
+		{"PB-1", "POST", "alice-1/produce/batch", `{"messages":[{"payload":1}]}`, "cara", 202, `{"accepted":1,"ids":["`},
 		{"P-6 batch before its body", "POST", "alice-1/produce/batch", `{"messages":[]}`, "bob", 403, "produce not allowed on this topic"},
 		{"probe", "POST", "alice-1/produce/batch", `{"messages":[]}`, "cara", 400, "messages required"},
 		{"admin", "POST", "alice-1/produce", "1", "ops", 202, ""},

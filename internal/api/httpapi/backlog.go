@@ -40,9 +40,9 @@ func (a *API) peek(c *call, be *Backends) error {
 	from, badAfter := cursorParam(p[1])
 	limit, badLimit := intParam("limit", p[2], peekDefault, 1, model.PeekMessagesMax)
 	preview, badPreview := intParam("preview_bytes", p[3], previewDefault, 0, model.PayloadBytesMax)
-	q := model.PeekRequest{Leased: p[0].value == "leased", Limit: limit, Preview: preview}
-	if p[0].set && !q.Leased && p[0].value != "ready" {
-		err = request.Invalid("state must be ready or leased")
+	q := model.PeekRequest{Leased: p[0].value == "leased", Delayed: p[0].value == "delayed", Limit: limit, Preview: preview}
+	if p[0].set && !q.Leased && !q.Delayed && p[0].value != "ready" {
+		err = request.Invalid("state must be ready, leased or delayed")
 	}
 	if err := cmp.Or(err, badAfter, badLimit, badPreview); err != nil {
 		return err
@@ -62,8 +62,13 @@ func encodePage(page *router.Page) []byte {
 			b = append(b, ',')
 		}
 		m := &page.Messages[i]
-		b = fmt.Appendf(appendMessageFields(b, &m.Message, currentForm), `,"payload_truncated":%t,"size":%d,"age_ms":%d,"delivery_count":%d,"lease_ends_in_ms":%d}`,
-			len(m.Payload) < m.Size, m.Size, m.AgeMS, m.Deliveries, m.LeaseMS)
+		b = fmt.Appendf(appendMessageFields(b, &m.Message, currentForm), `,"payload_truncated":%t,"size":%d,"age_ms":%d,"delivery_count":%d,"lease_ends_in_ms":%d,"due_in_ms":%d`,
+			len(m.Payload) < m.Size, m.Size, m.AgeMS, m.Deliveries, m.LeaseMS, m.DueInMS)
+		if m.LastReason != "" {
+			reason, _ := json.Marshal(m.LastReason) // a string cannot fail
+			b = fmt.Appendf(b, `,"last_reason":%s`, reason)
+		}
+		b = append(b, '}')
 	}
 	b = append(b, ']')
 	if page.Missing != nil {
@@ -175,13 +180,17 @@ func (a *API) replayBatch(c *call, be *Backends) error {
 
 // purge serves POST /v1/topics/{topic}/purge (Q-32).
 func (a *API) purge(c *call, be *Backends) error {
-	partition, p, err := backlogQuery(c, "storage", "acked_only")
+	partition, p, err := backlogQuery(c, "storage", "acked_only", "leased")
 	storage, badStorage := boolParam("storage", p[0])
 	ackedOnly, badAckedOnly := boolParam("acked_only", p[1])
-	if err := cmp.Or(err, badStorage, badAckedOnly); err != nil {
+	leased, badLeased := boolParam("leased", p[2])
+	if leased && ackedOnly {
+		badLeased = request.Invalid("leased=true discards messages and acked_only=true keeps them: give one of the two")
+	}
+	if err := cmp.Or(err, badStorage, badAckedOnly, badLeased); err != nil {
 		return err
 	}
-	return c.ok(be.Queue.Purge(c.req.Context(), c.by(), c.topic, partition, model.PurgeRequest{Settle: !ackedOnly, Storage: storage || ackedOnly}))
+	return c.ok(be.Queue.Purge(c.req.Context(), c.by(), c.topic, partition, model.PurgeRequest{Settle: !ackedOnly, Leased: leased, Storage: storage || ackedOnly}))
 }
 
 // seek serves POST /v1/topics/{topic}/seek (Q-35).

@@ -17,7 +17,7 @@ func TestQ32Q35PurgeAndSeekAreAudited(t *testing.T) {
 	n.do(t, "POST", "/v1/topics/t/purge?storage=true", "").expect(t, 200, "{")
 	n.do(t, "POST", "/v1/topics/t/seek?partition=1", `{"to":"oldest"}`).expect(t, 200, "{")
 	for _, want := range []string{
-		`"event":"topic.purge","actor":"","target":"t","status":200,"outcome":"ok","partition":-1,"storage":true,"purged":1,`,
+		`"event":"topic.purge","actor":"","target":"t","status":200,"outcome":"ok","partition":-1,"storage":true,"leased":false,"purged":1,`,
 		`"event":"topic.seek","actor":"","target":"t","status":200,"outcome":"ok","partition":1,"to":"oldest"`,
 	} {
 		if !strings.Contains(n.log.String(), want) {

@@ -23,16 +23,21 @@ const (
 
 // batchElement is one element of "messages", decoded but not yet checked.
 type batchElement struct {
-	payload         []byte // the value as written; nil = absent
-	key             []byte
-	attrs           model.Attributes // only from a remote child
-	keyBad          bool             // the key is not valid UTF-8
-	payloadEncoding encoding
-	keyEncoding     encoding
-	partition       int64
-	pinned          bool
-	idempotencyKey  []byte // nil = absent
-	source          ingress.SourcePosition
+	payload                  []byte // the value as written; nil = absent
+	key                      []byte
+	attrs                    model.Attributes // only from a remote child
+	keyBad                   bool             // the key is not valid UTF-8
+	payloadEncoding          encoding
+	keyEncoding              encoding
+	partition                int64
+	ttlMS                    int64
+	pinned                   bool
+	idempotencyKey           []byte // nil = absent
+	delay                    model.Delay
+	source                   ingress.SourcePosition
+	headers, headerEncodings []model.Header   // while the element is read
+	given                    model.Attributes // attrs, the headers and the TTL
+	givenErr                 error
 }
 
 // noSource is the position of an element that names none.
@@ -85,6 +90,7 @@ func scanBatch(body []byte) ([]batchElement, *ingress.Stream, error) {
 		if err := s.Object("messages", field); err != nil {
 			return err
 		}
+		element.encodeAttributes()
 		elements = append(elements, element)
 		return nil
 	}
@@ -152,8 +158,18 @@ func batchField(s *rawjson.Scanner, name []byte, e *batchElement) (err error) {
 		e.source.Offset, err = sourceField(s, "source_offset")
 	case "source_time_ms":
 		e.source.TimeMS, err = sourceField(s, "source_time_ms")
+	case "ttl_ms":
+		e.ttlMS, _, err = s.OptionalInt("ttl_ms")
+	case "headers":
+		e.headers, err = headersField(s, "headers")
+	case "header_encodings":
+		e.headerEncodings, err = headersField(s, "header_encodings")
 	case "attributes":
 		e.attrs, err = attributesField(s)
+	case "delay_ms":
+		err = delayField(s, "delay_ms", &e.delay)
+	case "deliver_at_ms":
+		err = delayField(s, "deliver_at_ms", &e.delay)
 	case "idempotency_key":
 		e.idempotencyKey, _, err = s.OptionalText("idempotency_key")
 	default:
@@ -187,7 +203,7 @@ func encodingField(s *rawjson.Scanner, field string) (encoding, error) {
 
 // message checks and decodes one element. Its errors do not include the element's index.
 func (e *batchElement) message() (ingress.Message, error) {
-	m := ingress.Message{Content: model.Content{Payload: e.payload, Key: e.key, Attrs: e.attrs}, Partition: model.AnyPartition}
+	m := ingress.Message{Content: model.Content{Payload: e.payload, Key: e.key, Attrs: e.given}, Partition: model.AnyPartition, Delay: e.delay}
 	if e.payload == nil {
 		return m, queue.ErrNoPayload
 	}
@@ -213,6 +229,9 @@ func (e *batchElement) message() (ingress.Message, error) {
 	if err := e.decodeKey(&m); err != nil {
 		return m, err
 	}
+	if e.givenErr != nil {
+		return m, e.givenErr
+	}
 	if e.idempotencyKey != nil {
 		m.IdempotencyKey = string(e.idempotencyKey)
 		if err := queue.CheckIdempotencyKey(m.IdempotencyKey); err != nil {
@@ -226,6 +245,17 @@ func (e *batchElement) message() (ingress.Message, error) {
 		m.Partition = int(e.partition)
 	}
 	return m, nil
+}
+
+// encodeAttributes puts the headers and the TTL in their stored form, which takes less memory than the text that they came from.
+func (e *batchElement) encodeAttributes() {
+	if e.givenErr = decodeHeaders(e.headers, e.headerEncodings); e.givenErr == nil {
+		e.given, e.givenErr = queue.WithHeaders(e.attrs, e.headers)
+	}
+	if e.givenErr == nil && e.ttlMS != 0 {
+		e.given, e.givenErr = queue.WithTTL(e.given, e.ttlMS)
+	}
+	e.headers, e.headerEncodings = nil, nil
 }
 
 func (e *batchElement) decodeKey(m *ingress.Message) (err error) {

@@ -49,7 +49,7 @@ func TestLocalChildren(t *testing.T) {
 		{"DC-1 standalone", "GET", "/v1/topics/c", "", 200, `"role":"standalone"`},
 		{"list, none", "GET", at, "", 200, `"children":[]}`},
 		{"create: delay without parent", "POST", "/v1/topics", `{"name":"n","fanout_delay_ms":1}`, 400, "fanout_delay_ms needs parent"},
-		{"create: wrong delay field", "POST", "/v1/topics", `{"name":"n","parent":"p","delay_ms":1}`, 400, `unknown field \"delay_ms\"`},
+		{"create: wrong delay field", "POST", "/v1/topics", `{"name":"n","parent":"p","delay":1}`, 400, `unknown field \"delay\"`},
 		{"TC-7", "POST", "/v1/topics", `{"name":"n","parent":"nobody"}`, 404, "topic not found"},
 		{"TC-10", "POST", "/v1/topics", `{"name":"n","parent":"short","fanout_delay_ms":1}`, 409, "retention_ms 3600000"},
 		{"TC-2", "POST", "/v1/topics", `{"name":"n","parent":"p"}`, 201, `"role":"child","parent":"p","attach_epoch":"`},

@@ -15,10 +15,10 @@ import (
 // always sent (CB-4).
 const batchResponseMax = 8 << 20
 
-var consumeParams = [...]string{"wait", "partition", "offset", "max", "since"}
+var consumeParams = [...]string{"wait", "partition", "offset", "max", "since", "lease", "visibility_timeout"}
 
 // Indexes in consumeParams.
-const paramOffset, paramMax, paramSince = 2, 3, 4
+const paramOffset, paramMax, paramSince, paramLength, paramLengthAlias = 2, 3, 4, 5, 6
 
 // consumeQuery is the query of a consume.
 type consumeQuery struct {
@@ -58,6 +58,9 @@ func (a *API) consume(c *call, be *Backends) error {
 	case err != nil:
 		return err
 	case len(got) == 0:
+		if consumer.Paused() {
+			c.resp.Header().Set("X-Narad-Paused", "true")
+		}
 		c.empty(204)
 	default:
 		a.sendDeliveries(c, &consumer, got, batch)
@@ -78,6 +81,12 @@ func parseConsume(p *[len(consumeParams)]param) (q consumeQuery, err error) {
 	}
 	if q.Partition, err = partitionParam(partition); err != nil {
 		return q, err
+	}
+	if q.Terms.Length, q.Terms.Chosen, err = leaseParam(p[paramLength], p[paramLengthAlias]); err != nil {
+		return q, err
+	}
+	if q.Terms.Chosen && (offset.set || p[paramSince].set) {
+		return q, request.Invalid("lease excludes offset and since: a replay leases nothing")
 	}
 	if since := p[paramSince]; since.set {
 		if !partition.set || offset.set || most.set {

@@ -385,4 +385,4 @@ func (f *fake) DescribeAll(_ context.Context, views []*model.TopicView) ([]route
 }
 
 // noMessages is the depth of what is empty.
-const noMessages = `"messages":{"ready":0,"leased":0,"oldest_ready_age_ms":0,"oldest_unsettled_age_ms":0}`
+const noMessages = `"messages":{"ready":0,"leased":0,"delayed":0,"oldest_ready_age_ms":0,"oldest_unsettled_age_ms":0}`

@@ -25,9 +25,9 @@ const (
 	stemsLease   = "visibilitytimeout visibility vt lease leasetime leasetimeout leaseduration lockduration ackdeadline ackwait ttr"
 	stemsDead    = "deadletter deadletterqueue deadletterexchange dlq dlx maxreceivecount maxretries maxattempts maxdeliveries"
 	stemsFilter  = "filter selector where key routingkey messagegroupid"
-	stemsTopic   = "partitions retention ttl messagettl visibilitytimeout visibility replicas replicationfactor mininsync schema maxinflightperpartition maxackedaheadperpartition"
-	adviceLease  = "a lease lasts for the topic's visibility_timeout_ms; POST /v1/topics/{topic}/extend restarts it, and POST /v1/topics/{topic}/nack ends it"
-	adviceDead   = "there is no dead-letter queue; check delivery_count, produce the message to another topic, then ack it"
+	stemsTopic   = "partitions retention maxage ttl messagettl visibilitytimeout visibility replicas replicationfactor mininsync schema maxinflightperpartition maxackedaheadperpartition retrybackoff backoff"
+	adviceLease  = "give lease a duration such as 2m, on a consume or on POST /v1/topics/{topic}/extend; the default is the topic's visibility_timeout_ms, and POST /v1/topics/{topic}/nack ends a lease"
+	adviceDead   = "dead letters are topic settings: put max_deliveries, and optionally dead_letter_topic, in the JSON body that creates or alters the topic"
 	adviceNack   = "to give a message back, use POST /v1/topics/{topic}/nack"
 	adviceExtend = "to restart a lease, use POST /v1/topics/{topic}/extend"
 	adviceAck    = "to remove a message for good, use POST /v1/topics/{topic}/ack"
@@ -40,13 +40,13 @@ var guesses = [...]guess{
 	{[]string{"consume"}, "dryrun peek browse", valuesOff, "a consume leases messages; to look without a lease, use GET /v1/topics/{topic}/messages"},
 	{nil, "dryrun validateonly validate simulate preview noop whatif checkonly", valuesOff, "this route has no dry run, and nothing was done; leave the parameter out to do it for real"},
 
-	{[]string{"produce"}, stemsDelay, valuesOff, "a message has no delay of its own; consume from a child topic that was created with fanout_delay_ms"},
-	{[]string{"produce"}, "ttl messagettl timetolive expiration expiry expire expires expiresin expiresat retention", valuesOff, "a message has no lifetime of its own; set the topic's retention_ms"},
+	{[]string{"produce"}, stemsDelay, valuesOff, "use delay_ms in each message of a batch; a single produce takes delay with a duration such as 5m, or deliver_at with a time"},
+	{[]string{"produce"}, "ttl messagettl timetolive expiration expiry expire expires expiresin expiresat retention", valuesOff, "use ttl with a duration such as 10m on a single produce, or ttl_ms in each message of a batch"},
 	{[]string{"produce"}, "priority pri", valuesOff, "there are no priorities; use one topic for each"},
 	{[]string{"produce"}, "messagededuplicationid deduplicationid dedupid dedupeid dedupkey dedupekey deduplicationkey dedup dedupe idempotencyid idempotent", valuesOff,
 		"to have duplicates dropped, use the Idempotency-Key header, or idempotency_key in each message of a batch"},
 	{[]string{"produce"}, "messagegroupid groupid routingkey partitionkey orderingkey messagekey", "", "use key, which keeps messages in one partition"},
-	{[]string{"produce"}, "headers attributes messageattributes", "", "a message has only a key and a payload; put them in the payload"},
+	{[]string{"produce"}, "headers attributes messageattributes", "", `send each header as Narad-Header-<Name>, or put "headers" in each message of a batch`},
 	{[]string{"produce"}, "encoding payloadencoding keyencoding compression", "none identity json utf8 utf-8",
 		"the body is stored byte for byte; compress it with Content-Encoding, or use payload_encoding in each message of a batch"},
 	{[]string{"produce"}, "commit wait", valuesOff, "to wait until consumers can get the message, use committed=true"},
@@ -68,13 +68,13 @@ var guesses = [...]guess{
 	{[]string{"ack"}, stemsExtend, valuesOff, adviceExtend},
 	{[]string{"nack"}, "requeue redeliver retry", valuesOn, "a nack always gives the message back; " + adviceAck},
 	{[]string{"nack"}, stemsExtend, "0", adviceExtend},
-	{[]string{"nack"}, stemsLease, "0", adviceLease},
+	{[]string{"nack"}, stemsLease, "0", "to delay a redelivery, use retry_after with a duration such as 30s"},
 	{[]string{"nack", "extend"}, "ack discard drop delete", valuesOff, adviceAck},
 	{[]string{"extend"}, "extend", "true 1", adviceLease},
 	{[]string{"extend"}, "by for duration timeout time ttl until seconds ms", "", adviceLease},
 	{[]string{"ack", "extend"}, stemsLease + " extendby", "", adviceLease},
 	{[]string{"ack", "nack", "extend"}, stemsDelay + " backoff retryafter retryin", valuesOff,
-		"a redelivery cannot be delayed; let the lease expire, or produce the message to a topic with a delay child and ack it"},
+		"to delay a redelivery, use POST /v1/topics/{topic}/nack with retry_after and a duration such as 30s"},
 	{[]string{"ack", "nack", "extend"}, "multiple all upto cumulative receipthandles handles", valuesOff, `list each handle in the body: {"receipt_handles":[...]}`},
 
 	{[]string{"peek"}, "offset from start since pagetoken cursor page", "", "to go on, set after to the next of the previous page"},
@@ -89,7 +89,8 @@ var guesses = [...]guess{
 	{[]string{"create topic", "alter topic"}, stemsTopic + " parent fanoutdelay delay schemabaseversion", "", adviceBody},
 	{[]string{"create topic", "alter topic"}, stemsDead, valuesOff, adviceDead},
 	{[]string{"create topic"}, "ifnotexists existok passive", valuesOff, "a create of a topic that exists is always 409 topic_exists"},
-	{[]string{"create topic"}, "fifo fifoqueue exclusive autodelete maxlength maxpriority", valuesOff, "topics have no such setting"},
+	{[]string{"create topic"}, "exclusive autodelete maxlength maxpriority", valuesOff, "topics have no such setting"},
+	{[]string{"create topic"}, "fifo fifoqueue ordering ordered", valuesOff, `to deliver each key in order, put "ordering":"key" in the body`},
 	{[]string{"attach child"}, "delay fanoutdelay remote remotetopic from lanes", "", adviceBody},
 	{[]string{"pause child", "resume child", "skip record"}, "reason accepttarget partition offset", "", adviceBody},
 	{[]string{"create user", "set grants"}, "grants admin role tags", valuesOff, adviceBody},

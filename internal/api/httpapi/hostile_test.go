@@ -211,7 +211,7 @@ func TestCompressedBatch(t *testing.T) {
 			t.Fatal(err)
 		}
 		for coding, b := range map[string]string{"gzip": gz.String(), "ZSTD": string(enc.EncodeAll([]byte(body), nil))} {
-			s.do(t, "POST", "/v1/topics/t/produce/batch", b, "Content-Encoding: "+coding).expect(t, 202, fmt.Sprintf("{\"accepted\":%d}\n", n))
+			s.do(t, "POST", "/v1/topics/t/produce/batch", b, "Content-Encoding: "+coding).expect(t, 202, fmt.Sprintf(`{"accepted":%d,"ids":["`, n))
 			want += n
 		}
 	}

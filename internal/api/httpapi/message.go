@@ -56,7 +56,14 @@ func appendMessageFields(dst []byte, m *model.Message, form messageForm) []byte 
 		dst = rawjson.AppendString(dst, m.Payload)
 	}
 	dst = append(dst, `,"timestamp":`...)
-	return strconv.AppendInt(dst, m.CommittedAt/1000, 10)
+	dst = strconv.AppendInt(dst, m.CommittedAt/1000, 10)
+	if !m.ID.IsZero() {
+		dst = append(m.ID.AppendTo(append(dst, `,"id":"`...)), '"')
+	}
+	if len(m.Attrs) > 0 {
+		dst = appendHeaders(dst, m.Attrs)
+	}
+	return dst
 }
 
 // firstByte is the first byte of a JSON value that may have white space before it.
@@ -64,5 +71,5 @@ func firstByte(json []byte) byte { return bytes.TrimLeft(json, " \t\r\n")[0] }
 
 // messageSizeHint is about what a message object takes.
 func messageSizeHint(m *model.Message) int {
-	return 192 + len(m.Topic) + m.Size()*3/2
+	return 240 + len(m.Topic) + m.Size()*3/2
 }

@@ -26,7 +26,7 @@ paths:
             default: 100
         - name: messages
           in: query
-          description: Include each topic's backlog (ready and leased messages).
+          description: Include each topic's backlog (ready, leased and delayed messages).
           schema:
             type: boolean
             default: false
@@ -78,6 +78,8 @@ paths:
           $ref: "#/components/responses/NotFound"
         "409":
           $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/Precondition"
         "413":
           $ref: "#/components/responses/TooLarge"
         "415":
@@ -150,6 +152,8 @@ paths:
           $ref: "#/components/responses/NotFound"
         "409":
           $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/Precondition"
         "413":
           $ref: "#/components/responses/TooLarge"
         "415":
@@ -166,7 +170,7 @@ paths:
       parameters:
         - name: force
           in: query
-          description: Delete even if remote children have unsent messages, or sent messages to a target that no longer exists.
+          description: Delete even if remote children have unsent messages, or sent messages to a target that no longer exists, or if it is the dead-letter topic of another topic.
           schema:
             type: boolean
             default: false
@@ -225,10 +229,10 @@ paths:
       parameters:
         - name: state
           in: query
-          description: Whether to list ready or leased messages.
+          description: Which messages to list. A delayed message is scheduled, or waits for a retry.
           schema:
             type: string
-            enum: [ready, leased]
+            enum: [ready, leased, delayed]
             default: ready
         - name: after
           in: query
@@ -277,6 +281,48 @@ paths:
           $ref: "#/components/responses/NotFound"
         "409":
           $ref: "#/components/responses/Conflict"
+        "421":
+          $ref: "#/components/responses/Moved"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "502":
+          $ref: "#/components/responses/NoAnswer"
+        "503":
+          $ref: "#/components/responses/OwnerUnavailable"
+    delete:
+      operationId: cancel
+      summary: Cancel a message that has not been delivered yet
+      parameters:
+        - name: idempotency_key
+          in: query
+          required: true
+          description: The idempotency key that the message was produced with.
+          schema:
+            type: string
+            minLength: 1
+            maxLength: 256
+        - name: key
+          in: query
+          description: The message key, if it has one.
+          schema:
+            type: string
+      responses:
+        "204":
+          description: The message is cancelled and will not be delivered.
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/Refused"
         "421":
           $ref: "#/components/responses/Moved"
         "429":
@@ -410,6 +456,12 @@ paths:
           schema:
             type: boolean
             default: false
+        - name: leased
+          in: query
+          description: Also discard leased messages. Their receipt handles then return 410.
+          schema:
+            type: boolean
+            default: false
         - name: acked_only
           in: query
           description: Only delete acked messages from disk, and keep the ready ones.
@@ -490,6 +542,99 @@ paths:
           $ref: "#/components/responses/TooLarge"
         "415":
           $ref: "#/components/responses/MediaType"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /v1/topics/{topic}/redrive:
+    parameters:
+      - $ref: "#/components/parameters/topic"
+    post:
+      operationId: startRedrive
+      summary: Move the topic's messages back to their source, or to another topic, in the background
+      parameters:
+        - $ref: "#/components/parameters/client"
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/RedriveOptions"
+      responses:
+        "202":
+          description: The task has started.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/RedriveTask"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/Precondition"
+        "413":
+          $ref: "#/components/responses/TooLarge"
+        "415":
+          $ref: "#/components/responses/MediaType"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    get:
+      operationId: getRedrive
+      summary: Show the topic's last 10 redrive tasks
+      responses:
+        "200":
+          description: The latest task, and those before it.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/RedriveHistory"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    delete:
+      operationId: cancelRedrive
+      summary: Cancel the topic's active redrive task
+      parameters:
+        - name: id
+          in: query
+          description: Cancel only the task with this id.
+          schema:
+            type: string
+      responses:
+        "204":
+          description: The task stops once the messages that are being moved have arrived.
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
         "429":
           $ref: "#/components/responses/TryLater"
         "500":
@@ -743,7 +888,18 @@ paths:
     post:
       operationId: produce
       summary: Produce one message, whose payload is the request body
+      description: "Each request header Narad-Header-<Name> becomes a header of the message, with its name in lower case: at most 32, of 8 KiB together. Names that begin with narad- are reserved. Payload and headers share 1 MiB."
       parameters:
+        - name: ttl
+          in: query
+          description: Time to live, such as 10m; 1ms to 8760h, or 0 for none, counted from when the message is due. After it the message is dead-lettered with the reason expired, or dropped if the topic has no dead-letter topic.
+          schema:
+            type: string
+        - name: traceparent
+          in: header
+          description: W3C trace context. Once the cluster is in data format 3, it is kept as a header of the message, and so is tracestate.
+          schema:
+            type: string
         - name: key
           in: query
           description: The message key, percent-decoded. Messages with the same key go to the same partition.
@@ -771,6 +927,16 @@ paths:
             type: string
             minLength: 1
             maxLength: 256
+        - name: delay
+          in: query
+          description: Keep the message from consumers for this long, such as 30s or 48h. Up to 366 days. 0 overrides the topic's delay_ms.
+          schema:
+            type: string
+        - name: deliver_at
+          in: query
+          description: Keep the message from consumers until this time, in RFC 3339 or Unix milliseconds. Not together with delay.
+          schema:
+            type: string
         - name: Content-Encoding
           in: header
           description: The body is decompressed before it is stored.
@@ -788,12 +954,22 @@ paths:
       responses:
         "200":
           description: The message is committed and visible to consumers. Only with committed=true.
+          headers:
+            Narad-Message-Id:
+              description: The id that deliveries of the message show. For a duplicate under an idempotency key, the id of the first message.
+              schema:
+                type: string
           content:
             application/json:
               schema:
                 $ref: "#/components/schemas/Place"
         "202":
           description: The message is synced to disk.
+          headers:
+            Narad-Message-Id:
+              description: The id that deliveries of the message show. For a duplicate under an idempotency key, the id of the first message.
+              schema:
+                type: string
         "400":
           $ref: "#/components/responses/Refused"
         "401":
@@ -804,6 +980,8 @@ paths:
           $ref: "#/components/responses/NotFound"
         "409":
           $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/Precondition"
         "413":
           $ref: "#/components/responses/TooLarge"
         "415":
@@ -858,6 +1036,8 @@ paths:
           $ref: "#/components/responses/NotFound"
         "409":
           $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/Precondition"
         "413":
           $ref: "#/components/responses/TooLarge"
         "415":
@@ -909,6 +1089,8 @@ paths:
             format: int32
             minimum: 1
             maximum: 100
+        - $ref: "#/components/parameters/lease"
+        - $ref: "#/components/parameters/visibilityTimeout"
         - name: X-Narad-Client
           in: header
           description: Any text, such as the name of your program. Required with max.
@@ -937,6 +1119,10 @@ paths:
               description: Same as for 200.
               schema:
                 type: string
+            X-Narad-Paused:
+              description: Present, with the value true, if the topic is paused.
+              schema:
+                type: string
         "400":
           $ref: "#/components/responses/Refused"
         "401":
@@ -949,6 +1135,8 @@ paths:
           $ref: "#/components/responses/Conflict"
         "410":
           $ref: "#/components/responses/Gone"
+        "412":
+          $ref: "#/components/responses/OldRelease"
         "421":
           $ref: "#/components/responses/Moved"
         "429":
@@ -969,10 +1157,17 @@ paths:
         - $ref: "#/components/parameters/receiptHandle"
         - name: extend
           in: query
-          description: Older form of the extend route (true or 1) and the nack route (0). If false or absent, the request acks.
+          description: Older form of the extend route (true, 1, or the new length of the lease, such as 2m) and the nack route (0). If false or absent, the request acks.
           schema:
             type: string
-            enum: ["false", "true", "0", "1"]
+            anyOf:
+              - enum: ["false", "true", "0", "1"]
+              - pattern: "^[0-9.]+[a-zµ]"
+        - $ref: "#/components/parameters/lease"
+        - $ref: "#/components/parameters/visibilityTimeout"
+        - $ref: "#/components/parameters/retryAfter"
+        - $ref: "#/components/parameters/reason"
+        - $ref: "#/components/parameters/dead"
         - $ref: "#/components/parameters/client"
       requestBody:
         required: false
@@ -1002,6 +1197,8 @@ paths:
           $ref: "#/components/responses/Conflict"
         "410":
           $ref: "#/components/responses/Gone"
+        "412":
+          $ref: "#/components/responses/OldRelease"
         "413":
           $ref: "#/components/responses/TooLarge"
         "415":
@@ -1021,9 +1218,12 @@ paths:
       - $ref: "#/components/parameters/topic"
     post:
       operationId: nack
-      summary: Release up to 100 leased messages for redelivery
+      summary: Release up to 100 leased messages for redelivery, now or after a delay
       parameters:
         - $ref: "#/components/parameters/receiptHandle"
+        - $ref: "#/components/parameters/retryAfter"
+        - $ref: "#/components/parameters/reason"
+        - $ref: "#/components/parameters/dead"
         - $ref: "#/components/parameters/client"
       requestBody:
         required: false
@@ -1053,6 +1253,8 @@ paths:
           $ref: "#/components/responses/Conflict"
         "410":
           $ref: "#/components/responses/Gone"
+        "412":
+          $ref: "#/components/responses/OldRelease"
         "413":
           $ref: "#/components/responses/TooLarge"
         "415":
@@ -1072,9 +1274,11 @@ paths:
       - $ref: "#/components/parameters/topic"
     post:
       operationId: extend
-      summary: Reset up to 100 leases to the topic's full visibility timeout
+      summary: Reset up to 100 leases to the topic's full visibility timeout, or to a chosen length
       parameters:
         - $ref: "#/components/parameters/receiptHandle"
+        - $ref: "#/components/parameters/lease"
+        - $ref: "#/components/parameters/visibilityTimeout"
         - $ref: "#/components/parameters/client"
       requestBody:
         required: false
@@ -1104,6 +1308,8 @@ paths:
           $ref: "#/components/responses/Conflict"
         "410":
           $ref: "#/components/responses/Gone"
+        "412":
+          $ref: "#/components/responses/OldRelease"
         "413":
           $ref: "#/components/responses/TooLarge"
         "415":
@@ -1976,6 +2182,36 @@ components:
         type: string
         minLength: 1
         default: openapi
+    lease:
+      name: lease
+      in: query
+      description: How long the lease lasts from now, from 1s to 12h, as a Go duration such as 2m. The default is the topic's visibility timeout.
+      schema:
+        type: string
+    visibilityTimeout:
+      name: visibility_timeout
+      in: query
+      description: Another name for lease.
+      schema:
+        type: string
+    retryAfter:
+      name: retry_after
+      in: query
+      description: Of a nack. How long no consumer gets the message, from 0 to 12h, as a Go duration such as 30s. The default comes from the topic's retry_backoff_ms.
+      schema:
+        type: string
+    reason:
+      name: reason
+      in: query
+      description: Of a nack. Why the message failed; shown by a peek and in the dead letter. It is cut to 256 bytes.
+      schema:
+        type: string
+    dead:
+      name: dead
+      in: query
+      description: Of a nack. Send the message to the dead-letter topic now; 409 if the topic has none. Excludes retry_after.
+      schema:
+        type: boolean
     receiptHandle:
       name: receipt_handle
       in: query
@@ -2053,6 +2289,12 @@ components:
             $ref: "#/components/schemas/Error"
     Conflict:
       description: The request conflicts with the current state. Read the state again before you retry.
+      content:
+        application/json:
+          schema:
+            $ref: "#/components/schemas/Error"
+    OldRelease:
+      description: A member runs a release that does not support what the request needs. Nothing was changed.
       content:
         application/json:
           schema:
@@ -2392,6 +2634,7 @@ components:
             - unknown_encoding
             - invalid_key
             - invalid_idempotency_key
+            - invalid_header
             - client_header_required
             - receipt_handle_required
             - invalid_receipt_handle
@@ -2409,6 +2652,8 @@ components:
             - authentication_unavailable
             - user_not_found
             - user_exists
+            - redrive_running
+            - redrive_not_found
             - remote_not_found
             - remote_exists
             - remote_changed
@@ -2427,6 +2672,9 @@ components:
             - not_blocked
             - unshipped_records
             - idempotency_key_reused
+            - cancelled
+            - already_delivered
+            - message_not_found
             - idempotency_key_unsettled
             - too_many_idempotency_keys
             - schema_version_conflict
@@ -2495,6 +2743,15 @@ components:
           type: integer
           format: int64
           description: Length of a lease.
+        retry_backoff_ms:
+          type: array
+          maxItems: 10
+          description: Delays before the redelivery after a message's 1st, 2nd, ... nack without retry_after. The last one repeats. An empty list means no delay.
+          items:
+            type: integer
+            format: int64
+            minimum: 0
+            maximum: 43200000
         max_in_flight_per_partition:
           type: integer
           format: int64
@@ -2510,10 +2767,35 @@ components:
           type: integer
           format: int32
           description: Number of replicas of each partition. Omitted if 1.
+        dedup_window_ms:
+          type: integer
+          format: int64
+          description: How long idempotency keys are remembered, from 1 s to 24 h. Omitted for the default of 10 minutes.
         min_in_sync:
           type: integer
           format: int32
           description: Number of replicas that must have a message before it is visible. Omitted if the topic has one replica.
+        max_age_ms:
+          type: integer
+          format: int64
+          description: A message that was produced this long ago is dropped instead of delivered. 60000 to 31536000000, or 0 for no limit.
+        delay_ms:
+          type: integer
+          format: int64
+          description: The delay of messages that have none of their own, copies from a parent included. Up to 366 days; 0 or omitted means none.
+        max_deliveries:
+          type: integer
+          format: int32
+          description: Deliveries without an ack after which a message moves to the dead-letter topic. Omitted if there is no limit.
+        dead_letter_topic:
+          type: string
+          description: Omitted if the topic has none.
+        paused:
+          type: boolean
+          description: Consumers get no messages. Omitted if false.
+        ordering:
+          type: string
+          description: The messages of each key are delivered in order. Omitted if the topic is not ordered.
         owner:
           type: string
         role:
@@ -2795,7 +3077,7 @@ components:
               description: The counts omit at least one partition.
     Depth:
       type: object
-      required: [ready, leased, oldest_ready_age_ms, oldest_unsettled_age_ms]
+      required: [ready, leased, delayed, oldest_ready_age_ms, oldest_unsettled_age_ms]
       properties:
         ready:
           type: integer
@@ -2803,14 +3085,22 @@ components:
         leased:
           type: integer
           format: int64
+        delayed:
+          type: integer
+          format: int64
+          description: Messages that are scheduled, or wait for a retry.
         oldest_ready_age_ms:
           type: integer
           format: int64
           description: Time since the oldest ready message was committed, or 0 if there is none.
+        blocked_by:
+          type: string
+          enum: [max_in_flight_per_partition, max_acked_ahead_per_partition]
+          description: The topic setting that keeps ready messages from being delivered. For a topic, that of any of its partitions. Absent if there is none.
         oldest_unsettled_age_ms:
           type: integer
           format: int64
-          description: The same for the oldest message that is ready or leased.
+          description: The same for the oldest message that is not acked, without the scheduled ones.
         pending:
           type: integer
           format: int64
@@ -2836,7 +3126,7 @@ components:
       allOf:
         - $ref: "#/components/schemas/Message"
         - type: object
-          required: [payload_truncated, size, age_ms, lease_ends_in_ms]
+          required: [payload_truncated, size, age_ms, lease_ends_in_ms, due_in_ms]
           properties:
             payload_truncated:
               type: boolean
@@ -2850,7 +3140,14 @@ components:
             lease_ends_in_ms:
               type: integer
               format: int64
-              description: 0 for a ready message.
+              description: 0 unless the message is leased.
+            due_in_ms:
+              type: integer
+              format: int64
+              description: Time until a delayed message is ready; otherwise 0.
+            last_reason:
+              type: string
+              description: The reason of the last nack. Omitted if there is none.
     Offsets:
       type: object
       required: [offsets]
@@ -2891,6 +3188,77 @@ components:
           type: integer
           format: int64
           description: Number of messages that could not be deleted from disk.
+    RedriveOptions:
+      type: object
+      properties:
+        to:
+          type: string
+          description: The destination. Without it, each dead letter goes to the topic where it died.
+        max_per_second:
+          type: integer
+          format: int32
+          description: Over all partitions, at most 1000000. 0 means no limit.
+        limit:
+          type: integer
+          format: int64
+          description: Move at most this many messages. 0 means all.
+    RedriveTask:
+      type: object
+      required: [id, state, started_at_ms, total, moved, left, failed]
+      properties:
+        id:
+          type: string
+          description: 32 hexadecimal digits.
+        state:
+          type: string
+          enum: [running, cancelling, completed, cancelled, failed]
+        started_at_ms:
+          type: integer
+          format: int64
+          description: Unix milliseconds.
+        to:
+          type: string
+          description: Omitted if messages go to their source.
+        max_per_second:
+          type: integer
+          format: int32
+          description: Omitted if there is no limit.
+        limit:
+          type: integer
+          format: int64
+          description: Omitted if there is none.
+        total:
+          type: integer
+          format: int64
+          description: Messages to move, counted at the start.
+        moved:
+          type: integer
+          format: int64
+          description: Messages that are stored in their destination and settled here.
+        left:
+          type: integer
+          format: int64
+          description: Messages that are still to be moved.
+        failed:
+          type: integer
+          format: int64
+          description: Messages that cannot be moved. They stay in the topic.
+        last_failure:
+          type: string
+          description: Why the latest of them failed.
+        error:
+          type: string
+          description: Why the whole task fails.
+    RedriveHistory:
+      allOf:
+        - $ref: "#/components/schemas/RedriveTask"
+        - type: object
+          properties:
+            earlier:
+              type: array
+              description: Up to 9 earlier tasks, newest first.
+              items:
+                $ref: "#/components/schemas/RedriveTask"
     Seek:
       type: object
       required: [to]
@@ -3000,6 +3368,15 @@ components:
         visibility_timeout_ms:
           type: integer
           format: int64
+        retry_backoff_ms:
+          type: array
+          maxItems: 10
+          description: Delays before the redelivery after a message's 1st, 2nd, ... nack without retry_after. The last one repeats. An empty list means no delay.
+          items:
+            type: integer
+            format: int64
+            minimum: 0
+            maximum: 43200000
         max_in_flight_per_partition:
           type: integer
           format: int64
@@ -3010,10 +3387,35 @@ components:
           type: integer
           format: int32
           description: Number of replicas of each partition, each on a different node.
+        dedup_window_ms:
+          type: integer
+          format: int64
+          description: How long idempotency keys are remembered, from 1 s to 24 h. 0 selects the default of 10 minutes.
         min_in_sync:
           type: integer
           format: int32
           description: Number of replicas that must have a message before it is visible. 0 means a majority.
+        max_age_ms:
+          type: integer
+          format: int64
+          description: A message that was produced this long ago is dropped instead of delivered. 60000 to 31536000000, or 0 for no limit.
+        delay_ms:
+          type: integer
+          format: int64
+          description: The delay of messages that have none of their own, copies from a parent included. Up to 366 days; 0 or omitted means none.
+        max_deliveries:
+          type: integer
+          format: int32
+          description: Deliveries without an ack after which a message moves to the dead-letter topic, up to 1000. 0 means no limit.
+        dead_letter_topic:
+          type: string
+          description: An existing topic that the caller owns or may produce to. With max_deliveries, the default is the name of the topic followed by .dead, which is created.
+        paused:
+          type: boolean
+          description: Deliver no messages until an alter sets this to false.
+        ordering:
+          type: string
+          description: With key, the messages of each key are delivered in order (FIFO), and the topic may have 1 or 2 partitions. Neither can be changed later.
         schema:
           type: [object, boolean]
           description: A JSON Schema, or true.
@@ -3037,6 +3439,15 @@ components:
         retention_ms:
           type: integer
           format: int64
+        retry_backoff_ms:
+          type: array
+          maxItems: 10
+          description: Delays before the redelivery after a message's 1st, 2nd, ... nack without retry_after. The last one repeats. An empty list means no delay.
+          items:
+            type: integer
+            format: int64
+            minimum: 0
+            maximum: 43200000
         max_in_flight_per_partition:
           type: integer
           format: int64
@@ -3047,14 +3458,39 @@ components:
           type: integer
           format: int32
           description: Can be raised or lowered. Existing partitions gain or lose replicas.
+        dedup_window_ms:
+          type: integer
+          format: int64
+          description: How long idempotency keys are remembered, from 1 s to 24 h. 0 selects the default of 10 minutes.
         min_in_sync:
           type: integer
           format: int32
           description: 0 means a majority of the replicas.
+        max_age_ms:
+          type: integer
+          format: int64
+          description: A message that was produced this long ago is dropped instead of delivered. 60000 to 31536000000, or 0 for no limit.
+        delay_ms:
+          type: integer
+          format: int64
+          description: The delay of messages that have none of their own, copies from a parent included. Up to 366 days; 0 or omitted means none.
+        max_deliveries:
+          type: integer
+          format: int32
+          description: Up to 1000. 0 removes the limit and keeps the dead-letter topic.
+        dead_letter_topic:
+          type: string
+          description: As in a create. An empty string removes it or, while max_deliveries is not 0, selects the default.
+        paused:
+          type: boolean
+          description: True stops deliveries and false resumes them. Produces, acks and fan-out continue.
+        ordering:
+          type: string
+          description: Fixed at create. Any value but the current one is rejected.
         partitions:
           type: integer
           format: int32
-          description: Can only be increased.
+          description: Can only be increased, and not on an ordered topic or its parent.
         schema:
           type: [object, boolean, "null"]
           description: The next schema version. null removes the schema.
@@ -3125,9 +3561,36 @@ components:
                 format: int64
                 description: Required with origin. When the source stored the message. Must not decrease.
                 minimum: 0
+              headers:
+                description: Up to 128 headers. A name has 1 to 256 characters, keeps its case, and must not begin with narad-. Payload and headers share 1 MiB.
+                type: object
+                additionalProperties:
+                  type: string
+              header_encodings:
+                description: The headers whose values are given in base64.
+                type: object
+                additionalProperties:
+                  type: string
+                  enum: [base64]
+              ttl_ms:
+                description: Time to live, as the ttl parameter of a single produce.
+                type: integer
+                format: int64
+                minimum: 0
+                maximum: 31536000000
               attributes:
                 type: string
                 description: only with origin; what a remote child sends of a message besides key and payload. Opaque, in base64
+              delay_ms:
+                description: Keep the message from consumers for this long. Up to 366 days. 0 overrides the topic's delay_ms.
+                type: integer
+                format: int64
+                minimum: 0
+              deliver_at_ms:
+                description: Keep the message from consumers until this Unix time in milliseconds. Not together with delay_ms.
+                type: integer
+                format: int64
+                minimum: 0
               idempotency_key:
                 description: Same as the Idempotency-Key header of a single produce.
                 type: string
@@ -3140,6 +3603,11 @@ components:
         accepted:
           type: integer
           format: int32
+        ids:
+          description: The id of each message, in batch order. Omitted for a batch with an origin.
+          type: array
+          items:
+            type: string
     Place:
       type: object
       required: [partition, offset]
@@ -3162,6 +3630,11 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/Place"
+        ids:
+          description: The id of each message, in batch order.
+          type: array
+          items:
+            type: string
     Message:
       type: object
       required: [topic, partition, offset, payload, timestamp]
@@ -3189,6 +3662,20 @@ components:
           type: integer
           format: int64
           description: Commit time in Unix seconds.
+        id:
+          type: string
+          description: The UUID that the produce returned. Omitted if a node of an older release served the message.
+        headers:
+          description: The producer's headers and trace context, and for a dead letter the headers that begin with narad-. Omitted if there are none.
+          type: object
+          additionalProperties:
+            type: string
+        header_encodings:
+          description: The headers whose values are not UTF-8, and are shown in base64.
+          type: object
+          additionalProperties:
+            type: string
+            enum: [base64]
         receipt_handle:
           type: string
           description: Identifies the lease for ack, nack and extend. Omitted when read by offset.
@@ -3215,6 +3702,24 @@ components:
           maxItems: 100
           items:
             type: string
+        retry_after_ms:
+          type: integer
+          format: int64
+          minimum: 0
+          maximum: 43200000
+          description: Of a nack. Like the parameter retry_after.
+        reason:
+          type: string
+          description: Of a nack. Like the parameter reason.
+        dead:
+          type: boolean
+          description: Of a nack. Like the parameter dead.
+        lease_ms:
+          type: integer
+          format: int64
+          minimum: 1000
+          maximum: 43200000
+          description: Of an extend. Like the parameter lease.
     AckResults:
       type: object
       required: [results]

@@ -23,11 +23,14 @@ func (a *API) produce(c *call, be *Backends) error {
 		return err
 	}
 	defer p.Close()
-	m, committed := ingress.Message{Partition: model.AnyPartition}, false
+	m, committed := ingress.Message{Partition: model.AnyPartition, Trace: traceContext(c.req.Header), ID: &c.messageID}, false
 	keys := c.req.Header["Idempotency-Key"]
 	if c.query != "" {
 		var q [len(produceParams)]param
 		if err := onceEach(c.query, produceParams[:], q[:]); err != nil {
+			return err
+		}
+		if m.Attrs, err = withQueryTTL(m.Attrs, c.query); err != nil {
 			return err
 		}
 		if q[0].value != "" {
@@ -39,6 +42,9 @@ func (a *API) produce(c *call, be *Backends) error {
 		if committed, err = boolParam(produceParams[2], q[2]); err != nil {
 			return err
 		}
+		if m.Delay, err = delayQuery(c.query); err != nil {
+			return err
+		}
 		if q[3].set && !slices.Equal(keys, []string{q[3].value}) {
 			keys = append(slices.Clip(keys), q[3].value) // two different keys are rejected
 		}
@@ -46,16 +52,26 @@ func (a *API) produce(c *call, be *Backends) error {
 	if m.IdempotencyKey, err = idempotencyKey(keys); err != nil {
 		return err
 	}
+	headers, err := requestHeaders(c.req.Header)
+	if err == nil {
+		m.Attrs, err = queue.WithHeaders(m.Attrs, headers)
+	}
+	if err != nil {
+		return err
+	}
 	if m.Payload, err = a.readProduce(c, &p.Body, bodyMax, queue.ErrPayloadTooLarge); err != nil {
 		return err
 	}
 	place, err := p.One(c.req.Context(), m, committed)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case committed:
+	}
+	if !c.messageID.IsZero() {
+		c.resp.Header()[messageIDHeader] = []string{c.messageID.String()}
+	}
+	if committed {
 		_ = c.send(200, typeJSON, append(appendPlace(make([]byte, 0, placeBytes), place), '\n'))
-	default:
+	} else {
 		c.empty(202)
 	}
 	return nil
@@ -94,6 +110,9 @@ func (a *API) produceBatch(c *call, be *Backends) error {
 	if c.req.Header["Idempotency-Key"] != nil {
 		return errBatchIdempotencyKey
 	}
+	if err := rejectRequestHeaders(c.req.Header); err != nil {
+		return err
+	}
 	body, err := a.readProduce(c, &p.Body, batchBodyMax, errBodyTooLarge)
 	if err != nil {
 		return err
@@ -101,24 +120,45 @@ func (a *API) produceBatch(c *call, be *Backends) error {
 	if b.Messages, b.Stream, err = decodeBatch(withoutBOM(body)); err != nil {
 		return err
 	}
+	var ids []model.MessageID
+	if b.Stream == nil {
+		ids = make([]model.MessageID, len(b.Messages))
+	}
+	trace := traceContext(c.req.Header)
+	for i := range ids {
+		b.Messages[i].Trace, b.Messages[i].ID = trace, &ids[i]
+	}
 	places, err := p.Many(c.req.Context(), b)
 	if err != nil {
 		return err
 	}
-	out := strconv.AppendInt(append(make([]byte, 0, (len(places)+1)*placeBytes), `{"accepted":`...), int64(len(b.Messages)), 10)
-	if !b.Committed {
-		_ = c.send(202, typeJSON, append(out, "}\n"...))
-		return nil
+	status := 202
+	if b.Committed {
+		status = 200
 	}
-	out = append(out, `,"positions":[`...)
-	for i, place := range places {
-		if i > 0 {
-			out = append(out, ',')
-		}
-		out = appendPlace(out, place)
-	}
-	_ = c.send(200, typeJSON, append(out, "]}\n"...))
+	_ = c.send(status, typeJSON, encodeAccepted(len(b.Messages), places, ids))
 	return nil
+}
+
+// encodeAccepted is the response to a batch of n messages. places and ids may be empty.
+func encodeAccepted(n int, places []ingress.Position, ids []model.MessageID) []byte {
+	out := make([]byte, 0, (len(places)+1)*placeBytes+len(ids)*(model.MessageIDTextSize+len(`"",`)))
+	out = strconv.AppendInt(append(out, `{"accepted":`...), int64(n), 10)
+	if len(places) > 0 {
+		out = append(out, `,"positions":[`...)
+		for _, place := range places {
+			out = append(appendPlace(out, place), ',')
+		}
+		out[len(out)-1] = ']'
+	}
+	if len(ids) > 0 {
+		out = append(out, `,"ids":[`...)
+		for _, id := range ids {
+			out = append(id.AppendTo(append(out, '"')), `",`...)
+		}
+		out[len(out)-1] = ']'
+	}
+	return append(out, "}\n"...)
 }
 
 // batchCommitted reads the query of a batch.

@@ -120,7 +120,7 @@ func TestProduceBatch(t *testing.T) {
 	}
 	body.WriteString(`]}`)
 	got := n.do(t, "POST", path, body.String())
-	got.expect(t, 202, "{\"accepted\":1000}\n")
+	got.expect(t, 202, `{"accepted":1000,"ids":["`)
 	if got.header.Get("Content-Type") != "application/json" {
 		t.Fatalf("headers %v", got.header)
 	}

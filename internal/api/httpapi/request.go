@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/access"
+	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/service/request"
 )
 
@@ -30,6 +31,8 @@ type call struct {
 	child    string // the second name: a child topic or a partition
 	status   int    // of the response; 0 = none yet
 	sent     int    // body bytes
+
+	messageID model.MessageID // of a single produce; here, so that it takes no allocation
 }
 
 // send writes a complete response and does not keep body. The status is recorded even if the write

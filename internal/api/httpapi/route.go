@@ -25,12 +25,12 @@ const metricsPath = "/metrics"
 
 // routes is the table. Matching goes from the top: the most frequent routes come first.
 var routes = [...]route{
-	{method: "POST", path: "/v1/topics/{topic}/produce", op: "produce", handle: (*API).produce, params: []string{"key", "partition", "committed", "idempotency_key"}, body: messageBody},
-	{method: "GET", path: "/v1/topics/{topic}/consume", op: "consume", handle: (*API).consume, noHead: true, params: []string{"wait", "partition", "offset", "max", "since"}},
-	{method: "POST", path: "/v1/topics/{topic}/ack", op: "ack", handle: (*API).ack, params: []string{"receipt_handle", "extend"}, body: jsonBody},
+	{method: "POST", path: "/v1/topics/{topic}/produce", op: "produce", handle: (*API).produce, params: []string{"key", "partition", "committed", "idempotency_key", "ttl", "delay", "deliver_at"}, body: messageBody},
+	{method: "GET", path: "/v1/topics/{topic}/consume", op: "consume", handle: (*API).consume, noHead: true, params: []string{"wait", "partition", "offset", "max", "since", "lease", "visibility_timeout"}},
+	{method: "POST", path: "/v1/topics/{topic}/ack", op: "ack", handle: (*API).ack, params: []string{"receipt_handle", "extend", "lease", "visibility_timeout", "retry_after", "reason", "dead"}, body: jsonBody},
 	{method: "POST", path: "/v1/topics/{topic}/produce/batch", op: "produce", handle: (*API).produceBatch, params: []string{"key", "partition", "committed", "idempotency_key"}, body: messageBody},
-	{method: "POST", path: "/v1/topics/{topic}/nack", op: "nack", handle: (*API).nack, params: []string{"receipt_handle"}, body: jsonBody},
-	{method: "POST", path: "/v1/topics/{topic}/extend", op: "extend", handle: (*API).extend, params: []string{"receipt_handle"}, body: jsonBody},
+	{method: "POST", path: "/v1/topics/{topic}/nack", op: "nack", handle: (*API).nack, params: []string{"receipt_handle", "retry_after", "reason", "dead"}, body: jsonBody},
+	{method: "POST", path: "/v1/topics/{topic}/extend", op: "extend", handle: (*API).extend, params: []string{"receipt_handle", "lease", "visibility_timeout"}, body: jsonBody},
 
 	{method: "POST", path: "/v1/topics", op: "create topic", handle: (*API).createTopic, body: jsonBody},
 	{method: "GET", path: "/v1/topics", op: "list topics", handle: (*API).listTopics, params: []string{"limit", "page_token", "messages"}},
@@ -39,10 +39,14 @@ var routes = [...]route{
 	{method: "DELETE", path: "/v1/topics/{topic}", op: "delete topic", handle: (*API).deleteTopic, params: []string{"force"}, strict: true},
 	{method: "GET", path: "/v1/topics/{topic}/schema", op: "get schema", handle: (*API).getSchema},
 	{method: "GET", path: "/v1/topics/{topic}/messages", op: "peek", handle: (*API).peek, params: []string{"state", "after", "limit", "preview_bytes", "partition"}},
+	{method: "DELETE", path: "/v1/topics/{topic}/messages", op: "cancel", handle: (*API).cancel, params: []string{"idempotency_key", "key"}, strict: true},
 	{method: "GET", path: "/v1/topics/{topic}/offsets", op: "find offsets", handle: (*API).offsets, params: []string{"at", "partition"}},
 	{method: "GET", path: "/v1/topics/{topic}/replay", op: "replay", handle: (*API).replayBatch, params: []string{"partition", "offset", "max"}},
-	{method: "POST", path: "/v1/topics/{topic}/purge", op: "purge", handle: (*API).purge, params: []string{"storage", "acked_only", "partition"}, strict: true},
+	{method: "POST", path: "/v1/topics/{topic}/purge", op: "purge", handle: (*API).purge, params: []string{"storage", "acked_only", "leased", "partition"}, strict: true},
 	{method: "POST", path: "/v1/topics/{topic}/seek", op: "seek", handle: (*API).seek, params: []string{"partition"}, body: jsonBody, strict: true},
+	{method: "POST", path: "/v1/topics/{topic}/redrive", op: "start redrive", handle: (*API).startRedrive, body: jsonBody, strict: true},
+	{method: "GET", path: "/v1/topics/{topic}/redrive", op: "get redrive", handle: (*API).getRedrive},
+	{method: "DELETE", path: "/v1/topics/{topic}/redrive", op: "cancel redrive", handle: (*API).cancelRedrive, params: []string{"id"}, strict: true},
 	{method: "POST", path: "/v1/topics/{parent}/children", op: "attach child", handle: (*API).attachChild, body: jsonBody},
 	{method: "GET", path: "/v1/topics/{parent}/children", op: "list children", handle: (*API).listChildren, params: []string{"partitions", "confirmed"}},
 	{method: "DELETE", path: "/v1/topics/{parent}/children/{child}", op: "detach child", handle: (*API).detachChild, params: []string{"force"}},

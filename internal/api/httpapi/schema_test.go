@@ -111,7 +111,7 @@ func TestP5_Produce(t *testing.T) {
 		{"P-2 before the schema", "t/produce", ``, 400, "message required"},
 		{"P-3 before P-5", "t/produce?partition=9", `{"id":"x"}`, 400, "partition out of range"},
 		{"SV-11", "plain/produce", "\xff not JSON", 202, ""},
-		{"PB-1", "t/produce/batch", `{"messages":[{"payload":{"id":2}},{"payload":{"id":3}}]}`, 202, `{"accepted":2}`},
+		{"PB-1", "t/produce/batch", `{"messages":[{"payload":{"id":2}},{"payload":{"id":3}}]}`, 202, `{"accepted":2,"ids":["`},
 		{"PB-5", "t/produce/batch", `{"messages":[{"payload":{"id":2}},{"payload":{"id":"x"}},{"payload":7}]}`, 400, `"message 1: invalid argument: schema: jsonschema validation failed with 'narad://schema/t/1#'`},
 		{"PB-5 range first", "t/produce/batch", `{"messages":[{"payload":{"id":2},"partition":9},{"payload":7}]}`, 400, `message 0: invalid argument: partition out of range`},
 		{"PB-6", "t/produce/batch", `{"messages":[{"payload":1},{"payload":2},{"payload":3},{"payload":4},{"payload":5},{"payload":""},{"payload_encoding":"base64"}]}`, 400, `message 6: message required`},

@@ -53,7 +53,7 @@ func TestTopicsCreate(t *testing.T) {
 	}
 	var topic model.Topic
 	if err := json.Unmarshal([]byte(got.body), &topic); err != nil || topic.Partitions != 4 || topic.RetentionMS != 0 ||
-		topic.VisibilityTimeoutMS != 30_000 || topic.MaxInFlight != 1024 || len(topic.ID) != 16 {
+		topic.VisibilityTimeoutMS != 30_000 || topic.MaxInFlight != 131072 || len(topic.ID) != 16 {
 		t.Fatalf("TC-1 %+v %v", topic, err)
 	}
 	if got.header.Get("Content-Type") != "application/json" || got.header.Get("Content-Length") != fmt.Sprint(len(got.body)) {
@@ -181,8 +181,8 @@ func TestTopicsAlter(t *testing.T) {
 	}{
 		{"TA-1 retention", "t", `{"retention_ms":7200000}`, 200, `"retention_ms":7200000`},
 		{"TA-1 forever", "t", `{"retention_ms":0}`, 200, `"retention_ms":0`},
-		{"TA-1 caps", "t", `{"max_in_flight_per_partition":7}`, 200, `"max_in_flight_per_partition":7,"max_acked_ahead_per_partition":1024`},
-		{"TA-1 cap of 0", "t", `{"max_in_flight_per_partition":0}`, 200, `"max_in_flight_per_partition":1024`},
+		{"TA-1 caps", "t", `{"max_in_flight_per_partition":7}`, 200, `"max_in_flight_per_partition":7,"max_acked_ahead_per_partition":131072`},
+		{"TA-1 cap of 0", "t", `{"max_in_flight_per_partition":0}`, 200, `"max_in_flight_per_partition":131072`},
 		{"TA-1 partitions", "t", `{"partitions":5}`, 200, `"partitions":5`},
 		{"TA-17 one copy, as it is", "t", `{"replicas":1,"min_in_sync":1}`, 200, `"created_at":`},
 		{"TA-3 more in sync than copies", "t", `{"min_in_sync":2}`, 400, "invalid argument: min_in_sync 2, want 1 to replicas (1)"},

@@ -17,8 +17,8 @@ func TestBODY11AGuessDoesNotAck(t *testing.T) {
 	ack := "/v1/topics/t/ack?receipt_handle=" + n.take(t, "t", "").Handle
 	for pair, advice := range map[string]string{
 		"nack=true": "/nack", "nack": "/nack", "n%61ck=1": "/nack", "requeue=true": "/nack", "action=nack": "/nack", "success=false": "/nack",
-		"visibility_timeout=60": "/extend", "VisibilityTimeout=0": "/nack", "visibility_timeout_ms=1": "/extend",
-		"Extend=true": "use extend", "amp;extend=0": "use extend", "delay_seconds=5": "cannot be delayed", "multiple=true": "receipt_handles",
+		"ack_wait=60": "/extend", "lease_time=0": "/nack", "visibility_timeout_ms=1": "use visibility_timeout",
+		"Extend=true": "use extend", "amp;extend=0": "use extend", "delay_seconds=5": "retry_after", "multiple=true": "receipt_handles",
 		"dry-run=true": "no dry run", "delete=false": "/nack", "negative=true": "/nack", "unack=1": "/nack", "keep=true": "/nack",
 	} {
 		got := n.do(t, "POST", ack+"&"+pair, "")
@@ -35,10 +35,10 @@ func TestBODY11AGuessDoesNotAck(t *testing.T) {
 func TestBODY11GuessesOnOtherRoutes(t *testing.T) {
 	s := serveFake(t, &fake{}, nil)
 	for line, advice := range map[string]string{ // "" = it asks for what the route does anyway
-		"POST t/produce?delay=60s": "fanout_delay_ms", "POST t/produce?DelaySeconds=0": "", "POST t/produce/batch?x-delay=1": "fanout_delay_ms",
-		"POST t/produce?ttl=5": "retention_ms", "POST t/produce?MessageGroupId=a": "use key", "POST t/produce?Idempotency-Key=a": "use idempotency_key",
+		"POST t/produce?run_at=60s": "deliver_at", "POST t/produce?DelaySeconds=5": "use delay", "POST t/produce?run_at=0": "", "POST t/produce/batch?x-delay=1": "delay_ms",
+		"POST t/produce?expiration=5": "use ttl", "POST t/produce?MessageGroupId=a": "use key", "POST t/produce?Idempotency-Key=a": "use idempotency_key",
 		"POST t/produce?MessageDeduplicationId=a": "Idempotency-Key", "POST t/produce?priority=9": "no priorities", "POST t/produce?dry_run=false": "",
-		"GET t/consume?visibility_timeout=60s": "visibility_timeout_ms", "GET t/consume?WaitTimeSeconds=20": "use wait", "GET t/consume?wait_ms=20": "use wait",
+		"GET t/consume?ack_wait=60s": "give lease", "GET t/consume?WaitTimeSeconds=20": "use wait", "GET t/consume?wait_ms=20": "use wait",
 		"GET t/consume?auto_ack=true": "/ack", "GET t/consume?auto_ack=false": "", "GET t/consume?limit=10": "use max", "GET t/consume?dry_run=true": "/messages",
 		"GET t/consume?timestamp=1798279200": "", "GET t?dry_run=true": "", "PATCH t?retention_ms=0": "JSON body",
 		"POST t/nack?receipt_handle=0:0:1&requeue=false": "/ack", "POST t/nack?receipt_handle=0:0:1&requeue=true": "",

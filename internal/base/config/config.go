@@ -169,7 +169,7 @@ func Default() Config {
 		},
 		Topic: Topic{
 			DefaultPartitions: 3, MaxPartitions: 108, DefaultRetentionMS: 604_800_000,
-			DefaultVisibilityMS: 30_000, DefaultMaxInFlight: 1024, DefaultMaxAckedAhead: 1024, DefaultReplicas: 1,
+			DefaultVisibilityMS: 30_000, DefaultMaxInFlight: 1 << 17, DefaultMaxAckedAhead: 1 << 17, DefaultReplicas: 1,
 		},
 		Fanout:   Fanout{MaxBatchRecords: 4096, MaxBatchBytes: 4 << 20, LingerMS: 25},
 		Remotes:  Remotes{AllowedPorts: []int{443}},

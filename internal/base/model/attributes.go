@@ -27,7 +27,15 @@ const (
 
 // The attributes. Numbers are consecutive, and a released tag never changes.
 const (
-	TagTest = 0<<tagNumberShift | tagUser // has no meaning; tests use it to follow attributes through the system
+	TagHeaders  Tag = 0<<tagNumberShift | tagUser                // the producer's headers
+	TagTrace    Tag = 1 << tagNumberShift                        // trace context, as headers; it may differ from retry to retry
+	TagID       Tag = 2<<tagNumberShift | tagLocal               // the id, where DeriveMessageID would give another
+	TagSent     Tag = 3<<tagNumberShift | tagLocal               // the send time, where the commit time will not do
+	TagDue      Tag = 4<<tagNumberShift | tagLocal | tagRequired // the time before which nobody gets the message
+	TagTTL      Tag = 5<<tagNumberShift | tagRequired            // the time to live, and when it starts
+	TagDead     Tag = 6<<tagNumberShift | tagLocal               // where a dead letter comes from, and why
+	TagSystem   Tag = 7<<tagNumberShift | tagLocal               // what a front end notes, such as the sender, as headers
+	TagSchedule Tag = 8<<tagNumberShift | tagLocal | tagRequired // what the record means to its partition's schedule
 )
 
 // knownTags has a row for each attribute, in the order of their numbers.
@@ -35,7 +43,15 @@ var knownTags = []struct {
 	tag   Tag
 	valid func(value []byte) bool // nil = any bytes
 }{
-	{TagTest, nil},
+	{TagHeaders, validHeaders},
+	{TagTrace, validHeaders},
+	{TagID, func(v []byte) bool { return len(v) == len(MessageID{}) }},
+	{TagSent, validTime},
+	{TagDue, validTime},
+	{TagTTL, validTTL},
+	{TagDead, validDeadLetter},
+	{TagSystem, validHeaders},
+	{TagSchedule, func([]byte) bool { return false }}, // set at commit, never at accept
 }
 
 func (t Tag) number() int { return int(t >> tagNumberShift) }

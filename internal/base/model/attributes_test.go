@@ -16,12 +16,13 @@ const (
 	tagMustSee = 31<<tagNumberShift | tagRequired
 )
 
-// declareTags makes tagServer and tagHere the only known tags after TagTest, until the test ends.
+// declareTags makes tagServer and tagHere the only known tags after TagHeaders, and lets TagHeaders hold any bytes, until the test ends.
 func declareTags(t *testing.T) {
 	before := knownTags
 	t.Cleanup(func() { knownTags = before })
 	knownTags = slices.Repeat(before[:1], 3)
-	knownTags[1].tag = tagServer
+	knownTags[0].valid = nil
+	knownTags[1].tag, knownTags[1].valid = tagServer, nil
 	knownTags[2].tag, knownTags[2].valid = tagHere, func(v []byte) bool { return len(v) == 1 }
 }
 
@@ -36,17 +37,17 @@ func TestKnownTagsAreInTheOrderOfTheirNumbers(t *testing.T) {
 }
 
 func TestAttributesVector(t *testing.T) {
-	a := Attributes(nil).With(tagLater, []byte("old")).With(TagTest, []byte("hi")).With(tagServer, []byte{}).With(tagLater, []byte("z"))
+	a := Attributes(nil).With(tagLater, []byte("old")).With(TagHeaders, []byte("hi")).With(tagServer, []byte{}).With(tagLater, []byte("z"))
 	if got, want := hex.EncodeToString(a), "02026869"+"0800"+"f0017a"; got != want {
 		t.Fatalf("got %s, want %s", got, want)
 	}
 	if got, err := ParseAttributes(a); err != nil || !bytes.Equal(got, a) {
 		t.Errorf("an unknown optional attribute is not passed on: %x, %v", got, err)
 	}
-	if string(a.Get(TagTest)) != "hi" || a.Get(tagServer) == nil || string(a.Get(tagLater)) != "z" || a.Get(tagHere) != nil {
+	if string(a.Get(TagHeaders)) != "hi" || a.Get(tagServer) == nil || string(a.Get(tagLater)) != "z" || a.Get(tagHere) != nil {
 		t.Errorf("Get of %x", a)
 	}
-	if none := a.With(TagTest, nil).With(tagServer, nil).With(tagLater, nil); none != nil {
+	if none := a.With(TagHeaders, nil).With(tagServer, nil).With(tagLater, nil); none != nil {
 		t.Errorf("%x is left", none)
 	}
 	if n := testing.AllocsPerRun(10, func() { a.Get(tagLater); a.Remote(); _, _ = ParseAttributes(a) }); n != 0 {
@@ -75,9 +76,9 @@ func TestFMT31AcceptedAttributesAreKnownValidAndBounded(t *testing.T) {
 		attrs   Attributes
 		want    error
 	}{
-		{PayloadBytesMax, attrs(TagTest, userRoom).With(tagServer, make([]byte, ServerAttributeBytesMax-framing)), nil},
-		{PayloadBytesMax, attrs(TagTest, userRoom+1), ErrTooLarge},
-		{1, attrs(TagTest, PayloadBytesMax-1), nil},
+		{PayloadBytesMax, attrs(TagHeaders, userRoom).With(tagServer, make([]byte, ServerAttributeBytesMax-framing)), nil},
+		{PayloadBytesMax, attrs(TagHeaders, userRoom+1), ErrTooLarge},
+		{1, attrs(TagHeaders, PayloadBytesMax-1), nil},
 		{1, attrs(tagServer, ServerAttributeBytesMax-framing+1), ErrTooLarge},
 		{1, attrs(tagHere, 1), nil},
 		{1, attrs(tagHere, 2), ErrInvalid},
@@ -93,7 +94,7 @@ func TestFMT31AcceptedAttributesAreKnownValidAndBounded(t *testing.T) {
 }
 
 func TestOnlyLocalAttributesStayBehind(t *testing.T) {
-	travels := attrs(TagTest, 1).With(tagLater, []byte("z"))
+	travels := attrs(TagHeaders, 1).With(tagLater, []byte("z"))
 	if got := travels.With(tagHere, []byte("x")).Remote(); !bytes.Equal(got, travels) {
 		t.Errorf("got %x, want %x", got, travels)
 	}
@@ -101,7 +102,7 @@ func TestOnlyLocalAttributesStayBehind(t *testing.T) {
 
 func TestAnIdempotencyKeyCoversUserAttributes(t *testing.T) {
 	source := func(a Attributes) DedupID { return KeyDedupID("k", &Content{Payload: []byte("p"), Attrs: a}) }
-	if a, b := source(attrs(TagTest, 1)), source(attrs(TagTest, 2)); a == b || a == source(nil) || a.Name() != b.Name() {
+	if a, b := source(attrs(TagHeaders, 1)), source(attrs(TagHeaders, 2)); a == b || a == source(nil) || a.Name() != b.Name() {
 		t.Errorf("%+v, %+v", a, b)
 	}
 	if source(attrs(tagServer, 1)) != source(nil) {
@@ -116,7 +117,7 @@ func TestMessageInJSON(t *testing.T) {
 	if b, _ := json.Marshal(m); string(b) != plain {
 		t.Errorf("got %s", b)
 	}
-	for tag, want := range map[Tag]error{TagTest: nil, tagMustSee: ErrFormatVersion} {
+	for tag, want := range map[Tag]error{TagHeaders: nil, tagMustSee: ErrFormatVersion} {
 		m.Attrs = attrs(tag, 1)
 		b, _ := json.Marshal(m)
 		if err := json.Unmarshal(b, &got); !errors.Is(err, want) || err == nil && !bytes.Equal(got.Attrs, m.Attrs) {
@@ -127,7 +128,7 @@ func TestMessageInJSON(t *testing.T) {
 
 // FuzzAttributes: any bytes can be read, and those that parse keep their values through With.
 func FuzzAttributes(f *testing.F) {
-	f.Add([]byte(attrs(TagTest, 200).With(tagLater, []byte("z"))))
+	f.Add([]byte(attrs(TagHeaders, 200).With(tagLater, []byte("z"))))
 	f.Add([]byte(attrs(tagMustSee, 1)))
 	f.Add([]byte{2, 0x80})
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -28,6 +28,7 @@ const (
 type Result struct {
 	Outcome Outcome
 	Offset  int64
+	FirstID MessageID // the TagID of the record that a Duplicate with an idempotency key found, if it has one
 }
 
 // Receipt has the results of the first Count records of a batch. The records of a stream always count as
@@ -43,7 +44,7 @@ func (r Receipt) At(i int) Result {
 	if r.Results != nil {
 		return r.Results[i]
 	}
-	return Result{Stored, r.First + int64(i)}
+	return Result{Outcome: Stored, Offset: r.First + int64(i)}
 }
 
 // Append adds the receipt for the records that follow those of r.
@@ -53,7 +54,7 @@ func (r *Receipt) Append(next Receipt) {
 		return
 	}
 	for i := len(r.Results); i < r.Count; i++ {
-		r.Results = append(r.Results, Result{Stored, r.First + int64(i)})
+		r.Results = append(r.Results, Result{Outcome: Stored, Offset: r.First + int64(i)})
 	}
 	for i := range next.Count {
 		r.Results = append(r.Results, next.At(i))

@@ -15,6 +15,7 @@ type ConsumeRequest struct {
 	Partition int           // or AnyPartition
 	Max       int           // 1 to ScanMessagesMax
 	Wait      time.Duration // how long to wait for the first message; 0 = not at all
+	Terms     LeaseTerms
 }
 
 // Check returns ErrInvalid for a request that is out of bounds.
@@ -22,7 +23,7 @@ func (r *ConsumeRequest) Check() error {
 	if r.Max < 1 || r.Max > ScanMessagesMax || r.Partition < AnyPartition {
 		return fmt.Errorf("%w: consume of %d messages from partition %d", ErrInvalid, r.Max, r.Partition)
 	}
-	return nil
+	return r.Terms.Check()
 }
 
 // Settlement is one ack, nack or extend. It travels unchanged from the API to the lease table,
@@ -30,6 +31,16 @@ func (r *ConsumeRequest) Check() error {
 type Settlement struct {
 	Handle Handle
 	Op     SettleOp
+	// Timed says that After applies: it is the new length of an extended lease, or the
+	// delay before a nacked message is delivered again. Otherwise the topic decides.
+	Timed bool
+	// Dead sends a nacked message to the dead-letter topic now.
+	Dead bool
+	// ByOffset ignores the handle's nonce and applies an ack or a timed extend to the
+	// message in whatever state it is. The front end must have authenticated the handle.
+	ByOffset bool
+	After    time.Duration
+	Reason   string // why the message is nacked
 }
 
 // Settlements returns a settlement with the same op for each handle.
@@ -40,3 +51,29 @@ func Settlements(op SettleOp, handles []Handle) []Settlement {
 	}
 	return list
 }
+
+// Plain reports whether s has only a handle and an op, which every release understands.
+func (s Settlement) Plain() bool { return s == Settlement{Handle: s.Handle, Op: s.Op} }
+
+// Check returns ErrInvalid if the fields of s are out of bounds or do not fit its op.
+func (s Settlement) Check() error {
+	var problem string
+	switch {
+	case s.After < 0 || s.After > LeaseMax || s.After != 0 && !s.Timed:
+		problem = fmt.Sprintf("a time of %s, want 0 to %s", s.After, LeaseMax)
+	case len(s.Reason) > ReasonBytesMax:
+		problem = fmt.Sprintf("a reason of %d bytes, want at most %d", len(s.Reason), ReasonBytesMax)
+	case s.Op != Nack && (s.Dead || s.Reason != ""), s.Op == Ack && s.Timed:
+		problem = "the fields of a nack"
+	case s.Dead && s.Timed:
+		problem = "both dead and retry_after: a dead letter is not retried"
+	case s.ByOffset && s.Op != Ack && (s.Op != Extend || !s.Timed):
+		problem = "no nonce"
+	default:
+		return nil
+	}
+	return fmt.Errorf("%w: %s with %s", ErrInvalid, s.Op, problem)
+}
+
+// ErrNoDeadLetterTopic rejects a nack with Dead.
+var ErrNoDeadLetterTopic = fmt.Errorf("%w: the topic has no dead-letter topic; set its max_deliveries or dead_letter_topic", ErrConflict)

@@ -79,6 +79,9 @@ func (s DedupID) HasKey() bool { return s.Origin&byKey != 0 }
 // Name is the part of a source that stands for the idempotency key alone.
 func (s DedupID) Name() DedupID { return DedupID{Origin: s.Origin, Seq: s.Seq >> 32} }
 
+// AnyMessage returns an id that finds the message stored under the idempotency key of s, whatever its content.
+func (s DedupID) AnyMessage() DedupID { return DedupID{Origin: s.Origin, Seq: s.Seq >> 32 << 32} }
+
 // Results of a lookup by dedup id, other than an offset.
 const (
 	NotStored   = -1

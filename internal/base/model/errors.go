@@ -92,7 +92,7 @@ var (
 	ErrDuplicate = errors.New("some of these records are duplicates of stored records")
 	// ErrKeyReused: an idempotency key was used before with a different message.
 	ErrKeyReused = errors.New("idempotency key was already used for a different message")
-	// ErrKeyBusy: a partition has reached its limit of remembered idempotency keys.
+	// ErrKeyBusy: a partition leader of an older release has reached its limit of remembered idempotency keys.
 	ErrKeyBusy = errors.New("too many messages with idempotency keys in the last 10 minutes; retry")
 	// ErrKeyUnsettled: the leader of the idempotency key's partition did not confirm the commit in time.
 	ErrKeyUnsettled = errors.New("it is not known whether this idempotency key was stored; retry with the same key")

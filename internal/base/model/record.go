@@ -51,14 +51,16 @@ type Message struct {
 	Partition int
 	Offset    int64
 	Content
-	CommittedAt int64 // Unix milliseconds, stamped by the partition leader
+	CommittedAt int64     // Unix milliseconds, stamped by the partition leader
+	ID          MessageID `json:",omitzero"` // zero if a leader of an older release served the message
 }
 
 // Delivery is one lease of a message.
 type Delivery struct {
 	Message
-	Handle Handle
-	Count  int // 1 for the first delivery of the record by this leader's process
+	Handle  Handle
+	Count   int   // 1 for the first delivery of the record
+	FirstAt int64 // time of the first delivery, in Unix ms; 0 = the leader did not say
 }
 
 // Handle is a receipt handle: it identifies one delivery, not one message. Its text

@@ -29,11 +29,19 @@ type Topic struct {
 	Partitions          int         `json:"partitions"`
 	RetentionMS         int64       `json:"retention_ms"` // 0 keeps forever
 	VisibilityTimeoutMS int64       `json:"visibility_timeout_ms"`
+	DedupWindowMS       int64       `json:"dedup_window_ms,omitempty"` // 0 = the default; see DedupWindow
 	MaxInFlight         int         `json:"max_in_flight_per_partition"`
 	MaxAckedAhead       int         `json:"max_acked_ahead_per_partition"`
-	CreatedAt           int64       `json:"created_at"`            // Unix seconds
-	Replicas            int         `json:"replicas,omitempty"`    // of each partition; 0 means 1
-	MinInSync           int         `json:"min_in_sync,omitempty"` // replicas that a commit needs; 0 = a majority
+	CreatedAt           int64       `json:"created_at"`                 // Unix seconds
+	Replicas            int         `json:"replicas,omitempty"`         // of each partition; 0 means 1
+	MinInSync           int         `json:"min_in_sync,omitempty"`      // replicas that a commit needs; 0 = a majority
+	MaxDeliveries       int         `json:"max_deliveries,omitempty"`   // 0 = no limit
+	RetryBackoffMS      []int64     `json:"retry_backoff_ms,omitempty"` // delays after the 1st, 2nd, … nack
+	DeadLetterTopic     string      `json:"dead_letter_topic,omitempty"`
+	Ordering            string      `json:"ordering,omitempty"`   // OrderingKey; "" = no order
+	Paused              bool        `json:"paused,omitempty"`     // nothing is delivered (Q-14)
+	DelayMS             int64       `json:"delay_ms,omitempty"`   // of messages without a due time of their own
+	MaxAgeMS            int64       `json:"max_age_ms,omitempty"` // from its send, after which a message is dropped; 0 = no limit
 	Owner               string      `json:"owner,omitempty"`
 	Role                Role        `json:"role,omitempty"`
 	Children            []string    `json:"children,omitempty"`
@@ -43,18 +51,28 @@ type Topic struct {
 	AttachOffsets       []int64     `json:"attach_offsets,omitempty"`
 	// Remote makes the topic the stub of a remote child: it has no partitions here.
 	Remote *RemoteChild `json:"remote,omitempty"`
+	// Redrives are the latest tasks that move this topic's messages, newest first. Responses omit them.
+	Redrives []Redrive `json:"redrives,omitempty"`
 }
 
 // TopicSettings is a subset of a topic's settings, in a create or alter request or in a Raft entry.
 // Each field points to a value for the Topic field of the same name; nil means not given. To clear
 // a list or a map, point to an empty one: JSON turns a nil one into null, which also means not given.
 type TopicSettings struct {
-	RetentionMS         *int64 `json:"retention_ms,omitempty"`
-	VisibilityTimeoutMS *int64 `json:"visibility_timeout_ms,omitempty"`
-	MaxInFlight         *int   `json:"max_in_flight_per_partition,omitempty"`
-	MaxAckedAhead       *int   `json:"max_acked_ahead_per_partition,omitempty"`
-	Replicas            *int   `json:"replicas,omitempty"`
-	MinInSync           *int   `json:"min_in_sync,omitempty"`
+	RetentionMS         *int64   `json:"retention_ms,omitempty"`
+	VisibilityTimeoutMS *int64   `json:"visibility_timeout_ms,omitempty"`
+	MaxInFlight         *int     `json:"max_in_flight_per_partition,omitempty"`
+	MaxAckedAhead       *int     `json:"max_acked_ahead_per_partition,omitempty"`
+	Replicas            *int     `json:"replicas,omitempty"`
+	MinInSync           *int     `json:"min_in_sync,omitempty"`
+	Ordering            *string  `json:"ordering,omitempty"`
+	DedupWindowMS       *int64   `json:"dedup_window_ms,omitempty"`
+	Paused              *bool    `json:"paused,omitempty"`
+	MaxAgeMS            *int64   `json:"max_age_ms,omitempty"`
+	DelayMS             *int64   `json:"delay_ms,omitempty"`
+	MaxDeliveries       *int     `json:"max_deliveries,omitempty"`
+	RetryBackoffMS      *[]int64 `json:"retry_backoff_ms,omitempty"`
+	DeadLetterTopic     *string  `json:"dead_letter_topic,omitempty"`
 }
 
 // topicSettings has the rules of each setting, in the order in which they are checked (TV-4 to TV-9).
@@ -66,6 +84,14 @@ var topicSettings = []topicSetting{
 	{field: "MaxAckedAhead", group: "caps", min: 1, max: math.MaxInt32},
 	{field: "Replicas", group: "replicas", min: 1, max: ReplicasMax, check: checkMinInSync},
 	{field: "MinInSync", group: "replicas", check: checkMinInSync, show: showMinInSync},
+	{field: "Ordering", format: DataFormat3, fixed: true, check: checkOrdering},
+	{field: "DedupWindowMS", format: DataFormat3, min: DedupWindowMSMin, max: DedupWindowMSMax, zero: "10 minutes"},
+	{field: "Paused", format: DataFormat3},
+	{field: "MaxAgeMS", format: DataFormat3, min: MaxAgeMSMin, max: TTLMaxMS, zero: "no limit"},
+	{field: "DelayMS", format: DataFormat3, min: 1, max: DelayMSMax, zero: "no delay"},
+	{field: "MaxDeliveries", format: DataFormat3, min: 1, max: MaxDeliveriesMax, zero: "no limit"},
+	{field: "RetryBackoffMS", format: DataFormat3, max: BackoffStepsMax, check: checkBackoff},
+	{field: "DeadLetterTopic", format: DataFormat3, max: TopicNameStoredMax, check: checkDeadLetterName},
 }
 
 func checkMinInSync(t *Topic) error {

@@ -161,6 +161,9 @@ func (t *Topic) CheckStored() error {
 // Format returns the oldest data format that can hold the topic's settings.
 func (t *Topic) Format() DataFormat {
 	format := DataFormat2
+	if len(t.Redrives) > 0 {
+		format = DataFormat3
+	}
 	for _, r := range topicSettings {
 		if size(r.in(t)) != 0 {
 			format = max(format, r.format)
@@ -171,7 +174,7 @@ func (t *Topic) Format() DataFormat {
 
 // Shown returns the topic as responses show it.
 func (t Topic) Shown() Topic {
-	t.Role, t.Remote = t.LinkRole(), t.Remote.Anonymous()
+	t.Role, t.Remote, t.Redrives = t.LinkRole(), t.Remote.Anonymous(), nil
 	for _, r := range topicSettings {
 		if r.show != nil {
 			r.show(&t)

@@ -78,6 +78,11 @@ func (t *TopicContents) Check() error {
 	case t.CheckStored() != nil, t.FanoutDelayMS < 0, slices.ContainsFunc(t.AttachOffsets, func(offset int64) bool { return offset < 0 }):
 		return fmt.Errorf("topic %q has a setting out of its range", t.Name)
 	}
+	for i := range t.Redrives {
+		if err := t.Redrives[i].Check(t.Partitions); err != nil {
+			return fmt.Errorf("topic %q: %w", t.Name, err)
+		}
+	}
 	for version := range t.Schemas {
 		if version < 1 || version > len(t.Schemas) {
 			return fmt.Errorf("topic %q has schema version %d of %d", t.Name, version, len(t.Schemas))

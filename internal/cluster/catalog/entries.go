@@ -134,6 +134,7 @@ var registry = [...]entryInfo{
 	// Using any type from here on ends the chance to roll back to commit bb7354d.
 	44: formatEntry(model.DataFormat3),
 	45: settingsEntry[AlterSettings]("change topic settings"),
+	46: entry[ChangeRedrive]("redrive change"),
 }
 
 // NewestType is the highest type this build applies.

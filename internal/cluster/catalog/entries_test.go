@@ -69,6 +69,9 @@ func allCommands() map[EntryType]Command {
 		GrowReplicatedTopic{Name: "t", ID: "00112233aabbccdd", First: 3, Copies: [][]string{{"a", "b"}}},
 		AlterVisibility{Name: "t", ID: "00112233aabbccdd", TimeoutMS: 5000},
 		RaiseFormat{Format: model.DataFormat3},
+		ChangeRedrive{Name: "t", ID: "00112233aabbccdd", Now: 17, Step: &model.RedriveStep{Task: model.ID{1}, Partition: 2, Moved: 3, Progress: model.RedriveProgress{
+			Steps: 1, Next: 6, End: 9, Passed: []int64{4}, Left: 4, Claim: &model.RedriveClaim{Offsets: []int64{5}, Since: 16, Spread: map[model.Incarnation]int{"ff": 3}},
+		}}},
 		AlterSettings{Name: "t", ID: "00112233aabbccdd", Settings: model.TopicSettings{RetentionMS: new(int64(0)), MaxInFlight: &caps}},
 		RecoverCluster{Recovery: Recovery{Cluster: model.ID{1}, Former: model.ID{2}, Node: "a", By: "ops", At: 17, Index: 9, Lost: []string{"b"}}},
 		RaiseFormat{model.DataFormat3},
@@ -124,6 +127,7 @@ func TestEntryGoldenVectors(t *testing.T) {
 		{"\x2d" + `{"name":"t","id":"00112233aabbccdd","settings":{"retention_ms":0,"max_in_flight_per_partition":7}}`, "change topic settings"},
 		{"\x20" + `{"username":"u"}`, "user delete that releases its topics"},
 		{"\x2c{}", "data format 3"},
+		{"\x2e" + `{"name":"t","id":"00112233aabbccdd","step":{"task":"01000000000000000000000000000000","partition":2,"progress":{"steps":1,"next":6,"end":9,"passed":[4],"left":4,"claim":{"offsets":[5],"since_ms":16,"partitions":{"ff":3}}},"moved":3},"now_ms":17}`, "redrive change"},
 		{"\x04" + `{"topic":"t","version":1,"schema":{"type":"object"}}`, "put schema version"},
 	} {
 		got, err := Decode([]byte(c.wire), NewestType)

@@ -62,6 +62,9 @@ func stories(r *rand.Rand) [][]Command {
 			replicated(t, idA, []string{m, n}, []string{n, m}), AlterVisibility{Name: t, ID: idA, TimeoutMS: 5},
 			RaiseFormat{Format: model.DataFormat3},
 			AlterSettings{Name: t, ID: idA, Settings: model.TopicSettings{MaxInFlight: new(3), MinInSync: new(1)}},
+			ChangeRedrive{Name: t, ID: idA, Start: &model.Redrive{RedriveStatus: model.RedriveStatus{ID: model.ID{7}}, Partitions: []model.RedriveProgress{{End: 2}}}},
+			ChangeRedrive{Name: t, ID: idA, Step: &model.RedriveStep{Task: model.ID{7}, Progress: model.RedriveProgress{Next: 1, End: 2}}},
+			ChangeRedrive{Name: t, ID: idA, Cancel: model.ID{7}},
 			AlterReplicas{Name: t, ID: idA, Replicas: 1}, GrowReplicatedTopic{Name: t, ID: idA, First: 2, Copies: [][]string{{n, m}}},
 			ChangeReplicas{Changes: []ReplicaChange{{Topic: t, ID: idA, Partition: 1, Epoch: 1, Set: model.ReplicaSet{
 				Leader: n, Replicas: []string{n}, InSync: []model.Volume{{Node: n, Instance: model.ID{2}}},

@@ -62,10 +62,12 @@ const (
 	OpPending             Op = 61
 	OpRaiseFormat         Op = 62
 	OpCommitOnce          Op = 63
+	OpRedrive             Op = 64
+	OpCancel              Op = 65
 )
 
 // opCount is one past the highest operation.
-const opCount = 64
+const opCount = 66
 
 // opNames are the metric labels, by operation.
 var opNames = [opCount]string{
@@ -81,10 +83,11 @@ var opNames = [opCount]string{
 	OpGetAssignment: "get_assignment", OpAppliedIndex: "applied_index", OpTokenRegister: "token_register", OpTokenNotify: "token_notify",
 	OpAckBatch: "ack_batch", OpNodeStatus: "node_status", OpForgetServer: "forget_server",
 	OpRemoteWrite: "remote_write", OpRemoteCheck: "remote_check",
-	OpPeek: "peek", OpOffsetAt: "offset_at", OpPurgeQueue: "purge_queue", OpSeek: "seek",
+	OpPeek: "peek", OpOffsetAt: "offset_at", OpPurgeQueue: "purge_queue", OpSeek: "seek", OpCancel: "cancel",
 	OpRelease: "release", OpCopy: "copy", OpChangeReplicas: "change_replicas",
 	OpRebalance: "rebalance", OpDecommission: "decommission", OpFind: "find", OpAcceptForwarded: "take_on",
 	OpChangePartition: "change_partition", OpUnreachable: "unreachable", OpPending: "pending", OpRaiseFormat: "raise_format",
+	OpRedrive:     "redrive",
 	OpReadBacklog: "read_backlog", OpReadExtent: "read_extent", OpReadFrames: "read_frames", OpReadCopy: "read_copy",
 }
 

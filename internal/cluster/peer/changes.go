@@ -20,7 +20,7 @@ type Change struct {
 	Child  string          // the child of an existing link
 	Caller access.Identity // the leader authorizes the caller again
 	JSON   []byte          // nil where the operation has none
-	Force  bool            // for a delete or detach that ends a remote child
+	Force  bool            // for a delete or detach that ends a remote child, and to lift the rules of Q-7
 }
 
 // Answer is the Raft leader's HTTP response, which is relayed to the client unchanged.
@@ -53,8 +53,8 @@ var changeOps = [...]struct {
 	op  noderpc.Op
 	has fields
 }{
-	{noderpc.OpCreateTopic, hasJSON},
-	{noderpc.OpAlterTopic, hasTopic | hasJSON},
+	{noderpc.OpCreateTopic, hasJSON | hasForce},
+	{noderpc.OpAlterTopic, hasTopic | hasJSON | hasForce},
 	{noderpc.OpDeleteTopic, hasTopic | hasForce},
 	{noderpc.OpCreateUser, hasJSON | hasName},
 	{noderpc.OpUpdateUser, hasJSON | hasName},
@@ -68,6 +68,7 @@ var changeOps = [...]struct {
 	{noderpc.OpRebalance, hasJSON},
 	{noderpc.OpDecommission, hasTopic | hasJSON},
 	{noderpc.OpChangePartition, hasTopic | hasJSON},
+	{noderpc.OpRedrive, hasTopic | hasJSON},
 }
 
 func fieldsOf(op noderpc.Op) (fields, error) {

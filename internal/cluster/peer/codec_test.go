@@ -62,9 +62,9 @@ func dataMessages() []message {
 			str("t")+"00000002"+"0000000000000009"+"00000000"),
 		{
 			name:   "deliveries",
-			encode: func(e *noderpc.Encoder) error { appendDeliveries(e, deliveries()); return nil },
+			encode: func(e *noderpc.Encoder) error { appendDeliveries(e, sampleDeliveries()); return nil },
 			decode: func(d *noderpc.Decoder) (any, error) { return decodeDeliveries(d, "t") },
-			want:   deliveries(),
+			want:   sampleDeliveries(),
 			golden: "00000002" +
 				"00000003" + "0000000000000011" + "0000000000000005" + "0000000000000007" + "00000001" + "01" + str("k") + str("v") +
 				"00000000" + "0000000000000000" + "0000000000000000" + "0000000000000000" + "00000000" + "00" + "00000000",
@@ -89,7 +89,7 @@ func dataMessages() []message {
 				})
 				return nil
 			},
-			decode: func(d *noderpc.Decoder) (any, error) { return decodeSettlements(d) },
+			decode: func(d *noderpc.Decoder) (any, error) { return decodeSettlements(d, model.LevelNewest) },
 			want: []entry{
 				{settlement{model.Settlement{Handle: model.Handle{Partition: 1, Offset: 2, Nonce: 3}, Op: model.Ack}, "t"}, nil},
 				{settlement{model.Settlement{Handle: model.Handle{Nonce: 1}, Op: model.Extend}, "u"}, nil}, {settlement{model.Settlement{Handle: model.Handle{Nonce: 1}, Op: model.Nack}, "t"}, nil},
@@ -286,7 +286,7 @@ func changeMessage(name string, has fields, ch Change, golden string) message {
 	}
 }
 
-func deliveries() []model.Delivery {
+func sampleDeliveries() []model.Delivery {
 	return []model.Delivery{
 		{Message: model.Message{Topic: "t", Partition: 3, Offset: 17, Content: model.Content{Key: []byte("k"), Payload: []byte("v")}, CommittedAt: 5},
 			Handle: model.Handle{Partition: 3, Offset: 17, Nonce: 7}, Count: 1},
@@ -393,7 +393,7 @@ func TestBounds(t *testing.T) {
 				appendSettlements(e, make([]settlement, n))
 				return nil
 			},
-			decode: func(d *noderpc.Decoder) (any, error) { return decodeSettlements(d) },
+			decode: func(d *noderpc.Decoder) (any, error) { return decodeSettlements(d, model.LevelNewest) },
 		}
 	}
 	tokens := func(n int) message {

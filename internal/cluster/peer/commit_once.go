@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
@@ -34,6 +35,9 @@ func encodeReceipt(r model.Receipt) (e noderpc.Encoder) {
 		e.AppendU8(uint8(result.Outcome))
 		e.AppendI64(result.Offset)
 	}
+	if slices.ContainsFunc(r.Results, func(r model.Result) bool { return !r.FirstID.IsZero() }) {
+		appendMessageIDs(&e, len(r.Results), func(i int) *model.MessageID { return &r.Results[i].FirstID })
+	}
 	return e
 }
 
@@ -49,6 +53,7 @@ func decodeReceipt(d *noderpc.Decoder, records int) (model.Receipt, error) {
 			return r, fmt.Errorf("unknown outcome %d", result.Outcome)
 		}
 	}
+	decodeMessageIDs(d, n, func(i int) *model.MessageID { return &r.Results[i].FirstID })
 	return r, d.Err()
 }
 

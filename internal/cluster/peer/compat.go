@@ -40,6 +40,8 @@ const (
 	featureStepOrder                           // the sequence numbers of replication requests
 	featureSecured                             // whether the sender of a heartbeat has security enabled
 	featureCommitOnce                          // CommitOnce
+	featureTerms                               // the lease terms of a consume
+	featureDetails                             // the details of an AckBatch
 )
 
 // featureSince is the release that added each feature.
@@ -49,7 +51,7 @@ var featureSince = [...]model.ReleaseLevel{
 	featureStatus: model.Level31, featureForget: model.Level31, featureTail: model.Level32,
 	featurePurgeIncarnation: model.Level30,
 	featureIdentity:         math.MaxUint8, featureRelease: math.MaxUint8, featureZone: math.MaxUint8, featureSources: math.MaxUint8, // in none of the older releases
-	featureStepOrder: math.MaxUint8, featureSecured: math.MaxUint8, featureCommitOnce: math.MaxUint8,
+	featureStepOrder: math.MaxUint8, featureSecured: math.MaxUint8, featureCommitOnce: math.MaxUint8, featureTerms: math.MaxUint8, featureDetails: math.MaxUint8,
 }
 
 // featureOf returns the feature that an operation requires, or 0 if it requires none.

@@ -55,6 +55,13 @@ func (m *consumeMessage) encode(e *noderpc.Encoder) ([]shape, error) {
 	e.AppendI64(m.offset)
 	e.AppendU32(uint32((m.Wait + time.Millisecond - 1) / time.Millisecond))
 	plain := shape{0, len(*e)}
+	if m.hasTerms() {
+		e.AppendBool(m.Claim)
+		e.AppendI32(int32(m.Max))
+		e.AppendStr(m.Claimer)
+		appendTerms(e, m.Terms)
+		return []shape{{featureTerms, len(*e)}}, nil
+	}
 	if !m.Claim && m.Max <= 1 {
 		return []shape{plain}, nil
 	}
@@ -81,6 +88,9 @@ func decodeConsume(d *noderpc.Decoder, level model.ReleaseLevel) (m consumeMessa
 	if supports(level, featureClaimer) && d.More() {
 		m.Claimer = d.Str()
 	}
+	if supports(level, featureTerms) && d.More() {
+		m.Terms = decodeTerms(d)
+	}
 	if !m.Claim {
 		m.Claimer = ""
 	}
@@ -100,7 +110,7 @@ func (m *consumeMessage) check() error {
 	if err := bounded("claimer", m.Claimer, nameBytesMax); err != nil {
 		return err
 	}
-	return topicName(m.Topic)
+	return cmp.Or(m.Terms.Check(), topicName(m.Topic))
 }
 
 // consumeGate picks the gate for a consume. A request that may wait holds no slot (NET-5).
@@ -144,7 +154,7 @@ func (c *Client) Take(ctx context.Context, addr string, r ConsumeRequest) (got [
 	return got, backlogged, err
 }
 
-// Read replays one record. It returns false if the offset has not been written yet.
+// Read replays the message at an offset, or the next one if that record is hidden. It returns false at the log end.
 func (c *Client) Read(ctx context.Context, addr, topic string, partition int, offset int64) (model.Message, bool, error) {
 	if offset < 0 {
 		return model.Message{}, false, fmt.Errorf("%w: offset %d", model.ErrInvalid, offset)
@@ -155,7 +165,7 @@ func (c *Client) Read(ctx context.Context, addr, topic string, partition int, of
 		return model.Message{}, false, err
 	}
 	got := out[0].Message
-	if len(out) > 1 || got.Partition != partition || got.Offset != offset {
+	if len(out) > 1 || got.Partition != partition || got.Offset < offset {
 		return model.Message{}, false, fmt.Errorf("%s at %s: %d messages, first %d/%d, for a replay of %d/%d",
 			noderpc.OpConsume, addr, len(out), got.Partition, got.Offset, partition, offset)
 	}
@@ -183,7 +193,12 @@ func (c *Client) consume(ctx context.Context, addr string, budget time.Duration,
 	if err != nil {
 		return nil, BacklogUnknown, fmt.Errorf("%s at %s: response: %w", noderpc.OpConsume, addr, err)
 	}
-	return out, decodeBacklogged(d), nil
+	backlogged := decodeBacklogged(d)
+	decodeMessageIDs(d, len(out), func(i int) *model.MessageID { return &out[i].ID })
+	if m.hasTerms() {
+		decodeFirstDeliveries(d, out)
+	}
+	return out, backlogged, nil
 }
 
 // deliveryBytesMin is the encoded size of a delivery without key and payload: partition, offset,
@@ -290,7 +305,9 @@ func serveRead(ctx context.Context, q Queue, m consumeMessage) (noderpc.Response
 	if err != nil || !ok {
 		return empty(), err
 	}
-	res, _ := deliver([]model.Delivery{{Message: got}})
+	ds := []model.Delivery{{Message: got}}
+	res, _ := deliver(ds)
+	appendAfterDeliveries(&res.Body, BacklogUnknown, ds)
 	return res, nil
 }
 
@@ -307,8 +324,14 @@ func serveConsume(ctx context.Context, q Queue, r ConsumeRequest) (noderpc.Respo
 		return empty(), nil
 	}
 	res, n := deliver(got)
+	backlogged := BacklogUnknown
 	if r.Partition == AnyPartition {
-		(*noderpc.Encoder)(&res.Body).AppendI32(int32(q.Backlogged(r.Topic)))
+		backlogged = q.Backlogged(r.Topic)
+	}
+	if r.hasTerms() {
+		appendFirstDeliveries((*noderpc.Encoder)(&res.Body), backlogged, got[:n])
+	} else {
+		appendAfterDeliveries(&res.Body, backlogged, got[:n])
 	}
 	hs := handles(got)
 	if n < len(hs) {
@@ -320,7 +343,7 @@ func serveConsume(ctx context.Context, q Queue, r ConsumeRequest) (noderpc.Respo
 
 // deliver encodes the response and returns how many of ds it carries.
 func deliver(ds []model.Delivery) (noderpc.Response, int) {
-	size := lengthBytes + backloggedBytes
+	size := 2*lengthBytes + backloggedBytes + len(ds)*messageIDBytes
 	for i := range ds {
 		size += deliverySize(&ds[i])
 	}

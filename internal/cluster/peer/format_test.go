@@ -35,7 +35,7 @@ func TestALeaderRejectsAFormatThatItDoesNotKnow(t *testing.T) {
 func TestFMT26NoFallbackCutsOffUserData(t *testing.T) {
 	full := model.Record{Content: model.Content{Key: []byte("k"), Payload: []byte("v")}, AcceptedAt: 5, Incarnation: life1, DedupID: model.KeyDedupID("once", &model.Content{})}
 	attributed := full
-	attributed.Attrs = attributed.Attrs.With(model.TagTest, []byte("a"))
+	attributed.Attrs = attributed.Attrs.With(model.TagHeaders, []byte("a"))
 	for _, field := range reflect.VisibleFields(reflect.TypeOf(attributed)) {
 		if reflect.ValueOf(attributed).FieldByIndex(field.Index).IsZero() {
 			t.Fatalf("set Record.%s in this test", field.Name)

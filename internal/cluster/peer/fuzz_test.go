@@ -50,7 +50,7 @@ func requestDecoders(level model.ReleaseLevel) []func(b []byte) (v any, again []
 			return s, encoded(s.appendTarget), err
 		},
 		func(b []byte) (any, []byte, error) {
-			list, err := decodeSettlements(noderpc.NewDecoder(b))
+			list, err := decodeSettlements(noderpc.NewDecoder(b), model.LevelNewest)
 			return list, nil, err
 		},
 		func(b []byte) (any, []byte, error) {

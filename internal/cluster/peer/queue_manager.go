@@ -18,9 +18,10 @@ type QueueManager interface {
 	OffsetAt(ctx context.Context, id model.PartitionID, at int64) (int64, error)
 	Purge(ctx context.Context, id model.PartitionID, q model.PurgeRequest) (model.Purged, error)
 	Seek(ctx context.Context, id model.PartitionID, at int64) (int64, error)
+	Cancel(ctx context.Context, id model.PartitionID, q model.CancelRequest) (found bool, err error)
 }
 
-// manageRequest is ops 46 to 49: one field of JSON.
+// manageRequest is the request of every QueueManager op: one field of JSON.
 type manageRequest[A any] struct {
 	model.PartitionID
 	Args A `json:"args"`
@@ -43,12 +44,13 @@ func decodeManage[A any](d *noderpc.Decoder) (r manageRequest[A], err error) {
 	return r, topicName(r.Topic)
 }
 
-// ServeQueueManager serves ops 46 to 49.
+// ServeQueueManager serves the ops of a QueueManager.
 func (s Server) ServeQueueManager(b QueueManager) {
 	serveManager(s, noderpc.OpPeek, b.Peek)
 	serveManager(s, noderpc.OpOffsetAt, b.OffsetAt)
 	serveManager(s, noderpc.OpPurgeQueue, b.Purge)
 	serveManager(s, noderpc.OpSeek, b.Seek)
+	serveManager(s, noderpc.OpCancel, b.Cancel)
 }
 
 func serveManager[A, T any](s Server, op noderpc.Op, do func(context.Context, model.PartitionID, A) (T, error)) {
@@ -79,6 +81,10 @@ func (b managerAt) Purge(ctx context.Context, id model.PartitionID, q model.Purg
 
 func (b managerAt) Seek(ctx context.Context, id model.PartitionID, at int64) (int64, error) {
 	return callManager[int64](ctx, b, noderpc.OpSeek, changeBudget, id, at)
+}
+
+func (b managerAt) Cancel(ctx context.Context, id model.PartitionID, q model.CancelRequest) (bool, error) {
+	return callManager[bool](ctx, b, noderpc.OpCancel, changeBudget, id, q)
 }
 
 func callManager[T, A any](ctx context.Context, b managerAt, op noderpc.Op, budget time.Duration, id model.PartitionID, args A) (out T, err error) {

@@ -11,6 +11,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
+	"github.com/narad-mq/narad/internal/storage/deliveries"
 )
 
 // Limits of one replication request.
@@ -49,8 +50,8 @@ type AppendRequest struct {
 	Files     []Sidecar
 }
 
-// Sidecar is a sidecar file of the log: a consumer position, a fan-out cursor, or state left by a
-// leadership transfer.
+// Sidecar is a sidecar file of the log: a consumer position, a fan-out cursor, the delivery state or a
+// part of it, or state left by a leadership transfer.
 type Sidecar struct {
 	Name string
 	Data []byte
@@ -75,6 +76,9 @@ type AppendResponse struct {
 	Status   AppendStatus
 	LogEnd   commitlog.LogEnd // the follower's current log end
 	Segments []commitlog.SegmentID
+	// Deliveries says what the follower has of the partition's delivery state. It is nil in the response of
+	// an older release, which cannot take parts of that state, and if the request failed.
+	Deliveries *deliveries.Mark
 }
 
 // Replicator serves the requests that partition leaders on other nodes send to this node's replicas.
@@ -207,6 +211,16 @@ func encodeCopyAnswers(answers []AppendResponse) noderpc.Encoder {
 			e.AppendI64(s.End)
 		}
 	}
+	if !slices.ContainsFunc(answers, func(a AppendResponse) bool { return a.Deliveries != nil }) {
+		return e
+	}
+	for _, a := range answers { // an older release ignores this part
+		if e.AppendBool(a.Deliveries != nil); a.Deliveries != nil {
+			e.AppendU64(a.Deliveries.Generation)
+			e.AppendI64(a.Deliveries.Size)
+			e.AppendBool(a.Deliveries.Staged)
+		}
+	}
 	return e
 }
 
@@ -222,6 +236,13 @@ func decodeCopyAnswers(d *noderpc.Decoder, want int) ([]AppendResponse, error) {
 		a.Segments = make([]commitlog.SegmentID, d.Count(8+8+8))
 		for j := range a.Segments {
 			a.Segments[j] = commitlog.SegmentID{Base: d.I64(), Salt: d.U64(), End: d.I64()}
+		}
+	}
+	if d.More() {
+		for i := range answers {
+			if d.Bool() {
+				answers[i].Deliveries = &deliveries.Mark{Generation: d.U64(), Size: d.I64(), Staged: d.Bool()}
+			}
 		}
 	}
 	return answers, d.Err()

@@ -14,6 +14,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
+	"github.com/narad-mq/narad/internal/storage/deliveries"
 )
 
 func copyMessages() []message {
@@ -55,6 +56,25 @@ func copyMessages() []message {
 			golden: "00000002" + "01" + "0000000000000001" + "0000000000000002" + "00000000" +
 				"02" + "0000000000000000" + "0000000000000000" + "00000001" + "0000000000000003" + "0000000000000004" + "0000000000000005",
 		},
+	}
+}
+
+// The marks follow the responses, where a release that does not know them stops reading.
+func TestQ1ResponsesCarryTheMarkOfTheDeliveryState(t *testing.T) {
+	answers := []AppendResponse{{Status: AppendUnable}, {Status: AppendDone}}
+	older := encodeCopyAnswers(answers)
+	mark := deliveries.Mark{Generation: 1, Size: 2, Staged: true}
+	answers[1].Deliveries = &mark
+	b := encodeCopyAnswers(answers)
+	if want := string(older) + "\x00\x01" + "\x00\x00\x00\x00\x00\x00\x00\x01" + "\x00\x00\x00\x00\x00\x00\x00\x02" + "\x01"; string(b) != want {
+		t.Errorf("got %x, want %x", b, want)
+	}
+	got, err := decodeCopyAnswers(noderpc.NewDecoder(b), 2)
+	if err != nil || got[0].Deliveries != nil || got[1].Deliveries == nil || *got[1].Deliveries != mark {
+		t.Errorf("%+v, %v", got, err)
+	}
+	if _, err := decodeCopyAnswers(noderpc.NewDecoder(b[:len(b)-1]), 2); err == nil {
+		t.Error("a truncated mark was accepted")
 	}
 }
 

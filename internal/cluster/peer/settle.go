@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/noderpc"
@@ -35,6 +36,11 @@ func appendSettlements(e *noderpc.Encoder, list []settlement) {
 		e.AppendU8(uint8(list[i].Op) + 1)
 		list[i].appendTarget(e)
 	}
+	if slices.ContainsFunc(list, settlement.detailed) {
+		for i := range list {
+			list[i].appendDetails(e)
+		}
+	}
 }
 
 // decodeSettle reads ops 3, 18 and 19.
@@ -58,7 +64,7 @@ type entry struct {
 }
 
 // decodeSettlements reads op 32. An invalid entry fails without affecting the others.
-func decodeSettlements(d *noderpc.Decoder) ([]entry, error) {
+func decodeSettlements(d *noderpc.Decoder, level model.ReleaseLevel) ([]entry, error) {
 	n := d.Count(settlementBytesMin)
 	list := make([]entry, 0, min(n, repliesMax))
 	for range n {
@@ -67,6 +73,11 @@ func decodeSettlements(d *noderpc.Decoder) ([]entry, error) {
 			continue // read to the end: trailing data is reported before any other error
 		}
 		list = append(list, newEntry(kind, string(topic), string(handle)))
+	}
+	if n <= repliesMax && supports(level, featureDetails) && d.More() {
+		for i := range list {
+			list[i].decodeDetails(d)
+		}
 	}
 	if err := d.Done(); err != nil {
 		return nil, err
@@ -199,7 +210,7 @@ func (s Server) serveSettles(q Queue) {
 		q.Release(m.topic, m.handles)
 		return nil, nil
 	})
-	handle(s, noderpc.OpAckBatch, gate, decodeSettlements, func(ctx context.Context, list []entry) (any, error) {
+	handle(s, noderpc.OpAckBatch, gate, atLevel(s.Level, decodeSettlements), func(ctx context.Context, list []entry) (any, error) {
 		if err := ctx.Err(); err != nil {
 			return nil, err // nothing was applied
 		}

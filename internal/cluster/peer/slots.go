@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -144,6 +145,9 @@ func (c *Client) SettleMany(ctx context.Context, addr, topic string, batch []mod
 		if int(s.Op) >= len(settleOps) {
 			return nil, fmt.Errorf("%w: %s", model.ErrInvalid, s.Op)
 		}
+		if err := s.Check(); err != nil {
+			return nil, toStatusError(noderpc.OpAckBatch, err)
+		}
 		list[i] = settlement{s, topic}
 	}
 	ctx, cancel := context.WithTimeout(ctx, settleBudget)
@@ -208,6 +212,9 @@ func (c *Client) releaseSlot(addr string) { c.slots.release(addr, c.canUse(addr,
 
 // settleList sends settlements in one request, or one by one if the peer requires that.
 func (c *Client) settleList(ctx context.Context, addr string, list []settlement) ([]error, error) {
+	if slices.ContainsFunc(list, settlement.detailed) {
+		return c.settleDetailed(ctx, addr, list)
+	}
 	if len(list) > 1 && c.canUse(addr, featureAckBatch) {
 		errs, err := c.settleTogether(ctx, addr, list)
 		if err == nil || !errors.Is(err, ErrUnsupported) {
@@ -219,6 +226,29 @@ func (c *Client) settleList(ctx context.Context, addr string, list []settlement)
 	errs := make([]error, len(list))
 	for i := range list {
 		errs[i] = c.settleOne(ctx, addr, &list[i])
+	}
+	return errs, nil
+}
+
+// settleDetailed is settleList if any settlement has details. A peer that does not know details gets
+// only the other settlements: none is applied without its details (FMT-26).
+func (c *Client) settleDetailed(ctx context.Context, addr string, list []settlement) (errs []error, err error) {
+	if c.canUse(addr, featureDetails) {
+		errs, err = c.settleTogether(ctx, addr, list)
+		if !errors.Is(err, ErrUnsupported) && !errors.Is(err, model.ErrTrailingData) {
+			return errs, err
+		}
+		errs = nil // the rejection is not remembered: the next request may find the peer upgraded
+	}
+	if plain := slices.DeleteFunc(slices.Clone(list), settlement.detailed); len(plain) > 0 {
+		if errs, err = c.settleList(ctx, addr, plain); err != nil {
+			return nil, err
+		}
+	}
+	for i, s := range list {
+		if s.detailed() {
+			errs = slices.Insert(errs, i, errNoDetails())
+		}
 	}
 	return errs, nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/narad-mq/narad/internal/queue/ingress"
 	"github.com/narad-mq/narad/internal/queue/replica"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
+	"github.com/narad-mq/narad/internal/storage/deliveries"
 	"github.com/narad-mq/narad/internal/storage/position"
 	"github.com/narad-mq/narad/internal/storage/wal"
 )
@@ -275,7 +276,7 @@ func checkExtent(x peer.Extent) error {
 		if !replica.IsSidecar(f.Name) {
 			return fmt.Errorf("file %.300q is not a sidecar file of a log", f.Name)
 		}
-		if err := cmp.Or(position.CheckFile(f.Name, f.Data), fanout.CheckFile(f.Name, f.Data)); err != nil {
+		if err := cmp.Or(position.CheckFile(f.Name, f.Data), deliveries.CheckFile(f.Name, f.Data), fanout.CheckFile(f.Name, f.Data)); err != nil {
 			return err
 		}
 	}

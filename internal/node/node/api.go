@@ -102,10 +102,14 @@ func (n *Node) openRoutes(context.Context) error {
 		Directory: n.store, Schemas: n.store, Topics: manager, Links: manager, Children: n.fanout, Stats: n.router,
 		Users: n.store, Passwords: n.auth, Remotes: n.remotes,
 		Members: roster{n.store}, Nodes: n, Duties: duties{n.members, n.controller}, Leader: n.members,
-		Secured: n.cfg.Security.Enabled, Timeout: n.cfg.HTTP.ChangeTimeout(), Clock: n.clk, Logger: n.log,
+		FormatHeldBack: n.formatHeldBack,
+		Redrives:       admin.Redrives{Store: n.store, Users: n.callers(), Offsets: n.router.Offsets, RequireFormat: n.RequireFormat},
+		Secured:        n.cfg.Security.Enabled, Timeout: n.cfg.HTTP.ChangeTimeout(), Clock: n.clk, Logger: n.log,
 	})
+	n.startRedrives()
 	dataPlane := queue.New(queue.Options{
 		Config: n.cfg.HTTP, Directory: n.store, Ingress: n.ingress, Router: n.router, Memory: n.memory.Requests, Clock: n.clk, Logger: n.log, Registry: n.reg,
+		RequireFormat: n.RequireFormat,
 	})
 	n.api.Begin(httpapi.Backends{Auth: n.auth, Admin: n.admin, Queue: dataPlane, Health: n, Current: n.current})
 	n.servePeers()

@@ -24,6 +24,7 @@ func (n *Node) Close() error {
 		n.delayShutdown()
 		n.awaitRejoined()
 	}
+	closePart(&c, "stop redrives", n.redrives) // before the partitions' next leaders continue them
 	closePart(&c, "stop the controller", n.controller)
 	n.transferRaftLeadership() // before the drain, so that the others continue without an election
 	if n.router != nil {       // it has served consumers
@@ -48,6 +49,7 @@ func (n *Node) Close() error {
 		n.rpcServer.Drain() // every running request still gets its response
 	}
 	closePart(&c, "stop serving other nodes", n.rpcServer) // releases messages that other nodes leased but did not receive
+	closePart(&c, "stop moving dead letters", n.deadLetters)
 	closePart(&c, "stop routing", n.router)
 	closePart(&c, "stop purge broadcasts", n.purges)
 	closePart(&c, "stop fan-out", n.fanout) // commits in flight end before their logs close

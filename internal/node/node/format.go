@@ -97,6 +97,14 @@ func (n *Node) RequireFormat(ctx context.Context, f model.DataFormat) error {
 	return n.replica.mark.raise(f)
 }
 
+// formatHeldBack returns the error that RequireFormat has while a member is too old for f. It raises nothing.
+func (n *Node) formatHeldBack(f model.DataFormat) error {
+	if f <= n.store.Format() {
+		return nil
+	}
+	return n.store.Applies(catalog.RaiseFormat{Format: f})
+}
+
 // proposeFormat commits the entry through the leader. A failure is never model.ErrOutcomeUnknown:
 // the entry may still be applied, but the request that needed it has stored nothing.
 func (n *Node) proposeFormat(ctx context.Context, raise catalog.RaiseFormat) error {

@@ -101,7 +101,7 @@ func (n *Node) openBroker(context.Context) error {
 	})
 	n.broker, err = broker.Open(broker.Options{
 		FS: disk.OS{}, DataDir: n.dataDir(), Node: n.cfg.Cluster.NodeID, Volume: n.dir.Instance, Topics: n.store, Replicas: n.copies,
-		Clock: n.clk, Logger: n.log, Registry: n.reg, Codec: codec, Memory: n.memory,
+		Clock: n.clk, Logger: n.log, Registry: n.reg, Codec: codec, Memory: n.memory, Format: n.Format,
 		IdleEviction:   time.Duration(s.IdleLogEvictionMS) * time.Millisecond,
 		ColdWalk:       time.Duration(s.ColdRetentionWalkMS) * time.Millisecond,
 		OffsetInterval: time.Duration(s.OffsetCommitIntervalMS) * time.Millisecond,
@@ -147,12 +147,12 @@ func (n *Node) openIngress(context.Context) (err error) {
 			return err
 		}
 	}
-	schemas := topics.NewSchemas(n.store, schema.NewValidator(runtime.GOMAXPROCS(0), n.clk, n.reg))
-	n.store.Subscribe(schemas.TopicChanged) // ends with the store
+	n.schemas = topics.NewSchemas(n.store, schema.NewValidator(runtime.GOMAXPROCS(0), n.clk, n.reg))
+	n.store.Subscribe(n.schemas.TopicChanged) // ends with the store
 	n.ingress, err = ingress.Open(ingress.Options{
-		CaughtUp: n.store.CaughtUp, RequireFormat: n.RequireFormat,
+		CaughtUp: n.store.CaughtUp, RequireFormat: n.RequireFormat, Format: n.Format,
 		FS: disk.OS{}, Dir: path.Join(n.dataDir(), datadir.WAL), Node: n.cfg.Cluster.NodeID,
-		Clock: n.clk, Logger: n.log, Registry: n.reg, Directory: n.store, Schemas: schemas,
+		Clock: n.clk, Logger: n.log, Registry: n.reg, Directory: n.store, Schemas: n.schemas,
 		Placement: n.router, Confirmer: n.store, Growing: !s.IngressWALPrealloc, ReserveBytes: reserve,
 		Draining: n.members.Draining, Forward: n.forwardToMember, Memory: n.memory.Dispatch,
 	})

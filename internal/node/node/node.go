@@ -24,13 +24,16 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 	"github.com/narad-mq/narad/internal/node/backup"
 	"github.com/narad-mq/narad/internal/queue/broker"
+	"github.com/narad-mq/narad/internal/queue/deadletter"
 	"github.com/narad-mq/narad/internal/queue/fanout"
 	"github.com/narad-mq/narad/internal/queue/ingress"
 	"github.com/narad-mq/narad/internal/queue/reclaim"
+	"github.com/narad-mq/narad/internal/queue/redrive"
 	"github.com/narad-mq/narad/internal/queue/replica"
 	"github.com/narad-mq/narad/internal/queue/router"
 	"github.com/narad-mq/narad/internal/remote/remote"
 	"github.com/narad-mq/narad/internal/service/admin"
+	"github.com/narad-mq/narad/internal/service/topics"
 	"github.com/narad-mq/narad/internal/storage/identity"
 )
 
@@ -78,16 +81,19 @@ type Node struct {
 	seeder   *admin.Seeder // nil with security off
 	lastLogs lastLogs      // of membership and metastore
 
-	copies     *replica.Node // replicates the partitions that this node leads
-	broker     *broker.Broker
-	reclaimer  *reclaim.Reclaimer
-	fanout     *fanout.Engine
-	ingress    *ingress.Ingress
-	controller *controller.Controller
-	purges     *reclaim.Broadcast // tells the other nodes about deleted topics
-	router     *router.Router
-	backups    *backup.Service
-	poller     *telemetry.Poller // reads what may hang on a failing disk
+	copies      *replica.Node // replicates the partitions that this node leads
+	broker      *broker.Broker
+	reclaimer   *reclaim.Reclaimer
+	fanout      *fanout.Engine
+	deadLetters *deadletter.Mover
+	ingress     *ingress.Ingress
+	controller  *controller.Controller
+	purges      *reclaim.Broadcast // tells the other nodes about deleted topics
+	router      *router.Router
+	backups     *backup.Service
+	poller      *telemetry.Poller // reads what may hang on a failing disk
+	schemas     *topics.Schemas
+	redrives    *redrive.Engine
 
 	raising       chan struct{} // held by the one request that raises the data format
 	stopFollowing func()        // ends followFormat and waits for it; nil if nothing runs
@@ -108,24 +114,25 @@ func Start(ctx context.Context, cfg config.Config, secrets Secrets, build Build,
 	}
 	n.began = n.clk.Now()
 	for _, step := range []func(context.Context) error{
-		n.takeDataDir,    // checks the directory's identity before anything reads or writes data
-		n.openFormatMark, // before other nodes can send data
-		n.listen,         // health checks work from here on, so that liveness never waits for a recovery
-		n.openClient,     // before the metastore: an empty node asks its peers whether there is a cluster
-		n.introduce,      // before the metastore: a second process of a running node must not take part
-		n.openMetastore,  // everything below asks it who leads what
-		n.followFormat,   // before anything writes messages
-		n.askSecurity,    // before anything is served
-		n.openMembership, // as early as possible: other nodes may be waiting for this node's response
-		n.openAccess,     // users are in the metastore; the first one is created in the background
-		n.openRemotes,    // before whatever sends to them
-		n.openBroker,     // before whatever brings records to it
-		n.openRouter,     // before fan-out and ingress, which use it to find partition leaders
-		n.openIngress,    // dispatches what the WAL still holds as soon as leaders are known
-		n.openFanout,     // after ingress, which accounts for disk space; before the routes, which list children
-		n.openRoutes,     // from here on the node serves requests
-		n.join,           // after the routes, because other nodes send work to a member
-		n.recoverOwned,   // last: it may wait for a leader, and produces must not wait with it
+		n.takeDataDir,     // checks the directory's identity before anything reads or writes data
+		n.openFormatMark,  // before other nodes can send data
+		n.listen,          // health checks work from here on, so that liveness never waits for a recovery
+		n.openClient,      // before the metastore: an empty node asks its peers whether there is a cluster
+		n.introduce,       // before the metastore: a second process of a running node must not take part
+		n.openMetastore,   // everything below asks it who leads what
+		n.followFormat,    // before anything writes messages
+		n.askSecurity,     // before anything is served
+		n.openMembership,  // as early as possible: other nodes may be waiting for this node's response
+		n.openAccess,      // users are in the metastore; the first one is created in the background
+		n.openRemotes,     // before whatever sends to them
+		n.openBroker,      // before whatever brings records to it
+		n.openRouter,      // before fan-out and ingress, which use it to find partition leaders
+		n.openIngress,     // dispatches what the WAL still holds as soon as leaders are known
+		n.openFanout,      // after ingress, which accounts for disk space; before the routes, which list children
+		n.openDeadLetters, // after ingress, which accounts for disk space
+		n.openRoutes,      // from here on the node serves requests
+		n.join,            // after the routes, because other nodes send work to a member
+		n.recoverOwned,    // last: it may wait for a leader, and produces must not wait with it
 	} {
 		if err := step(ctx); err != nil {
 			return nil, errors.Join(err, n.Close())

@@ -9,6 +9,7 @@ import (
 	"github.com/narad-mq/narad/internal/queue/ingress"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 	"github.com/narad-mq/narad/internal/storage/datadir"
+	"github.com/narad-mq/narad/internal/storage/deliveries"
 	"github.com/narad-mq/narad/internal/storage/disk"
 	"github.com/narad-mq/narad/internal/storage/identity"
 	"github.com/narad-mq/narad/internal/storage/position"
@@ -49,7 +50,8 @@ func checkFormats(fsys disk.FS, dir string) error {
 	}
 	for _, topic := range subdirectories(fsys, datadir.TopicsDir(dir)) {
 		for _, p := range subdirectories(fsys, topic) {
-			if err := cmp.Or(commitlog.CheckFormat(fsys, p, codec), position.CheckFormat(fsys, p), fanout.CheckFormat(fsys, p)); err != nil {
+			err := cmp.Or(commitlog.CheckFormat(fsys, p, codec), position.CheckFormat(fsys, p), deliveries.CheckFormat(fsys, p), fanout.CheckFormat(fsys, p))
+			if err != nil {
 				return err
 			}
 		}

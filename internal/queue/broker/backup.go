@@ -12,6 +12,8 @@ import (
 	"github.com/narad-mq/narad/internal/queue/partition"
 	"github.com/narad-mq/narad/internal/queue/replica"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
+	"github.com/narad-mq/narad/internal/storage/deliveries"
+	"github.com/narad-mq/narad/internal/storage/position"
 )
 
 // extentWait is how long Extent waits for the followers to confirm the records that
@@ -32,7 +34,7 @@ func (b *Broker) Extent(ctx context.Context, r peer.LogRange) (x peer.Extent, er
 		return x, err
 	}
 	x.Oldest = pt.Log().OldestOffset() // read first: a cursor below it has lost those records here too
-	if x.Files, err = replica.ReadSidecars(b.opts.FS, pt.Dir()); err != nil {
+	if x.Files, err = b.sidecarsForBackup(pt, r.Incarnation); err != nil {
 		return x, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, extentWait)
@@ -53,6 +55,7 @@ func (b *Broker) Extent(ctx context.Context, r peer.LogRange) (x peer.Extent, er
 			return x, err
 		}
 		if x.End, err = pt.OffsetAt(ctx, model.TimeNewest); err == nil {
+			b.addScheduleStart(&x, pt)
 			return x, nil
 		}
 		select {
@@ -61,6 +64,39 @@ func (b *Broker) Extent(ctx context.Context, r peer.LogRange) (x peer.Extent, er
 			return x, err
 		}
 	}
+}
+
+// backupDeliveriesMax limits the delivery state of one partition in a backup, so that
+// its extent fits in one RPC.
+const backupDeliveriesMax = 9 << 20
+
+// sidecarsForBackup returns a partition's sidecar files, with its delivery state
+// reduced to a snapshot.
+func (b *Broker) sidecarsForBackup(pt *partition.Partition, inc model.Incarnation) ([]peer.Sidecar, error) {
+	journal, err := deliveries.Read(b.opts.FS, pt.Dir()) // first: the position must settle what the journal leaves out
+	if err != nil {
+		return nil, err
+	}
+	files, err := replica.ReadSidecars(b.opts.FS, pt.Dir())
+	if err != nil {
+		return nil, err
+	}
+	pos := model.NoPosition()
+	for _, f := range files {
+		if f.Name == position.FileName {
+			pos = position.Parse(f.Data, inc)
+		}
+	}
+	entries := deliveries.Parse(journal, inc, pos).Entries
+	if len(entries) == 0 {
+		return files, nil
+	}
+	snapshot, whole := deliveries.Encode(entries, inc, backupDeliveriesMax)
+	if !whole {
+		b.logger.Warn("delivery state is too large to back up in full; nack reasons are shortened in the backup",
+			"topic", pt.Key().Topic, "partition", pt.Key().Partition, "entries", len(entries))
+	}
+	return append(files, peer.Sidecar{Name: deliveries.FileName, Data: snapshot}), nil
 }
 
 // Frames reads log frames from a partition that this node leads; see

@@ -54,6 +54,8 @@ type Options struct {
 	Restored       func() bool   // true if the data directory was restored from an older snapshot and VerifyReplicas has not finished; nil = false
 	CaughtUp       func() bool   // true once the metadata has caught up after the start; until then no partition is served; nil = true
 	Current        func() error  // returns an error unless the metadata is known to be current, which pauses retention; nil = always current
+	// Format returns the newest data format that this node may write; nil = format 2.
+	Format func() model.DataFormat
 	// Cursors returns the furthest offset that the fan-out cursors in a partition's
 	// directory have reached. nil = there are no cursors.
 	Cursors func(dir string) int64
@@ -104,6 +106,10 @@ type Broker struct {
 
 	halt atomic.Pointer[func(topic string, p int) (resume func())] // see HaltWith; nil = there are no readers to pause
 
+	onDying           atomic.Pointer[func(*partition.Partition)] // see WatchDying
+	deadLetterSources sync.Map                                   // the set of *topic that name a dead-letter topic
+
+	started  atomic.Bool // Recover was called, so the rest of the node is open
 	draining atomic.Bool // no more records are delivered
 	released atomic.Bool // no more consumers are parked
 	closed   atomic.Bool // no more logs are opened
@@ -122,12 +128,12 @@ func Open(o Options) (*Broker, error) {
 		epoch:   o.Clock.Now(),
 		cache:   commitlog.NewPooledCache(o.Memory.Cache, o.OpenFiles),
 		buffers: partition.NewBuffers(),
-		dedup:   dedup.NewBudget(o.Memory.Dedup),
 		waiters: &sync.Pool{New: func() any { return &waiter{wake: make(chan struct{}, 1)} }},
 	}
+	b.dedup = newDedupBudget(&o)
 	b.metrics = newMetrics(b)
 	b.committer = position.NewCommitter(position.Options{
-		FS: o.FS, Clock: o.Clock, Logger: o.Logger, Registry: o.Registry, Interval: o.OffsetInterval, MaxFiles: o.OpenFiles,
+		FS: o.FS, Clock: o.Clock, Logger: o.Logger, Registry: o.Registry, Interval: o.OffsetInterval, MaxFiles: o.OpenFiles, Format: o.Format,
 	})
 	b.pump = newPump(telemetry.NewLimiter(o.Clock, pumpWarnEvery))
 	b.notifier, b.expirer, b.maintenance = newNotifier(b), newExpirer(o.Clock, b.epoch), newMaintenance(b)

@@ -21,6 +21,7 @@ func (b *Broker) TopicChanged(name string, v *model.TopicView) {
 	case b.refresh(t):
 		b.wake(t) // a new partition or a higher cap may make records available
 	}
+	b.deadLetterTopicChanged(name)
 	if v != nil && v.Sets != nil {
 		b.roles.enqueue(name)
 	}

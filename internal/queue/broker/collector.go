@@ -16,7 +16,8 @@ type collector struct {
 	b         *Broker
 	inventory *inventory
 
-	topic topicGauges
+	topic   topicGauges
+	blocked *prometheus.Desc
 
 	lag, age, dropped, inflight, ahead *prometheus.Desc
 	size, segments                     *prometheus.Desc
@@ -24,7 +25,7 @@ type collector struct {
 }
 
 // topicGauges aggregate the partitions of a topic that this node leads.
-type topicGauges struct{ bytes, behind, ready, leased, readyAge *prometheus.Desc }
+type topicGauges struct{ bytes, behind, ready, leased, delayed, readyAge *prometheus.Desc }
 
 func newCollector(b *Broker) *collector {
 	per := func(name, help string) *prometheus.Desc {
@@ -37,18 +38,21 @@ func newCollector(b *Broker) *collector {
 	return &collector{
 		b:         b,
 		inventory: newInventory(b),
-		lag:       per("narad_consumer_lag_messages", "Messages that are not acked yet: ready or leased."),
+		lag:       per("narad_consumer_lag_messages", "Messages that are due and not acked yet."),
 		age:       per("narad_oldest_unconsumed_message_age_seconds", "Age of the oldest unacked message, 0 when caught up."),
 		dropped:   per("narad_consumer_dropped_messages", "Messages deleted by retention before they were acked."),
 		inflight:  per("narad_inflight_size", "Leases out."),
 		ahead:     per("narad_acked_ahead_size", "Gaps between acked ranges, or returned messages, whichever is larger. At the topic's max_acked_ahead_per_partition, only those messages are delivered."),
 		size:      per("narad_partition_size_bytes", "Bytes of the partition's segments."),
 		segments:  per("narad_segments", "Segments of the partition."),
+		blocked: prometheus.NewDesc("narad_topic_blocked_partitions",
+			"Partitions led by this node whose ready messages are held back by the topic setting in cap.", []string{"topic", "cap"}, nil),
 		topic: topicGauges{
 			bytes:    perTopic("narad_topic_bytes", "Bytes of the topic's segments on this node."),
 			behind:   perTopic("narad_replica_lag_records", "Lag in records of the slowest follower, among the topic's partitions led by this node."),
 			ready:    perTopic("narad_topic_ready_messages", "Messages that wait for a consumer, in the topic's partitions led by this node."),
 			leased:   perTopic("narad_topic_leased_messages", "Messages leased to a consumer, in the topic's partitions led by this node."),
+			delayed:  perTopic("narad_topic_delayed_messages", "Messages that are scheduled or wait for a retry, in the topic's partitions led by this node."),
 			readyAge: perTopic("narad_topic_oldest_ready_age_seconds", "Age of the oldest ready message in the topic's partitions led by this node, 0 when there is none."),
 		},
 		openLogs: one("narad_open_partition_logs", "Partition logs open now."),
@@ -60,8 +64,8 @@ func newCollector(b *Broker) *collector {
 // Describe implements prometheus.Collector.
 func (c *collector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{
-		c.lag, c.age, c.dropped, c.inflight, c.ahead, c.size, c.segments, c.openLogs, c.hung, c.restarts,
-		c.topic.bytes, c.topic.behind, c.topic.ready, c.topic.leased, c.topic.readyAge,
+		c.lag, c.age, c.dropped, c.inflight, c.ahead, c.size, c.segments, c.openLogs, c.hung, c.restarts, c.blocked,
+		c.topic.bytes, c.topic.behind, c.topic.ready, c.topic.leased, c.topic.delayed, c.topic.readyAge,
 	} {
 		ch <- d
 	}
@@ -108,6 +112,7 @@ func (c *collector) collectTopic(ch chan<- prometheus.Metric, t *topic) {
 		bytes, behind int64 = 0, -1
 		sum           model.Depth
 		some, counted bool
+		blocked       = map[string]int{}
 	)
 	for p, s := range t.all() {
 		if v.OwnerOf(p) != c.b.opts.Node {
@@ -128,6 +133,7 @@ func (c *collector) collectTopic(ch chan<- prometheus.Metric, t *topic) {
 		bytes, some = bytes+g.SizeBytes, true
 		if g.Loaded {
 			sum.Add(d)
+			blocked[d.BlockedBy]++
 			counted = true
 		}
 	}
@@ -139,8 +145,12 @@ func (c *collector) collectTopic(ch chan<- prometheus.Metric, t *topic) {
 		gauge(c.topic.bytes, float64(bytes))
 	}
 	if counted {
+		for _, setting := range [...]string{model.BlockedByInFlight, model.BlockedByAckedAhead} {
+			gaugesOf(ch, t.name, setting)(c.blocked, float64(blocked[setting]))
+		}
 		gauge(c.topic.ready, float64(sum.Ready))
 		gauge(c.topic.leased, float64(sum.Leased))
+		gauge(c.topic.delayed, float64(sum.Delayed))
 		gauge(c.topic.readyAge, float64(sum.OldestReadyAgeMS)/1000)
 	}
 }
@@ -154,7 +164,7 @@ func (c *collector) collectPartition(ch chan<- prometheus.Metric, g *partition.G
 	if !g.Loaded {
 		return // the frontier is not known yet; report no lag rather than a wrong value
 	}
-	gauge(c.lag, float64(g.Ready+g.Leased))
+	gauge(c.lag, float64(g.Unsettled()))
 	gauge(c.dropped, float64(g.Dropped))
 	gauge(c.age, float64(d.OldestUnsettledAgeMS)/1000)
 }

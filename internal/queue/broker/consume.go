@@ -61,7 +61,7 @@ type Consumer struct {
 // Consumer starts a consume that may be referred to other partition leaders (see
 // Refer).
 func (b *Broker) Consumer(req model.ConsumeRequest) Consumer {
-	c := Consumer{b: b, req: req, budget: partition.Budget{Messages: req.Max, Bytes: ScanBytesMax}}
+	c := Consumer{b: b, req: req, budget: partition.Budget{Messages: req.Max, Bytes: ScanBytesMax, Terms: req.Terms}}
 	if req.Wait > 0 {
 		c.Until = b.opts.Clock.Now().Add(req.Wait)
 	}
@@ -194,7 +194,7 @@ func (c *Consumer) takeFrom(t *topic, v *model.TopicView, p int) error {
 	if errors.Is(err, errNotOpened) {
 		return nil
 	}
-	if err != nil {
+	if err != nil || v.Paused { // opened all the same, so that the pump finds its records after a resume
 		return err
 	}
 	c.got, err = pt.Take(c.got, &c.budget)
@@ -205,6 +205,7 @@ func (c *Consumer) takeFrom(t *topic, v *model.TopicView, p int) error {
 func (c *Consumer) Park() {
 	t := c.topic
 	c.waiter = c.b.newWaiter(c.req.Partition, c.req.Max, !c.local)
+	c.waiter.terms = c.req.Terms
 	t.waiters.join(c.waiter, c.front)
 	if t.seq.Load() != c.seq && t.waiters.leave(c.waiter) {
 		// Records may have become available since Take, and the pump may have missed
@@ -270,7 +271,7 @@ func (c *Consumer) fetch(pt *partition.Partition, leases []lease.Lease) (got []m
 	if errors.Is(err, model.ErrLogClosed) || err == nil && len(c.got) == 0 {
 		return nil, true, nil // closed, or no record could be read
 	}
-	if err == nil {
+	if err == nil && !c.budget.Fleeting() {
 		c.topUp()
 	}
 	return c.got, false, err

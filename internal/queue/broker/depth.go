@@ -46,7 +46,7 @@ func (s *stamp) age(g *partition.Gauges, offset int64, now time.Time) int64 {
 // depth returns the queue depth for the state g. It does no I/O; see readAges.
 func (a *ages) depth(g *partition.Gauges, now time.Time) model.Depth {
 	return model.Depth{
-		Ready: g.Ready, Leased: g.Leased,
+		Ready: g.Ready, Leased: g.Leased, Delayed: g.Delayed + g.Scheduled, BlockedBy: g.BlockedBy,
 		OldestReadyAgeMS:     a.ready.Load().age(g, g.FirstReady, now),
 		OldestUnsettledAgeMS: a.unsettled.Load().age(g, g.FirstUnsettled, now),
 	}
@@ -106,7 +106,8 @@ func (b *Broker) committedAt(t *topic, p int, offset int64) (at int64, ok bool) 
 // gauges returns the state of a partition that this node leads: from memory if it
 // is open, otherwise from its files. Loaded is false if the files do not show the
 // log end or the consumer position. The partition is opened only if this node has
-// just become its leader, because a follower's files may lack both.
+// just become its leader, because a follower's files may lack both, or if some of
+// its messages are not ready.
 func (b *Broker) gauges(v *model.TopicView, p int) (partition.Gauges, error) {
 	t := b.entry(v.Name)
 	if t != nil && t.id == v.ID {
@@ -131,6 +132,10 @@ func (b *Broker) gauges(v *model.TopicView, p int) (partition.Gauges, error) {
 		return partition.Gauges{}, err
 	}
 	if pos, err := position.Load(b.opts.FS, dir, v.ID); err == nil {
+		if b.holdsBack(dir, v.ID, pos) {
+			id := model.PartitionID{Topic: v.Name, Incarnation: v.ID, Partition: p}
+			return withPartition(b, id, func(pt *partition.Partition) (partition.Gauges, error) { return pt.Gauges(), nil })
+		}
 		return partition.GaugesAt(st, pos), nil
 	}
 	return partition.Gauges{Stats: st}, nil
@@ -142,14 +147,15 @@ func (b *Broker) depth(v *model.TopicView, p int, g *partition.Gauges) *model.De
 	if !g.Loaded || g.EndOpen {
 		return nil
 	}
-	if g.Ready+g.Leased == 0 {
-		return &model.Depth{}
+	if g.Unsettled() == 0 {
+		return &model.Depth{Delayed: g.Scheduled}
 	}
 	t, _, err := b.lookupIncarnation(v.Name, v.ID)
 	if err != nil {
 		return nil
 	}
 	b.readAges(t, p, g)
+	b.dropTooOld(t, v, p, g)
 	d := t.slot(p).ages.depth(g, b.opts.Clock.Now())
 	return &d
 }

@@ -11,11 +11,11 @@ import (
 	"github.com/narad-mq/narad/internal/queue/partition"
 )
 
-// expireEvery is the minimum time between expiry passes, so a record is available
-// again within the visibility timeout plus 1 s of its last lease (LSE-5).
-const expireEvery = time.Second
+// expireEvery is the minimum time between expiry passes, and so about how late a
+// waiting consumer learns of an expired lease or a due retry (LSE-5, Q-2).
+const expireEvery = 20 * time.Millisecond
 
-// expirer expires the leases of all partitions on the node. It sleeps until the
+// expirer expires the leases and retry delays of all partitions on the node. It sleeps until the
 // earliest scheduled deadline and holds no timer when there is none. Leases that
 // are settled in time cost only a needless check, once per partition and lease
 // duration.

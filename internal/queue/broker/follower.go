@@ -2,6 +2,7 @@ package broker
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/narad-mq/narad/internal/queue/replica"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 	"github.com/narad-mq/narad/internal/storage/datadir"
+	"github.com/narad-mq/narad/internal/storage/deliveries"
 	"github.com/narad-mq/narad/internal/storage/position"
 )
 
@@ -269,10 +271,10 @@ func (b *Broker) RetireReplica(name string, id model.Incarnation, p int, confirm
 	return left, err
 }
 
-// checkSidecars rejects a replica whose position or cursors have another version: a follower
+// checkSidecars rejects a replica whose sidecar files have another version: a follower
 // overwrites these files with the leader's without reading them.
 func (b *Broker) checkSidecars(dir string) error {
-	if err := position.CheckFormat(b.opts.FS, dir); err != nil || b.opts.CheckCursors == nil {
+	if err := cmp.Or(position.CheckFormat(b.opts.FS, dir), deliveries.CheckFormat(b.opts.FS, dir)); err != nil || b.opts.CheckCursors == nil {
 		return err
 	}
 	return b.opts.CheckCursors(b.opts.FS, dir)

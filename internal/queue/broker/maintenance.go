@@ -156,9 +156,13 @@ func (k *maintenance) round(now time.Time) {
 			pt := s.part.Load()
 			if pt == nil {
 				k.closeIdleFollower(t, s, p)
+				if v := t.view.Load(); v != nil && s.seeksSchedule.Load() {
+					k.visit(model.PartitionKey{Topic: t.name, Partition: p}, func() error { return k.b.openScheduled(t, v, s, p) })
+				}
 				continue
 			}
 			pt.FreeExpired()
+			pt.TendSchedule()
 			idle, due := k.idle(t, s, pt), pt.Log().Due(now)
 			if !idle && !due {
 				continue

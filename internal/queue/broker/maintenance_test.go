@@ -217,7 +217,7 @@ func TestExpirerSleepsWithoutLeases(t *testing.T) {
 	testutil.Eventually(t, 10*time.Second, func() bool { return r.clk.Timers() == 1 }, "the maintenance to be at rest")
 	r.commit("orders", 0, "a")
 	d := r.one("orders")
-	testutil.Eventually(t, 10*time.Second, func() bool { return r.clk.Timers() == 2 }, "the expirer to arm for the lease")
+	testutil.Eventually(t, 10*time.Second, func() bool { return r.clk.Timers() == 3 }, "the expirer to arm for the lease, and the committer for its count")
 	r.ack(d)
 	r.advance(time.Second, func() bool { return r.b.expirer.next() == math.MaxInt64 }, "the expirer to find nothing")
 	if d, err := r.b.Consume(context.Background(), model.ConsumeRequest{Topic: "orders", Partition: -1, Max: 1}); d != nil || err != nil {

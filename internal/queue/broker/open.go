@@ -145,6 +145,8 @@ func (b *Broker) open(t *topic, s *slot, p int, create bool) (*partition.Partiti
 			return nil, err
 		}
 	}
+	installed := make(chan struct{})
+	o.Installed = installed
 	pt, err := partition.Open(o)
 	if err != nil {
 		return nil, err
@@ -162,6 +164,7 @@ func (b *Broker) open(t *topic, s *slot, p int, create bool) (*partition.Partiti
 		return nil, errors.Join(err, pt.Close())
 	}
 	b.install(t, s, v, pt)
+	close(installed)
 	return pt, nil
 }
 
@@ -191,11 +194,12 @@ func (b *Broker) install(t *topic, s *slot, v *model.TopicView, pt *partition.Pa
 	t.vmu.Lock()
 	defer t.vmu.Unlock()
 	if now := t.view.Load(); now != nil && now != v {
-		pt.SetCaps(caps(now))
+		pt.SetCaps(b.caps(now))
 		if now.Sets != nil {
 			b.roles.enqueue(t.name)
 		}
 	}
+	b.watchDying(t, pt)
 }
 
 func (b *Broker) partitionOptions(t *topic, v *model.TopicView, p int, dir string) partition.Options {
@@ -207,16 +211,19 @@ func (b *Broker) partitionOptions(t *topic, v *model.TopicView, p int, dir strin
 	}
 	return partition.Options{
 		Log:       log,
-		Caps:      caps(v),
+		Caps:      b.caps(v),
 		Committer: b.committer,
 		Counters:  b.metrics.traffic.For(t.name, p),
 		Buffers:   b.buffers,
 		Dedup:     b.dedup,
+		KeyWindow: t.keyWindow,
 		Limiter:   b.pump.warn,
 		Cursors:   b.opts.Cursors,
 		Gate:      func() (model.Incarnation, error) { return b.gate(t, p) },
 		Wake:      func() { b.wake(t) },
 		Due:       b.expirer.schedule,
+		Delay:     t.delay,
+		Admit:     b.admitOwn,
 		Closing:   b.draining.Load,
 		Now:       b.now,
 	}

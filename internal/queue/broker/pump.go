@@ -67,6 +67,9 @@ func (b *Broker) pumpTopic(t *topic) {
 	if !ok || t.id.Differs(v.ID) {
 		return // the code that handles the topic change dismisses the waiters
 	}
+	if v.Paused {
+		return // TopicChanged wakes the topic when it is resumed
+	}
 	r := &b.pump.visit
 	*r = visit{b: b, t: t, v: v}
 	t.waiters.serve(r)
@@ -121,7 +124,7 @@ func (r *visit) reserveFrom(p int, w *waiter, limit int) bool {
 		return false
 	}
 	var err error
-	if w.leases, err = pt.Reserve(w.leases[:0], limit); err != nil {
+	if w.leases, err = pt.Reserve(w.leases[:0], limit, w.terms); err != nil {
 		r.b.pump.warn.Warn(r.b.logger, pt.Key().String(), "consume pump could not reserve from partition",
 			"topic", r.t.name, "partition", p, "err", err)
 	}

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/queue/lease"
 	"github.com/narad-mq/narad/internal/queue/partition"
 )
@@ -18,6 +19,7 @@ type waiter struct {
 	pin        int  // partition, or anyPartition
 	max        int  // the most messages it can take
 	referable  bool // may be referred to other partition leaders
+	terms      model.LeaseTerms
 	prev, next *waiter
 	list       *fifo // nil once it left or was served
 

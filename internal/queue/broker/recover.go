@@ -25,6 +25,7 @@ const recoverTopicsMax = 8
 // cannot be opened is skipped with a warning and retried on first use. Recover
 // fails only if ctx ends or the topics cannot be listed.
 func (b *Broker) Recover(ctx context.Context, views iter.Seq[*model.TopicView]) error {
+	b.started.Store(true)
 	have, err := b.topicDirs()
 	if err != nil {
 		return err
@@ -96,13 +97,16 @@ func (b *Broker) recoverPartition(name string, p int) error {
 	if err != nil {
 		return err
 	}
-	if clean {
+	if clean && (v.DeadLetterTopic == "" || st.HighWatermark == 0) && !b.mayHaveScheduled(name, p) { // dying and scheduled messages must not wait for a consumer
 		if s := t.slot(p); s != nil && s.part.Load() == nil {
 			s.snapshot.Store(&partition.Gauges{Stats: st, Loaded: st.HighWatermark == 0})
 		}
 		return nil
 	}
 	_, err = b.get(t, v, p, false)
+	if err != nil && b.mayHaveScheduled(name, p) {
+		t.slot(p).seeksSchedule.Store(true)
+	}
 	if errors.Is(err, errNotOpened) {
 		return nil
 	}

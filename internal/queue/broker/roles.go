@@ -69,7 +69,9 @@ func (r *roles) reconcile(name string) {
 			s.seen.CompareAndSwap(0, set.Epoch)
 		}
 		pt, leads := s.part.Load(), set.LedBy(r.b.self())
-		recheck := s.ledAt != 0 && s.ledAt != set.Epoch // if the partition is closed, another node changed the set; see replica.RequestRecheck
+		recheck := s.ledAt != 0 && s.ledAt != set.Epoch                                     // if the partition is closed, another node changed the set; see replica.RequestRecheck
+		recheck = recheck || v.DeadLetterTopic != "" && !s.led.Load() && s.seen.Load() != 0 // a new leader may inherit dying messages; seen is set once caught up
+		gained := s.ledAt == 0
 		if s.ledAt = 0; leads {
 			s.ledAt = set.Epoch
 		}
@@ -80,6 +82,9 @@ func (r *roles) reconcile(name string) {
 		switch {
 		case leads && pt == nil && (t.hasTransferredQueue(p) || !set.Settled() || recheck), leads && pt != nil && pt.Leader() == nil:
 			r.visit(t, p, func() error { return r.b.lead(t, v, s, p) })
+		case leads && pt == nil && (gained || s.seeksSchedule.Load()):
+			s.seeksSchedule.Store(true)
+			r.visit(t, p, func() error { return r.b.openScheduled(t, v, s, p) })
 		case !leads && pt != nil:
 			r.visit(t, p, func() error { return r.b.stepDown(t, s, pt) })
 		}
@@ -161,6 +166,7 @@ func (b *Broker) stepDown(t *topic, s *slot, pt *partition.Partition) error {
 	}
 	b.openLogs.Add(-1)
 	s.forget()
+	s.seeksSchedule.Store(true)
 	b.wake(t) // waiting consumers must look for the new leader
 	if _, err := b.gate(t, pt.Key().Partition); err == nil {
 		b.roles.enqueue(t.name) // this node is already the leader again

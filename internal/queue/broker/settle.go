@@ -30,7 +30,7 @@ func (b *Broker) Settle(ctx context.Context, name string, s model.Settlement) er
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	pt, err := b.partitionOfHandle(name, s.Handle)
+	pt, err := b.partitionOfHandle(name, s.Handle, s.ByOffset)
 	if err == nil {
 		err = pt.Settle(ctx, s)
 	}
@@ -41,8 +41,8 @@ func (b *Broker) Settle(ctx context.Context, name string, s model.Settlement) er
 }
 
 // partitionOfHandle returns the partition that a handle names, or ErrNoLease if
-// that partition cannot have any leases.
-func (b *Broker) partitionOfHandle(name string, h model.Handle) (*partition.Partition, error) {
+// that partition cannot have any leases. With open it opens a closed partition.
+func (b *Broker) partitionOfHandle(name string, h model.Handle, open bool) (*partition.Partition, error) {
 	t, v, err := b.lookup(name)
 	if err != nil {
 		return nil, err
@@ -55,8 +55,8 @@ func (b *Broker) partitionOfHandle(name string, h model.Handle) (*partition.Part
 		return nil, fmt.Errorf("%w: %s/%d", model.ErrNotOwner, name, h.Partition)
 	}
 	pt := s.part.Load()
-	if pt == nil && v.SetOf(h.Partition) != nil {
-		// The partition may have just been transferred here with its leases.
+	if pt == nil && (open || v.SetOf(h.Partition) != nil) {
+		// A replicated partition may have just been transferred here with its leases.
 		if pt, err = b.get(t, v, h.Partition, false); err != nil && !errors.Is(err, errNotOpened) {
 			return nil, err
 		}
@@ -79,7 +79,7 @@ func (b *Broker) Release(name string, hs []model.Handle) {
 		}
 		// Errors are ignored: the leases are either gone already or expire at the
 		// visibility timeout.
-		if pt, err := b.partitionOfHandle(name, hs[0]); err == nil {
+		if pt, err := b.partitionOfHandle(name, hs[0], false); err == nil {
 			pt.Release(hs[:n])
 		}
 		hs = hs[n:]

@@ -137,8 +137,8 @@ func TestINV6_GracefulStopRedeliversNoAck(t *testing.T) {
 	if len(got) != 2 || got[0].Offset != 1 || got[1].Offset != 3 {
 		t.Fatalf("after the restart: %v", payloads(got))
 	}
-	if got[0].Count != 1 {
-		t.Errorf("count %d, want 1: a restart forgets it", got[0].Count)
+	if got[0].Count != 2 || got[1].Count != 1 {
+		t.Errorf("counts %d and %d, want 2 and 1 (Q-1)", got[0].Count, got[1].Count)
 	}
 }
 

@@ -32,7 +32,7 @@ func (b *Broker) Slab(name string, id model.Incarnation, p int, dst []commitlog.
 		}
 		if err == nil {
 			var s commitlog.Slab
-			if s, err = pt.Log().Slab(dst, from, lim); err == nil {
+			if s, err = pt.Slab(dst, from, lim); err == nil {
 				pt.SidecarChanged() // the reader is about to move its cursor
 				return s, nil
 			}

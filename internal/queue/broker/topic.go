@@ -51,6 +51,7 @@ type slot struct {
 	drained       atomic.Bool                         // the last consume that visited it got less than it wanted
 	absent        atomic.Bool                         // the directory is known not to exist; cleared under opening when it is created
 	inheritsQueue atomic.Bool                         // the closed follower received queue state in a transfer, and the partition is not open yet
+	seeksSchedule atomic.Bool                         // the partition may be closed although messages come due; openScheduled is retried until it clears this
 	led           atomic.Bool                         // the partition has been open since this process became its leader
 	verified      atomic.Bool                         // the log was compared with another replica since the start and is complete
 	snapshot      atomic.Pointer[partition.Gauges]    // the state while closed; nil = not read yet
@@ -88,6 +89,9 @@ func (t *topic) adopt(v *model.TopicView) {
 		t.slots.Store(&grown)
 	}
 	t.view.Store(v)
+	if v.DeadLetterTopic != "" {
+		t.b.deadLetterSources.Store(t, nil)
+	}
 }
 
 // slot returns the slot of partition p, or nil if the topic has no such partition.
@@ -129,15 +133,22 @@ func (t *topic) all() []*slot {
 // caps returns the lease limits of a view.
 func caps(v *model.TopicView) lease.Caps {
 	return lease.Caps{
+		Ordered:       v.Ordered(),
+		MaxAgeMS:      v.MaxAgeMS,
 		MaxInFlight:   v.MaxInFlight,
 		MaxAckedAhead: v.MaxAckedAhead,
 		Visibility:    time.Duration(v.VisibilityTimeoutMS) * time.Millisecond,
+		Backoff:       v.RetryBackoffMS,
 	}
 }
 
-// maxAge returns the retention of a view; 0 means forever.
+// maxAge returns how long records stay on disk; 0 means forever. That is the retention, or the dedup window if
+// it is longer, because idempotency keys are read from the log.
 func maxAge(v *model.TopicView) time.Duration {
-	return time.Duration(v.RetentionMS) * time.Millisecond
+	if v.RetentionMS == 0 {
+		return 0
+	}
+	return time.Duration(max(v.RetentionMS, v.DedupWindowMS)) * time.Millisecond
 }
 
 // lookup returns the entry and the current view of a topic. If nothing has changed
@@ -203,7 +214,7 @@ func (b *Broker) refresh(t *topic) bool {
 	t.adopt(v)
 	for _, s := range t.all() {
 		if pt := s.part.Load(); pt != nil {
-			pt.SetCaps(caps(v))
+			pt.SetCaps(b.caps(v))
 		}
 	}
 	return true

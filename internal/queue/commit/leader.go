@@ -39,6 +39,12 @@ func Remote(peers *peer.Client, addr string) Leader {
 	}
 }
 
+// storedIDs is a local broker. A record that was appended again, as a scheduled one is, stores the id that
+// its producer was told, because its offset no longer gives it.
+type storedIDs interface {
+	StoredID(topic string, partition int, offset int64) model.MessageID
+}
+
 // node is the broker of another node.
 type node struct {
 	peers *peer.Client
@@ -98,8 +104,13 @@ func search(ctx context.Context, to peer.Committer, b model.Batch, results []mod
 		}
 		if offsets[0] >= 0 {
 			results[i] = model.Result{Outcome: model.Duplicate, Offset: offsets[0]}
+			if ids, ok := to.(storedIDs); ok && hasKeys(b) {
+				results[i].FirstID = ids.StoredID(b.Topic, b.Partition, offsets[0])
+			}
 		} else if offsets[0] == model.KeyConflict {
 			results[i].Outcome = model.Conflict
+		} else if offsets[0] == model.KeyCancelled {
+			results[i] = model.Result{Outcome: model.Conflict, Offset: model.KeyCancelled}
 		}
 		offsets = offsets[1:]
 	}

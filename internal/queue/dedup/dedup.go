@@ -1,7 +1,7 @@
 // Package dedup decides whether a partition already has a record. The record's dedup id (model.DedupID)
 // selects one of three searches:
 //
-//	idempotency key  a table of the keys of the last 10 minutes; checked on every commit (keys.go)
+//	idempotency key  an index of the keys in the topic's window; checked on every commit (keys.go)
 //	stream position  the last record of each ordered stream; checked on every commit (streams.go)
 //	sequence number  a search of the log, only when the sender asks because it retries (lookups.go)
 //
@@ -30,6 +30,10 @@ var ErrNotLoaded = errors.New("dedup state has to be read from the log")
 type Partition interface {
 	Key() model.PartitionKey
 	Log() *commitlog.Log
+	// KeyWindow returns for how long idempotency keys are remembered now. It must not block.
+	KeyWindow() time.Duration
+	// KeysCleared returns the mark that ClearKeys last saved, or the zero value.
+	KeysCleared() (KeysMark, error)
 	// AfterCommits calls f under the produce lock, once all earlier commits are decided.
 	AfterCommits(ctx context.Context, f func() error) error
 	// BetweenCommits calls f under the produce lock if the lock is free, and reports whether it did.
@@ -43,6 +47,10 @@ type Index struct {
 	log *commitlog.Log
 	clk clock.Clock
 
+	// Held, if set, completes the results of a lookup of idempotency keys with the keys that outlast the window.
+	// It is called under the produce lock.
+	Held func(ids []model.DedupID, offsets []int64) error
+
 	keys          *keys
 	streams       *streams            // guarded by the produce lock; nil = no stream is known
 	recentLookups *recentLookups      // guarded by the produce lock
@@ -54,9 +62,9 @@ type Index struct {
 // New returns an empty index that draws on b; nil is an unlimited budget.
 func New(p Partition, clk clock.Clock, b *Budget) *Index {
 	if b == nil {
-		b = NewBudget(nil)
+		b = NewBudget(nil, Scratch{})
 	}
-	x := &Index{p: p, log: p.Log(), clk: clk, keys: newKeys(b), reading: semaphore.NewWeighted(1)}
+	x := &Index{p: p, log: p.Log(), clk: clk, keys: &keys{KeyMap: NewKeyMap(b)}, reading: semaphore.NewWeighted(1)}
 	x.lookupsMemory = b.recentLookups.NewEntry(func() bool { return p.BetweenCommits(func() { x.recentLookups = nil }) })
 	x.streamsMemory = b.streams.NewEntry(x.evictStreams)
 	return x
@@ -68,9 +76,11 @@ type Cycle struct {
 	now           int64
 	streams       *streams
 	recentLookups *recentLookups
-	keys          map[model.DedupID]bool // the admitted idempotency keys, as DedupID.Name; nil = none
-	count         int64                  // admitted records
-	watched       []admitted             // the batches whose offsets End has to record
+	keyed         [][]model.Record           // the admitted batches that have idempotency keys
+	names         map[model.DedupID]struct{} // the keys of keyed[:named], as DedupID.Name
+	named         int
+	count         int64      // admitted records
+	watched       []admitted // the batches whose offsets End has to record
 }
 
 type admitted struct {
@@ -87,10 +97,10 @@ func (x *Index) Begin(now time.Time) Cycle {
 
 // Admit returns the records of a batch that the caller must append, after those admitted before. That is all
 // of them, except that the stored records of a stream are dropped; a stream's batch must contain no other
-// records. The whole batch is rejected with ErrNotLoaded, with model.ErrKeyBusy if there is no room for its
-// keys, or with model.ErrDuplicate if a key is known or a record has been stored since Find looked for it.
+// records. The whole batch is rejected with ErrNotLoaded, with model.ErrUnavailable if the index of keys
+// cannot be written, or with model.ErrDuplicate if a key is known or a record has been stored since Find looked for it.
 func (c *Cycle) Admit(recs []model.Record) ([]model.Record, error) {
-	keyed, err := c.x.keys.check(recs, c.keys, c.now)
+	keyed, err := c.checkKeys(recs)
 	if err == nil && recs[0].DedupID.InStream() {
 		recs, err = c.streams.admit(recs)
 	}
@@ -101,7 +111,7 @@ func (c *Cycle) Admit(recs []model.Record) ([]model.Record, error) {
 		return nil, err
 	}
 	if keyed {
-		c.keys = addNames(c.keys, recs)
+		c.keyed = append(c.keyed, recs)
 	}
 	if keyed || c.recentLookups != nil {
 		c.watched = append(c.watched, admitted{recs, c.count})
@@ -117,13 +127,13 @@ func (c *Cycle) End(first int64, committed bool) {
 	for _, b := range c.watched {
 		for i := range b.recs {
 			id, offset := b.recs[i].DedupID, first+b.at+int64(i)
-			if committed && id.HasKey() {
-				x.keys.add(id, offset, c.now)
+			if committed && id.HasKey() && x.keys.complete {
+				x.keys.Put(id, offset, c.now)
 			}
 			c.recentLookups.resolve(id, offset, committed)
 		}
 	}
-	if !committed && c.keys != nil {
+	if !committed && c.keyed != nil && x.keys.complete {
 		x.keys.complete, x.keys.next = false, x.log.HighWatermark()
 	}
 	if committed && c.streams != nil && len(c.streams.last) <= streamsMax {
@@ -147,7 +157,7 @@ func (x *Index) Load(ctx context.Context, recs []model.Record) (err error) {
 // Find returns the offset of the record with each dedup id, or model.NotStored. It searches the records
 // committed since the given time (Unix ms); see commitlog.Log.Find.
 //
-// Idempotency keys must not be mixed with other ids in one call. They are found for keyWindow, whatever
+// Idempotency keys must not be mixed with other ids in one call. They are found for Partition.KeyWindow, whatever
 // since is, and the result is model.KeyConflict if a key was used for a different message.
 func (x *Index) Find(ctx context.Context, ids []model.DedupID, since int64) ([]int64, error) {
 	if len(ids) > 0 && ids[0].HasKey() {
@@ -161,7 +171,7 @@ func (x *Index) Find(ctx context.Context, ids []model.DedupID, since int64) ([]i
 func (x *Index) FreeExpired() {
 	now := x.clk.Now()
 	x.log.ReleaseIdleIndex()
-	x.keys.expire(now.Add(-keyWindow).UnixMilli())
+	x.expireKeys(now.UnixMilli(), x.keys.tryExpire)
 	x.p.BetweenCommits(func() {
 		if x.recentLookups = x.recentLookups.unlessExpired(now); x.recentLookups == nil {
 			x.lookupsMemory.Set(0)
@@ -172,7 +182,7 @@ func (x *Index) FreeExpired() {
 
 // Close returns the index's memory to the budget.
 func (x *Index) Close() {
-	x.keys.close()
+	x.keys.Close()
 	x.lookupsMemory.Close()
 	x.streamsMemory.Close()
 }

@@ -3,8 +3,8 @@ package dedup
 import (
 	"context"
 	"errors"
+	"hash/maphash"
 	"log/slog"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -31,10 +31,12 @@ type rig struct {
 	budget  *Budget
 	log     *commitlog.Log
 	produce sync.Mutex
+	window  time.Duration
+	cleared KeysMark
 }
 
 func newRig(t *testing.T, budget *Budget) *rig {
-	r := &rig{t: t, sim: disktest.NewSim(1), clk: clocktest.NewFake(time.Unix(1_700_000_000, 0)), budget: budget}
+	r := &rig{t: t, sim: disktest.NewSim(1), clk: clocktest.NewFake(time.Unix(1_700_000_000, 0)), budget: budget, window: keyWindow}
 	r.reopen()
 	t.Cleanup(func() { r.log.Close() })
 	return r
@@ -55,8 +57,10 @@ func (r *rig) reopen() {
 	r.Index = New(r, r.clk, r.budget)
 }
 
-func (r *rig) Key() model.PartitionKey { return model.PartitionKey{Topic: "orders"} }
-func (r *rig) Log() *commitlog.Log     { return r.log }
+func (r *rig) Key() model.PartitionKey        { return model.PartitionKey{Topic: "orders"} }
+func (r *rig) Log() *commitlog.Log            { return r.log }
+func (r *rig) KeyWindow() time.Duration       { return r.window }
+func (r *rig) KeysCleared() (KeysMark, error) { return r.cleared, nil }
 
 func (r *rig) AfterCommits(_ context.Context, f func() error) error {
 	r.produce.Lock()
@@ -161,32 +165,11 @@ func (r *rig) hasStream(origin uint64, offset, end int64) {
 	}
 }
 
-// P-26 at its bound: a partition that remembers as many keys as it may refuses more, and takes others.
-func TestP26KeysAreBounded(t *testing.T) {
-	r := newRig(t, nil)
-	if _, err := r.Commit(context.Background(), keyed("first", "m")); err != nil {
-		t.Fatal(err)
-	}
-	now := r.clk.Now().UnixMilli()
-	for i := range keysMax - 1 {
-		r.keys.add(model.KeyDedupID(strconv.Itoa(i), &model.Content{}), int64(i), now)
-	}
-	if _, err := r.Commit(context.Background(), keyed("last", "m")); !errors.Is(err, model.ErrKeyBusy) {
-		t.Errorf("one more: %v", err)
-	}
-	r.commit("without a key")
-	r.clk.Advance(keyWindow + time.Millisecond)
-	if _, err := r.Commit(context.Background(), keyed("last", "m")); err != nil {
-		t.Errorf("after ten minutes: %v", err)
-	}
-}
-
-// The table agrees with a map, also where entry numbers, offsets and times pass 32 bits.
+// The table agrees with a map, also where entry numbers wrap around.
 func TestKeyTableAgainstAMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		type stored struct{ offset, at int64 }
-		pool := memory.NewPool("dedup", math.MaxInt64)
-		table, want := newKeys(NewBudget(pool)), map[int]stored{}
+		table, want := &keyTable{seed: maphash.MakeSeed()}, map[int]stored{}
 		table.first = rapid.SampledFrom([]uint32{0, 1<<31 - keyChunkEntries, 1<<32 - keyChunkEntries}).Draw(t, "first")
 		source := func(key int) model.DedupID { return model.KeyDedupID(strconv.Itoa(key), &model.Content{}) }
 		const keys = 600
@@ -206,13 +189,13 @@ func TestKeyTableAgainstAMap(t *testing.T) {
 					w.offset = model.NotStored
 					delete(want, key)
 				}
-				if got := table.find(source(key)); got != w.offset {
+				if got := table.find(source(key), table.hash(source(key))); got != w.offset {
 					t.Fatalf("key %d is at %d, want %d", key, got, w.offset)
 				}
 			}
 		}
-		if table.expire(now.at + 1); pool.Used() != 0 {
-			t.Fatalf("an empty table takes %d bytes", pool.Used())
+		if table.expire(now.at + 1); table.bytes() != 0 {
+			t.Fatalf("an empty table takes %d bytes", table.bytes())
 		}
 	})
 }
@@ -220,7 +203,7 @@ func TestKeyTableAgainstAMap(t *testing.T) {
 func TestDSP9SearchesOfAllPartitionsShareThePool(t *testing.T) {
 	const each = 100
 	pool := memory.NewPool("dedup", 16/lookupsShare*(3*each*lookupRecordBytes))
-	d := NewBudget(pool)
+	d := NewBudget(pool, Scratch{})
 	var rigs []*rig
 	for range 10 {
 		r := newRig(t, d)
@@ -240,7 +223,7 @@ func TestDSP9SearchesOfAllPartitionsShareThePool(t *testing.T) {
 }
 
 func TestORG4EvictedStreamsAreReadAgain(t *testing.T) {
-	d := NewBudget(memory.NewPool("dedup", 16*streamBytes))
+	d := NewBudget(memory.NewPool("dedup", 16*streamBytes), Scratch{})
 	a, b := newRig(t, d), newRig(t, d)
 	for _, r := range []*rig{a, b} {
 		wantErr(t, r.send(1, 0, 10), nil)

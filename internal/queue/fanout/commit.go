@@ -63,7 +63,7 @@ func (c *cursor) commitBatch(b *batch) (committed bool, err error) {
 		size += len(s.Payload)
 		// AcceptedAt is unset because no producer was promised this copy, so the child's leader may reject it when its
 		// disk is nearly full.
-		buf.recs = append(buf.recs, model.Record{Content: s.Content, Incarnation: c.link.childID, DedupID: c.link.source(c.at.partition, s.Offset, s.CommittedAt)})
+		buf.recs = append(buf.recs, model.Record{Content: c.link.copyOf(s.Content, s.CommittedAt), Incarnation: c.link.childID, DedupID: c.link.source(c.at.partition, s.Offset, s.CommittedAt)})
 		buf.offsets = append(buf.offsets, s.Offset)
 	}
 	if len(buf.recs) > 0 {

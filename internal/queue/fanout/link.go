@@ -52,6 +52,15 @@ func (l *link) source(partition int, offset, committedAt int64) model.DedupID {
 	return model.SequenceDedupID(l.origin+uint64(committedAt)<<16+uint64(partition), uint64(offset))
 }
 
+// copyOf returns the content for the copy of a parent record. The copy is a message of its own, and its time to
+// live starts when it is due.
+func (l *link) copyOf(c model.Content, committedAt int64) model.Content {
+	if c.Attrs = c.Attrs.Fresh(); l.delayMS > 0 {
+		c.Attrs = c.Attrs.StartTTL(committedAt + l.delayMS)
+	}
+	return c
+}
+
 // same reports whether the views still describe this link.
 func (l *link) same(parent, child *model.TopicView) bool {
 	return parent.ID == l.parentID && child.ID == l.childID && child.Parent == l.parent && child.AttachEpoch == l.epoch

@@ -71,7 +71,7 @@ func (c *cursor) sendBatch(ctx context.Context, next int64) (pauseKind, error) {
 	stuck := false
 	if done < len(b.slab.Records) {
 		end := b.slab.Records[done].Offset
-		b.slab = commitlog.Slab{Next: end, Skipped: end - next - int64(done)}
+		b.slab = commitlog.Slab{Next: end} // untilGap left no damage before it
 		stuck = end == next
 	}
 	slab := b.release() // before waiting for the disk
@@ -88,6 +88,9 @@ func (c *cursor) sendBatch(ctx context.Context, next int64) (pauseKind, error) {
 // untilGap shortens a batch that was read at from, so that damaged records are skipped only at the cursor's position,
 // where they are counted. A lane that went past a damaged record would treat it as sent if a replica provided it later.
 func untilGap(s commitlog.Slab, from int64) commitlog.Slab {
+	if s.Skipped == 0 {
+		return s // any gaps are hidden records
+	}
 	for i := range s.Records {
 		switch at := s.Records[i].Offset; {
 		case at == from+int64(i):

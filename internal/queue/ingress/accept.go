@@ -23,6 +23,18 @@ type Message struct {
 	// IdempotencyKey is the producer's id for the message. A duplicate with the same key is not stored
 	// again. Empty means no key.
 	IdempotencyKey string
+	// AsFirst makes a different message under a known idempotency key a duplicate, with the position and id of
+	// the first, instead of model.ErrKeyReused. A batch may then repeat a key. It needs data format 3.
+	AsFirst bool
+
+	// Trace is a trace context that came with the request unasked. It is kept where that costs nothing
+	// else; see keepTraces.
+	Trace model.Headers
+
+	// ID, unless nil, receives the message's id when the produce succeeds. A stream reports no ids.
+	ID *model.MessageID
+
+	Delay model.Delay // package queue turns it into a due time
 }
 
 // MessageError says which message of a batch was rejected. It wraps the reason.
@@ -46,7 +58,7 @@ func withoutIndex(err error) error {
 
 // Accept makes one message durable in this node's WAL and returns. After a nil return the message will be
 // committed to its partition at least once, even if this process crashes. If the topic is replicated or
-// the message has an idempotency key, Accept behaves like Commit: the commit happens before it returns and
+// ordered, or the message has an idempotency key, Accept behaves like Commit: the commit happens before it returns and
 // does not depend on this node's WAL surviving.
 //
 // These errors mean that nothing was stored: model.ErrTopicNotFound, ErrDelayedChild, ErrInvalid
@@ -61,7 +73,7 @@ func (in *Ingress) Accept(ctx context.Context, topic string, m Message) error {
 	if err != nil {
 		return err
 	}
-	if view.Copies() > 1 || m.IdempotencyKey != "" {
+	if view.Copies() > 1 || m.IdempotencyKey != "" || in.ordered(view, m) {
 		_, err := in.commitOne(ctx, view, m)
 		return err
 	}
@@ -78,8 +90,8 @@ func (in *Ingress) Accept(ctx context.Context, topic string, m Message) error {
 }
 
 // AcceptMany makes a batch durable, with one accept time and one topic id. A plain batch is stored all or
-// nothing, under consecutive WAL seqs. If the topic is replicated or a message has an idempotency key,
-// AcceptMany behaves like CommitMany, and part of the batch may be stored after an error. A *MessageError
+// nothing, under consecutive WAL seqs. If the topic is replicated or ordered, or a message has an idempotency
+// key, AcceptMany behaves like CommitMany, and part of the batch may be stored after an error. A *MessageError
 // identifies a rejected message. Topic and WAL errors are as for Accept.
 func (in *Ingress) AcceptMany(ctx context.Context, topic string, ms []Message) error {
 	in.accepting.Add(1)
@@ -88,7 +100,7 @@ func (in *Ingress) AcceptMany(ctx context.Context, topic string, ms []Message) e
 	if err != nil || len(ms) == 0 {
 		return err
 	}
-	if view.Copies() > 1 || slices.ContainsFunc(ms, func(m Message) bool { return m.IdempotencyKey != "" }) {
+	if view.Copies() > 1 || in.ordered(view, ms...) || slices.ContainsFunc(ms, func(m Message) bool { return m.IdempotencyKey != "" }) {
 		_, err := in.commit(ctx, view, ms)
 		return err
 	}
@@ -155,11 +167,14 @@ func (in *Ingress) records(ctx context.Context, view *model.TopicView, ms []Mess
 		if err != nil {
 			return nil, &MessageError{Index: i, Err: err}
 		}
-		attributed = attributed || len(ms[i].Attrs) > 0
+		attributed = attributed || len(records[i].Attrs) > 0 || records[i].asFirst
 	}
 	if attributed {
-		return records, in.requireFormat(ctx, model.DataFormat3)
+		if err := in.requireFormat(ctx, model.DataFormat3); err != nil {
+			return nil, err
+		}
 	}
+	in.keepTraces(records, ms, attributed)
 	return records, nil
 }
 
@@ -211,13 +226,16 @@ func (in *Ingress) fill(r *record, view *model.TopicView, m Message, now int64) 
 	r.partition = int32(p)
 	r.Content, r.AcceptedAt, r.Incarnation, r.DedupID = m.Content, now, view.ID, in.dedupIDs.next()
 	if m.IdempotencyKey != "" {
-		r.DedupID = model.KeyDedupID(m.IdempotencyKey, &m.Content)
+		r.DedupID, r.asFirst = model.KeyDedupID(m.IdempotencyKey, &m.Content), m.AsFirst
+	} else if m.ID != nil {
+		*m.ID = r.MessageID(r.DedupID, view.ID, p, 0)
 	}
+	r.Attrs = stamp(r.Attrs, view, now)
 	if n := r.Size(); n > wal.BodyMax {
 		return fmt.Errorf("%w: record of %d bytes, at most %d", model.ErrTooLarge, n, wal.BodyMax)
 	}
-	if len(m.Attrs) > 0 {
-		return m.CheckAttributes()
+	if len(r.Attrs) > 0 {
+		return r.CheckAttributes()
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/testing/disktest"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 func TestFMT28EveryProduceWithAttributesNeedsFormat3(t *testing.T) {
@@ -19,7 +20,7 @@ func TestFMT28EveryProduceWithAttributesNeedsFormat3(t *testing.T) {
 	w.create("t", idA, 3)
 	plain := Message{Content: model.Content{Payload: text("m")}, Partition: AnyPartition}
 	attributed, invalid := plain, plain
-	attributed.Attrs, invalid.Attrs = plain.Attrs.With(model.TagTest, text("a")), model.Attributes("\xf0\x00")
+	attributed.Attrs, invalid.Attrs = testutil.HeaderAttributes("a", "b"), model.Attributes("\xf0\x00")
 	synctest.Test(t, func(t *testing.T) {
 		o, asked := w.options(disktest.NewSim(1), clock.Real()), 0
 		o.RequireFormat = func(_ context.Context, f model.DataFormat) error {

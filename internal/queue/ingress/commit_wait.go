@@ -217,7 +217,16 @@ func (in *Ingress) commit(ctx context.Context, view *model.TopicView, ms []Messa
 	began := in.clock.Now()
 	defer func() { in.metrics.committed.Observe(in.clock.Now().Sub(began).Seconds()) }()
 	places := make([]Position, len(ms))
+	if in.ordered(view, ms...) {
+		if err = in.commitInOrder(ctx, view, records, places); err == nil {
+			reportKeyedIDs(records, ms, places)
+		}
+		return places, err
+	}
 	left, err := in.commitWithKeys(ctx, view, records, places)
+	if err == nil {
+		reportKeyedIDs(records, ms, places)
+	}
 	if err == nil && len(left) > 0 {
 		left, err = in.commitDirectly(ctx, view, records, left, places)
 	}

@@ -12,6 +12,8 @@
 //     way go into the WAL, and the producer waits for the dispatcher (direct.go).
 //   - A message with an idempotency key, or from an ordered source such as another cluster, never
 //     enters the WAL and is never rerouted to another partition (idempotent.go, stream.go).
+//   - The same holds for a produce to an ordered topic, and for keyed messages to the parent of one
+//     (ordered.go).
 //
 // The dispatcher retries each WAL record until the record is done: committed, discarded because its topic
 // was deleted, stored again elsewhere in a WAL, or quarantined as damaged. The WAL's checkpoint is the

@@ -57,6 +57,8 @@ type Options struct {
 	// RequireFormat returns nil once this node may write a data format; see node.Node.RequireFormat. It is
 	// called only for messages with attributes.
 	RequireFormat func(context.Context, model.DataFormat) error
+	// Format returns the newest data format that this node may write already; nil = format 2.
+	Format func() model.DataFormat
 
 	// CaughtUp reports whether Directory has caught up since the node started. Until then, a topic that
 	// Directory lacks may still exist. nil means always caught up.
@@ -93,6 +95,7 @@ type Ingress struct {
 	admission *admission
 
 	requireFormat func(context.Context, model.DataFormat) error
+	format        func() model.DataFormat
 
 	accepting atomic.Int64 // messages and batches that are being accepted
 
@@ -121,7 +124,7 @@ func Open(o Options) (*Ingress, error) {
 	in := &Ingress{
 		clock: o.Clock, dir: o.Directory, schemas: o.Schemas, draining: o.Draining, caughtUp: o.CaughtUp, log: log,
 		metrics: newMetrics(), turns: newRotations(), waits: waits, dedupIDs: newDedupIDs(), admission: adm,
-		requireFormat: o.RequireFormat,
+		requireFormat: o.RequireFormat, format: o.Format,
 	}
 	in.direct = &direct{in: in, lanes: map[model.PartitionKey]*lane{}}
 	in.commits = commit.Client{Placement: o.Placement, Clock: o.Clock, Go: in.direct.begin}

@@ -17,6 +17,8 @@ func (in *Ingress) choosePartition(view *model.TopicView, m Message) (int, error
 	switch p := m.Partition; {
 	case p < AnyPartition || p >= view.Partitions || view.Partitions < 1:
 		return 0, errPartitionRange
+	case p != AnyPartition && len(m.Key) > 0 && in.keepsKeyOrder(view):
+		return 0, errOrderedPartition
 	case p != AnyPartition:
 		return p, nil
 	case len(m.Key) > 0:
@@ -30,7 +32,7 @@ func (in *Ingress) choosePartition(view *model.TopicView, m Message) (int, error
 	}
 	now := in.clock.Now()
 	p := in.turns.next(view.Name, view.Partitions, now, together)
-	for i := 1; i < view.Partitions && !inSync(view, view.SetOf(p)); i++ {
+	for i := 1; i < view.Partitions && (!inSync(view, view.SetOf(p)) || view.Ordered() && !in.leaderAlive(view, p)); i++ {
 		p = in.turns.next(view.Name, view.Partitions, now, 0)
 	}
 	return p, nil

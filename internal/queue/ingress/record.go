@@ -26,6 +26,7 @@ type record struct {
 	topic     string // the topic record's own string, never a request buffer
 	partition int32
 	urgent    bool // a producer waits for its commit; not known of one that was read from the WAL
+	asFirst   bool // see Message.AsFirst; such a record never enters the WAL
 	tried     bool // a commit of it failed, but may have stored it
 	reread    bool // read back from the WAL for its partition, so it counts against rereadBytes
 }

@@ -35,6 +35,12 @@ func (in *Ingress) CommitStream(ctx context.Context, topic string, s Stream, ms 
 	if err := s.check(ms); err != nil {
 		return err
 	}
+	for i := range ms {
+		m := &ms[i]
+		if m.Trace, m.ID = m.Attrs.Headers(model.TagTrace), nil; m.Trace != nil { // it may have come to the source unasked
+			m.Attrs = m.Attrs.With(model.TagTrace, nil)
+		}
+	}
 	view, err := in.open(topic)
 	if err != nil {
 		return err

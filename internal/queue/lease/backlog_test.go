@@ -64,7 +64,7 @@ func TestQ30BacklogAgainstAStatePerOffset(t *testing.T) {
 			ready, leased = want()
 			first := append(ready, hwm)[0]
 			same := func(u Unsettled, o int64) bool { return u.Offset == o }
-			if d := table.Depth(oldest, hwm); d != (Depth{int64(len(ready)), int64(len(leased)), first, min(first, append(leased, hwm)[0])}) ||
+			if d := table.Depth(oldest, hwm); d != (Depth{int64(len(ready)), int64(len(leased)), 0, 0, first, min(first, append(leased, hwm)[0])}) ||
 				!slices.EqualFunc(table.Ready(oldest, hwm, 1000), ready, same) || !slices.EqualFunc(table.Leased(now, oldest, 1000), leased, same) {
 				t.Fatalf("seed %d at %d: %+v, want ready %v, leased %v", seed, now, d, ready, leased)
 			}

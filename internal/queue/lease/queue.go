@@ -100,3 +100,27 @@ func (q *queue) shrink() {
 		q.buf, q.head = slices.Clone(q.live()), 0
 	}
 }
+
+// without returns what is left of s without one of its offsets.
+func (s stretch) without(offset int64) (rest []stretch) {
+	below, above := s, s
+	if below.End = offset; below.Start < below.End {
+		rest = append(rest, below)
+	}
+	if above.Start = offset + 1; above.Start < above.End {
+		rest = append(rest, above)
+	}
+	return rest
+}
+
+// delete removes one offset, and reports whether it was in the queue.
+func (q *queue) delete(offset int64) bool {
+	for i := q.head; i < len(q.buf); i++ {
+		if s := &q.buf[i]; s.Start <= offset && offset < s.End {
+			q.buf = slices.Replace(q.buf, i, i+1, s.without(offset)...)
+			q.size--
+			return true
+		}
+	}
+	return false
+}

@@ -27,6 +27,9 @@ func (s *runs) append(r model.Run) {
 // after is the index in live of the first run that starts above offset.
 func (s *runs) after(offset int64) int {
 	live := s.live()
+	if n := len(live); n == 0 || live[n-1].Start <= offset {
+		return n // new messages, behind any number of gaps
+	}
 	return sort.Search(len(live), func(i int) bool { return live[i].Start > offset })
 }
 
@@ -127,5 +130,25 @@ func (s *runs) trim(x int64) {
 func (s *runs) shrink() {
 	if cap(s.buf) > 2*len(s.live())+keptEntries {
 		s.buf, s.head = slices.Clone(s.live()), 0
+	}
+}
+
+func (s *runs) has(offset int64) bool { return s.skip(offset) != offset }
+
+// delete removes an offset that is in the set.
+func (s *runs) delete(offset int64) {
+	i := s.after(offset) - 1
+	r := &s.live()[i]
+	s.size--
+	switch end := r.End; {
+	case r.Start == offset && end == offset+1:
+		s.remove(i)
+	case r.Start == offset:
+		r.Start++
+	case end == offset+1:
+		r.End--
+	default:
+		r.End = offset
+		s.insert(i+1, model.Run{Start: offset + 1, End: end})
 	}
 }

@@ -13,15 +13,24 @@ import (
 // has no leases.
 const keptEntries = 64
 
+// crowdedLeases is the number of leases from which their map no longer stays in the cache.
+const crowdedLeases = 4096
+
 // Settle applies s to the lease that its handle names. It returns false,
 // and settles nothing, if no live lease matches. Due leases are expired first, so a
 // lease that is due at now can no longer be settled. The event is valid in both
 // cases, because a consumer may be waiting for a record whose lease just expired
-// (LSE-5).
+// (LSE-5). A settlement by offset needs no lease, and fails only if the record is
+// settled.
 func (t *Table) Settle(now int64, s model.Settlement) (Event, bool) {
 	offset := s.Handle.Offset
 	was := t.blocked()
 	expired := t.expire(now)
+	if s.ByOffset {
+		ev, ok := t.settleOffset(now, s)
+		ev.Wake = ev.Wake || expired
+		return ev, ok
+	}
 	l, ok := t.find(offset, s.Handle.Nonce)
 	if !ok {
 		return Event{Wake: expired}, false
@@ -32,13 +41,18 @@ func (t *Table) Settle(now int64, s model.Settlement) (Event, bool) {
 		t.resolve(&t.ahead, offset)
 		return Event{Dirty: true, Wake: expired || was && !t.blocked()}, true
 	case model.Extend:
-		t.start(now, offset, l)
+		length := max(t.caps.Visibility, time.Duration(l.lengthMS)*time.Millisecond)
+		if s.Timed {
+			length = s.After
+		}
+		t.start(now, offset, l, length)
 		t.compact()
 		return Event{Wake: expired}, true
 	case model.Nack:
 		t.drop(offset)
-		t.waiting.pushBack(single(offset, l.count, t.hwm))
-		return Event{Wake: true}, true
+		t.releaseFollowers(offset)
+		ready := t.nack(now, l, s)
+		return Event{Wake: ready || expired || was && !t.blocked()}, true
 	}
 	return Event{Wake: expired}, false
 }
@@ -50,8 +64,8 @@ func (t *Table) Settle(now int64, s model.Settlement) (Event, bool) {
 func (t *Table) Release(leases []Lease) (n int) {
 	for _, r := range slices.Backward(leases) {
 		if l, ok := t.find(r.Offset, r.Nonce); ok {
-			t.drop(r.Offset)
-			t.waiting.pushFront(single(r.Offset, l.count-1, 0))
+			t.waiting.pushFront(single(r.Offset, t.undo(r.Offset, l), 0))
+			t.releaseFollowers(r.Offset)
 			n++
 		}
 	}
@@ -67,9 +81,13 @@ func (t *Table) Corrupt(leases []Lease, to int64) (n int64, ev Event) {
 	was, committed := t.blocked(), t.committed
 	t.take(leases, to, func(s stretch) {
 		t.corrupt.addRun(s.Run)
+		for offset := s.Start; s.count > 0 && offset < s.End; offset++ {
+			t.forget(offset)
+		}
 		n += s.End - s.Start
 	})
 	t.advance()
+	t.reviewAll()
 	return n, Event{Dirty: t.committed != committed, Wake: was && !t.blocked()}
 }
 
@@ -88,6 +106,7 @@ func (t *Table) SetAside(now int64, leases []Lease, to int64, rest time.Duration
 		t.unread = append(t.unread, deferredStretch{s, now + int64(rest)})
 	})
 	t.next = max(t.next, to)
+	t.reviewAll()
 	return n, Event{Wake: was && !t.blocked()}
 }
 
@@ -95,8 +114,13 @@ func (t *Table) SetAside(now int64, leases []Lease, to int64, rest time.Duration
 // available offsets in [leases[0].Offset, to).
 func (t *Table) take(leases []Lease, to int64, f func(stretch)) {
 	t.Release(leases)
+	t.settleHidden(to)
 	from := leases[0].Offset
-	if t.waiting.size > 0 {
+	if t.gate != nil {
+		for _, s := range slices.Collect(t.parked(from, to)) {
+			f(s)
+		}
+	} else if t.waiting.size > 0 {
 		t.waiting.cut(from, to, f)
 	}
 	for s := range t.untouched(from, to) {
@@ -119,11 +143,14 @@ func (t *Table) Jump(oldest int64) (from int64, moved bool, ev Event) {
 	for i := range t.unread {
 		t.unread[i].Start = max(t.unread[i].Start, oldest)
 	}
+	t.forgetBelow(oldest)
 	t.ahead.trim(oldest)
 	t.corrupt.trim(oldest)
+	t.hidden.Remove(0, oldest)
 	t.committed = oldest - 1
 	t.advance()
 	t.compact()
+	t.reviewAll()
 	return from, true, Event{Dirty: true, Wake: true}
 }
 
@@ -158,6 +185,12 @@ func (t *Table) NextExpiry() (at int64, ok bool) {
 	if len(t.unread) > 0 {
 		at, ok = min(at, t.unread[0].until), true
 	}
+	if g := t.gate; g != nil && g.paused {
+		at, ok = min(at, g.resumeAt), true
+	}
+	if retry, found := t.nextRetry(); found {
+		at, ok = min(at, retry), true
+	}
 	return at, ok
 }
 
@@ -172,8 +205,14 @@ func (t *Table) expire(now int64) bool {
 		}
 		l := t.leases[d.offset]
 		delete(t.leases, d.offset)
-		t.waiting.pushBack(single(d.offset, l.count, t.hwm))
+		t.releaseFollowers(d.offset)
+		t.giveBack(now, d.offset, l, 0)
 		t.noteExpiration(d.expires)
+	}
+	t.endDelays(now)
+	if g := t.gate; g != nil && g.paused && g.resumeAt <= now {
+		g.paused = false
+		t.noteExpiration(g.resumeAt)
 	}
 	rested := 0
 	for rested < len(t.unread) && t.unread[rested].until <= now {
@@ -218,6 +257,11 @@ func (t *Table) drop(offset int64) {
 // compact drops stale deadlines once they outnumber the live ones, of which there
 // is one per lease; so the heap holds at most twice the leases plus one.
 func (t *Table) compact() {
+	// Behind many old leases, the newest deadlines are the last leaves. Dropping the stale
+	// ones at once avoids the pass below, which misses the cache at every old lease.
+	for len(t.leases) > crowdedLeases && !t.live(t.due[len(t.due)-1]) {
+		t.due = t.due[:len(t.due)-1]
+	}
 	if len(t.due) <= 2*len(t.leases) {
 		return
 	}
@@ -234,6 +278,8 @@ func (t *Table) compact() {
 // resolve marks an offset as settled or skipped. It advances the frontier if the
 // offset is the frontier, and otherwise adds the offset to set.
 func (t *Table) resolve(set *runs, offset int64) {
+	t.forget(offset)
+	t.unindex(offset)
 	if offset != t.Frontier() {
 		set.add(offset)
 		return
@@ -262,6 +308,11 @@ func (t *Table) shrink() {
 	if cap(t.due) > keptEntries {
 		t.leases, t.due = nil, nil
 	}
+	if len(t.notes) == 0 {
+		t.notes, t.retries = nil, nil
+	}
+	t.gate.shrink()
+	t.dying.shrink()
 	t.waiting.shrink()
 	t.ahead.shrink()
 	t.corrupt.shrink()

@@ -1,6 +1,9 @@
 package lease
 
 import (
+	"cmp"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
@@ -14,14 +17,23 @@ type State struct {
 	Next     int64          `json:"next"` // lowest offset never leased
 	Leases   []Held         `json:"leases,omitempty"`
 	Waiting  []Waiting      `json:"waiting,omitempty"` // available again, in delivery order
+	// Entries are the notes, with times by the clock that showed At. Delayed and dying
+	// records are in Waiting too, where a release without entries finds them.
+	Entries []Entry `json:"entries,omitempty"`
+	At      int64   `json:"at,omitempty"` // Unix ms
+	// Tied lists the runs of leases of one key that end with an earlier one (Q-21).
+	Tied [][]int64 `json:"tied,omitempty"`
 }
 
 // Held is an outstanding lease.
 type Held struct {
-	Offset int64         `json:"offset"`
-	Nonce  int64         `json:"nonce"`
-	Count  int           `json:"count"`
-	Left   time.Duration `json:"left"`
+	Offset   int64            `json:"offset"`
+	Nonce    int64            `json:"nonce"`
+	Count    int              `json:"count"`
+	Left     time.Duration    `json:"left"`
+	FirstAt  int64            `json:"first_at,omitempty"`
+	LengthMS uint32           `json:"length_ms,omitempty"` // that the consume chose
+	Marks    model.LeaseMarks `json:"marks,omitempty"`
 }
 
 // Waiting is a range of records that were delivered Count times and are available
@@ -34,14 +46,19 @@ type Waiting struct {
 // State returns the table's state at now.
 func (t *Table) State(now int64) State {
 	t.expire(now)
-	s := State{Position: t.Position(nil), Next: t.fresh()}
+	next := t.fresh() // before the position is taken, because it may settle hidden records
+	s := State{Position: t.Position(nil), Next: next, Tied: t.tiedRuns()}
 	for _, d := range t.due {
 		if t.live(d) {
 			l := t.leases[d.offset]
-			s.Leases = append(s.Leases, Held{Offset: d.offset, Nonce: l.nonce, Count: l.count, Left: time.Duration(d.expires - now)})
+			s.Leases = append(s.Leases, Held{Offset: d.offset, Nonce: l.nonce, Count: l.count, Left: time.Duration(d.expires - now),
+				FirstAt: l.firstAt, LengthMS: l.lengthMS, Marks: l.marks})
 		}
 	}
-	for _, w := range t.waiting.live() {
+	if len(s.Tied) > 0 { // of leases with the same deadline, the first of a run must expire first
+		slices.SortFunc(s.Leases, func(a, b Held) int { return cmp.Compare(a.Offset, b.Offset) })
+	}
+	for w := range t.returned() {
 		s.Waiting = append(s.Waiting, Waiting{w.Run, w.count})
 	}
 	for _, a := range t.unread { // the new leader's disk may be able to read them
@@ -49,6 +66,14 @@ func (t *Table) State(now int64) State {
 	}
 	for _, r := range t.corrupt.live() {
 		s.Waiting = append(s.Waiting, Waiting{Run: r})
+	}
+	if len(t.notes) > 0 {
+		s.At, s.Entries = t.wall.toUnixMS(now), t.entriesOf(nil, slices.Collect(maps.Keys(t.notes)))
+	}
+	for _, e := range s.Entries {
+		if n := t.notes[e.Offset]; n.delay != 0 || n.cause != model.Alive {
+			s.Waiting = append(s.Waiting, Waiting{model.Run{Start: e.Offset, End: e.Offset + 1}, e.Count})
+		}
 	}
 	return s
 }
@@ -76,16 +101,29 @@ func Resume(caps Caps, s State, now int64, nonce func() int64) (*Table, bool) {
 		return t, false
 	}
 	t.next = max(t.next, s.Next)
+	t.SetWall(now, s.At)
 	for _, h := range s.Leases {
-		if t.leases == nil {
-			t.leases = make(map[int64]lease)
+		t.start(now, h.Offset, lease{nonce: h.Nonce, count: h.Count, firstAt: h.FirstAt, lengthMS: h.LengthMS, marks: h.Marks}, h.Left)
+	}
+	t.resumeTied(s.Tied)
+	if t.notes == nil && len(s.Entries) > 0 {
+		t.notes = make(map[int64]*note, len(s.Entries))
+	}
+	apart := make(map[int64]Entry, len(s.Entries)) // delayed or dying
+	for _, e := range s.Entries {
+		if t.unsettled(e.Offset) {
+			t.remember(e)
+			if e.NotBefore != 0 || e.Cause != model.Alive {
+				apart[e.Offset] = e
+			}
 		}
-		t.dueID++
-		t.leases[h.Offset] = lease{nonce: h.Nonce, due: t.dueID, count: h.Count}
-		t.due.push(deadline{expires: now + int64(h.Left), offset: h.Offset, id: t.dueID})
 	}
 	for _, w := range s.Waiting {
-		t.waiting.pushBack(stretch{Run: w.Run, count: w.Count})
+		e, ok := apart[w.Start]
+		delete(apart, w.Start)
+		if !ok || w.End != w.Start+1 || out[w.Start] || !t.restore(now, e, s.At) {
+			t.waiting.pushBack(stretch{Run: w.Run, count: w.Count})
+		}
 	}
 	return t, true
 }

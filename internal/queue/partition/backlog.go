@@ -65,18 +65,9 @@ func (p *Partition) Peek(ctx context.Context, q model.PeekRequest) (page model.P
 	if err := p.ConfirmEnd(ctx); err != nil {
 		return page, err
 	}
-	var list []lease.Unsettled // one more than the limit, to find where the next page begins
-	limit, end := max(0, min(q.Limit, model.PeekMessagesMax)), p.log.HighWatermark()
-	if err := p.withTable(ctx, func(t *lease.Table) {
-		if from := max(q.From, p.log.OldestOffset()); q.Leased {
-			list = t.Leased(p.opts.Now(), from, limit+1)
-		} else {
-			list = t.Ready(from, end, limit+1)
-		}
-	}); err != nil {
-		return page, err
-	}
-	if err := p.checkEnd(end); err != nil && !q.Leased && len(list) <= limit {
+	limit := max(0, min(q.Limit, model.PeekMessagesMax))
+	list, err := p.listUnsettled(ctx, q, limit+1) // one more than the limit, to find where the next page begins
+	if page.Delayed = q.Delayed; err != nil {
 		return page, err
 	}
 	now := p.clk.Now().UnixMilli()
@@ -85,12 +76,21 @@ func (p *Partition) Peek(ctx context.Context, q model.PeekRequest) (page model.P
 			page.More, page.Next = true, u.Offset
 			break
 		}
-		m, ok, err := p.Read(u.Offset)
+		r, err := p.log.Read(u.Offset)
 		switch {
 		case ctx.Err() != nil:
 			return page, ctx.Err()
-		case ok:
-			seen := model.Peeked{Message: m, Size: len(m.Payload), AgeMS: max(0, now-m.CommittedAt), Deliveries: u.Count, LeaseMS: u.Left.Milliseconds()}
+		case err == nil && (q.Delayed || !r.Attrs.Hidden()):
+			m := p.message(&r)
+			seen := model.Peeked{Message: m, Size: len(m.Payload), AgeMS: max(0, now-m.CommittedAt), Deliveries: u.Count, LastReason: u.Reason}
+			switch {
+			case r.Attrs.Hidden():
+				seen.DueInMS = max(0, r.Attrs.DueAt()-now)
+			case q.Delayed:
+				seen.DueInMS = u.Left.Milliseconds()
+			default:
+				seen.LeaseMS = u.Left.Milliseconds()
+			}
 			m.Payload = preview(m.Payload, q.Preview)
 			seen.Content = m.Clone() // otherwise the page would keep whole frames alive
 			q.Take(&seen)
@@ -100,6 +100,34 @@ func (p *Partition) Peek(ctx context.Context, q model.PeekRequest) (page model.P
 		}
 	}
 	return page, nil
+}
+
+// listUnsettled returns the lowest offsets in the state that q asks for, at most limit.
+func (p *Partition) listUnsettled(ctx context.Context, q model.PeekRequest, limit int) (list []lease.Unsettled, err error) {
+	from, end := max(q.From, p.log.OldestOffset()), p.log.HighWatermark()
+	var scheduled []int64
+	if q.Delayed {
+		if scheduled, err = p.scheduledOffsets(ctx, from, limit); err != nil {
+			return nil, err
+		}
+	}
+	err = p.withTable(ctx, func(t *lease.Table) {
+		switch {
+		case q.Delayed:
+			list = t.Delayed(p.opts.Now(), from, limit)
+		case q.Leased:
+			list = t.Leased(p.opts.Now(), from, limit)
+		default:
+			list = t.Ready(from, end, limit)
+		}
+	})
+	for _, offset := range scheduled {
+		list = append(list, lease.Unsettled{Offset: offset})
+	}
+	if list = lease.Lowest(list, limit); err == nil && !q.Leased && len(list) < limit {
+		err = p.checkEnd(end)
+	}
+	return list, err
 }
 
 // preview returns the first n bytes of a payload, or fewer to avoid splitting a
@@ -144,10 +172,13 @@ func (p *Partition) Seek(ctx context.Context, at int64) (offset int64, err error
 	if offset, err = p.OffsetAt(ctx, at); err != nil {
 		return 0, err
 	}
-	return offset, p.rewrite(ctx, p.flushSuccessors, func(t *lease.Table) { t.Restart(offset) })
+	return offset, p.rewrite(ctx, p.SyncState, func(t *lease.Table) {
+		t.Restart(offset)
+		p.rehideFrom(offset)
+	})
 }
 
-// Purge settles ready messages, deletes storage, or both, as q asks. It returns
+// Purge settles messages, clears idempotency keys and deletes storage, as q asks. It returns
 // once the change is durable here and on every in-sync follower. It deletes
 // nothing from the first unsettled record on, or from the offset that needed
 // returns.
@@ -163,12 +194,25 @@ func (p *Partition) Purge(ctx context.Context, q model.PurgeRequest, needed func
 	if err := flush(ctx); err != nil {
 		return done, err
 	}
+	if q.Keys {
+		if err := p.clearKeys(ctx); err != nil { // rewrite flushes the followers
+			return done, err
+		}
+	}
+	if q.Settle { // first, so that a message that comes due meanwhile is purged as a ready one
+		if done.Messages, err = p.purgeScheduled(ctx); err != nil {
+			return model.Purged{}, err
+		}
+	}
 	var end, unsettled int64
 	err = p.rewrite(ctx, flush, func(t *lease.Table) {
 		oldest := p.log.OldestOffset()
 		end = p.log.HighWatermark()
 		if q.Settle {
-			done.Messages = t.Purge(p.opts.Now(), oldest, end)
+			if q.Leased {
+				t.EndLeases()
+			}
+			done.Messages += t.Purge(p.opts.Now(), oldest, end)
 		}
 		unsettled = t.Depth(oldest, end).FirstUnsettled
 	})

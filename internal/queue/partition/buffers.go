@@ -46,9 +46,10 @@ func (b *Buffers) putRecords(x *[]commitlog.Record) {
 
 // scratch holds the working buffers of one Take or Fetch.
 type scratch struct {
-	leases []lease.Lease
-	stored []commitlog.Stored
-	failed int // reads that failed with an I/O error
+	leases  []lease.Lease
+	stored  []commitlog.Stored
+	expired expiredRecords
+	failed  int // reads that failed with an I/O error
 }
 
 func (b *Buffers) scratch() *scratch { return b.scratches.Get().(*scratch) }
@@ -56,5 +57,6 @@ func (b *Buffers) scratch() *scratch { return b.scratches.Get().(*scratch) }
 func (b *Buffers) putScratch(x *scratch) {
 	clear(x.stored[:cap(x.stored)]) // so that an idle buffer does not keep records alive
 	x.stored, x.failed = x.stored[:0], 0
+	x.expired.records, x.expired.bytes = 0, 0
 	b.scratches.Put(x)
 }

@@ -17,7 +17,7 @@ import (
 //   - ErrInvalid for an empty batch;
 //   - ErrIncarnation for records accepted for another incarnation of the topic;
 //   - the context's error if ctx ended before a cycle took the records;
-//   - ErrDuplicate or ErrKeyBusy; see dedup.Cycle.Admit.
+//   - ErrDuplicate or ErrUnavailable; see dedup.Cycle.Admit.
 //
 // A batch of records from a stream must contain no other records. Those that are
 // already stored are skipped, and the returned offset is then meaningless.
@@ -29,8 +29,13 @@ func (p *Partition) Commit(ctx context.Context, recs []model.Record) (first int6
 		return 0, err
 	}
 	first, err = p.combiner.do(ctx, recs)
-	for errors.Is(err, dedup.ErrNotLoaded) {
-		if err = p.dedup.Load(ctx, recs); err == nil {
+	for errors.Is(err, dedup.ErrNotLoaded) || errors.Is(err, errScheduleNotReady) {
+		if errors.Is(err, errScheduleNotReady) {
+			err = p.prepareSchedule(ctx)
+		} else {
+			err = p.dedup.Load(ctx, recs)
+		}
+		if err == nil {
 			first, err = p.combiner.do(ctx, recs)
 		}
 	}
@@ -54,7 +59,7 @@ func (p *Partition) cycle(run []*batch) {
 	recs := *buffer
 	began := p.clk.Now()
 	now := began.UnixMilli()
-	duplicates := p.dedup.Begin(began)
+	duplicates, plan := p.dedup.Begin(began), p.beginPlan(now)
 	for _, b := range run {
 		b.err = err
 		if b.err == nil {
@@ -62,6 +67,9 @@ func (p *Partition) cycle(run []*batch) {
 		}
 		if b.err == nil {
 			b.err = p.checkIncarnation(b.recs, live)
+		}
+		if b.err == nil {
+			b.err = plan.check(b.recs)
 		}
 		sent := len(b.recs)
 		if b.err == nil {
@@ -75,8 +83,9 @@ func (p *Partition) cycle(run []*batch) {
 		}
 		b.first = int64(len(recs))
 		for i := range b.recs {
-			r := &b.recs[i]
-			recs = append(recs, commitlog.Record{Content: r.Content, CommittedAt: now, DedupID: r.DedupID})
+			r := commitlog.Record{Content: b.recs[i].Content, CommittedAt: now, DedupID: b.recs[i].DedupID}
+			r.Attrs = plan.Plan(r.Attrs)
+			recs = append(recs, r)
 		}
 	}
 	duplicates.End(p.commit(run, recs))
@@ -91,6 +100,7 @@ func (p *Partition) commit(run []*batch, recs []commitlog.Record) (first int64, 
 		return 0, true
 	}
 	first, err := p.store(recs)
+	p.noteCommit(first, recs, err)
 	bytes := 0
 	for _, b := range run {
 		if b.err != nil {
@@ -135,7 +145,10 @@ func (p *Partition) store(recs []commitlog.Record) (first int64, err error) {
 
 // Find returns the result of dedup.Index.Find, and counts the duplicates.
 func (p *Partition) Find(ctx context.Context, sources []model.DedupID, since int64) ([]int64, error) {
-	offsets, err := p.dedup.Find(ctx, sources, since)
+	offsets, err := p.find(ctx, sources, since)
+	if err == nil {
+		err = p.markCancelled(sources, offsets)
+	}
 	for _, o := range offsets {
 		if o >= 0 {
 			p.counters.Repeats.Inc()

@@ -14,6 +14,7 @@ type Metrics struct {
 	corrupt, unread         *prometheus.CounterVec
 	extended, nacked        *prometheus.CounterVec
 	repeats, duplicates     *prometheus.CounterVec
+	expired                 *prometheus.CounterVec
 	firstDelivery           *prometheus.HistogramVec
 }
 
@@ -26,6 +27,15 @@ type Counters struct {
 	Extended, Nacked, Repeats       prometheus.Counter
 	Duplicates                      prometheus.Counter
 	FirstDelivery                   prometheus.Observer
+
+	topic   string
+	expired *prometheus.CounterVec // a series begins with its first message
+}
+
+func (c *Counters) countExpired(cause string, n int) {
+	if n > 0 {
+		c.expired.WithLabelValues(c.topic, cause).Add(float64(n))
+	}
 }
 
 // NewMetrics makes the counters and registers them; a nil registry leaves them
@@ -43,6 +53,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		consumedBytes: telemetry.CounterVec(reg, "narad_bytes_consumed_total", "Payload bytes handed to queue consumers.", "topic", "partition"),
 		corrupt:       telemetry.CounterVec(reg, "narad_consumer_corrupt_skipped_total", "Damaged records skipped: each is a lost message.", "topic", "partition"),
 		unread:        telemetry.CounterVec(reg, "narad_consumer_read_errors_total", "Reads that failed with an I/O error; their messages are retried every 30 seconds.", "topic", "partition"),
+		expired:       telemetry.CounterVec(reg, "narad_messages_expired_total", "Messages dropped undelivered because of their ttl or the topic's max_age_ms.", "topic", "cause"),
 		extended:      telemetry.CounterVec(reg, "narad_ack_extended_total", "Leases extended.", "topic"),
 		nacked:        telemetry.CounterVec(reg, "narad_nack_total", "Leases released, including records dropped from a batch response.", "topic"),
 		repeats:       telemetry.CounterVec(reg, "narad_repeats_total", "Duplicate messages that were not stored again because their partition already had them.", "topic"),
@@ -54,6 +65,8 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 func (m *Metrics) For(topic string, partition int) *Counters {
 	p := strconv.Itoa(partition)
 	return &Counters{
+		topic:            topic,
+		expired:          m.expired,
 		MessagesProduced: m.produced.WithLabelValues(topic, p),
 		BytesProduced:    m.producedBytes.WithLabelValues(topic, p),
 		MessagesConsumed: m.consumed.WithLabelValues(topic, p),
@@ -73,6 +86,7 @@ func (m *Metrics) For(topic string, partition int) *Counters {
 func (m *Metrics) Forget(topic string) {
 	match := prometheus.Labels{"topic": topic}
 	m.firstDelivery.Delete(match)
+	m.expired.DeletePartialMatch(match)
 	for _, v := range []*prometheus.CounterVec{
 		m.produced, m.producedBytes, m.consumed, m.consumedBytes, m.corrupt, m.unread, m.extended, m.nacked, m.repeats, m.duplicates,
 	} {

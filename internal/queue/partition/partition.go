@@ -2,6 +2,7 @@ package partition
 
 import (
 	"fmt"
+	"hash/maphash"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -29,6 +30,9 @@ type Options struct {
 	Dedup     *dedup.Budget      // shared by all partitions; nil = unlimited
 	Limiter   *telemetry.Limiter // rate-limits log lines; shared by all partitions
 
+	// KeyWindow returns for how long idempotency keys are remembered now. It must not
+	// block; nil = the default.
+	KeyWindow func() time.Duration
 	// Cursors returns the furthest offset that the fan-out cursors in dir have
 	// reached; nil = there are no cursors.
 	Cursors func(dir string) int64
@@ -46,6 +50,15 @@ type Options struct {
 	// called only if at is earlier than every deadline that was passed to Due or
 	// returned by Expire since Expire was last called. It must not block.
 	Due func(p *Partition, at int64)
+	// Delay returns the topic's default delay in milliseconds, and whether the topic is
+	// ordered. It must not block; nil = neither.
+	Delay func() (ms int64, ordered bool)
+	// Installed is closed once the partition may commit by itself. Until Lead has been
+	// called, it would bypass its followers. nil = at once.
+	Installed <-chan struct{}
+	// Admit is called before the schedule commits records with so many bytes of content, and
+	// done afterwards. An error postpones the commit; nil = always admit.
+	Admit func(records, bytes int) (done func(), err error)
 	// Closing reports whether deliveries must stop. It is called under the queue
 	// lock; nil = never.
 	Closing func() bool
@@ -64,13 +77,24 @@ type Partition struct {
 	log      *commitlog.Log
 	leader   atomic.Pointer[replica.Leader] // nil = never replicated; set under produce
 
+	onDying atomic.Pointer[func(*Partition)] // see WatchDying
+
 	produce  produceLock // see the package comment
 	combiner combiner
 	dedup    *dedup.Index
 
+	scheduler atomic.Pointer[scheduler] // nil = the log has no scheduled messages; set under state
+
+	maxAge   atomic.Int64 // Caps.MaxAgeMS
+	expiring atomic.Bool  // a goroutine removes expired records
+
 	purging produceLock // serialises purges and seeks, so a purge cannot delete what a seek made ready
 	loading sync.Mutex  // held while reading the position that Open could not read
 	queue   atomic.Pointer[queue]
+
+	ordered  bool // see lease.Caps.Ordered
+	keySeed  maphash.Seed
+	indexing atomic.Bool // indexInBackground is running
 
 	state         sync.Mutex    // guards the fields below, opts.Caps and setting queue; taken before the queue lock
 	shut          bool          // set by CloseNow
@@ -81,47 +105,53 @@ type Partition struct {
 // Open opens the partition's log and loads its queue. It creates no files.
 func Open(o Options) (*Partition, error) {
 	key := model.PartitionKey{Topic: o.Log.Topic, Partition: o.Log.Partition}
-	pos, unread := o.Committer.Load(key, o.Log.Dir, o.Log.Incarnation)
+	st, unread := readStored(&o, key)
 	if unread != nil {
-		pos = model.NoPosition()
 		o.Log.Logger.Warn("cannot read the consumer position; commits continue, and consumers will retry",
 			"topic", key.Topic, "partition", key.Partition, "err", unread)
 	}
-	o.Log.Reached = func() int64 { return furthestReadOffset(&o, pos) }
+	o.Log.Reached = func() int64 { return furthestReadOffset(&o, st) }
 	if o.Log.Changed == nil {
 		o.Log.Changed = o.Wake
 	}
+	var p *Partition
+	o.Log.Keep = func() int64 { return p.keepFrom() }
 	log, err := commitlog.Open(o.Log)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", key, err)
 	}
-	p := &Partition{
+	p = &Partition{
 		opts:     o,
 		key:      key,
 		clk:      o.Log.Clock,
 		logger:   o.Log.Logger,
 		counters: o.Counters,
 		log:      log,
+		ordered:  o.Caps.Ordered,
+		keySeed:  maphash.MakeSeed(),
 		produce:  newProduceLock(),
 		purging:  newProduceLock(),
 	}
-	p.dedup = dedup.New(p, p.clk, o.Dedup)
+	if p.opts.Dedup == nil {
+		p.opts.Dedup = dedup.NewBudget(nil, dedup.Scratch{})
+	}
+	p.dedup = dedup.New(p, p.clk, p.opts.Dedup)
+	p.dedup.Held = p.heldKeys
+	p.maxAge.Store(o.Caps.MaxAgeMS)
 	p.combiner = combiner{produce: p.produce, buffers: o.Buffers, cycle: p.cycle}
 	if unread == nil || o.Resume != nil {
-		_ = p.initQueue(pos, o.Resume) // fails only for a closed partition
+		_ = p.initQueue(st, o.Resume) // fails only for a closed partition
 		p.opts.Resume = nil
 	}
+	p.openSchedule()
 	return p, nil
 }
 
 // furthestReadOffset returns how far consumers and cursors have read according to
 // their files. An unreadable file is ignored, because it is no reason to reject
 // commits.
-func furthestReadOffset(o *Options, pos model.Position) int64 {
-	end := pos.Committed + 1
-	if n := len(pos.Ahead); n > 0 {
-		end = pos.Ahead[n-1].End
-	}
+func furthestReadOffset(o *Options, st stored) int64 {
+	end := st.end()
 	if o.Cursors != nil {
 		end = max(end, o.Cursors(o.Log.Dir))
 	}
@@ -159,6 +189,7 @@ func (p *Partition) Leader() *replica.Leader { return p.leader.Load() }
 func (p *Partition) SetCaps(c lease.Caps) {
 	p.state.Lock()
 	p.opts.Caps = c
+	p.maxAge.Store(c.MaxAgeMS)
 	p.state.Unlock()
 	p.change(func(t *lease.Table) lease.Event { return t.SetCaps(c) })
 }
@@ -188,7 +219,7 @@ func (p *Partition) Close() error {
 }
 
 // CloseIdle closes the partition unless it is in use: a commit is running, a record
-// is leased, an ack is not on disk yet, followers are catching up, or messages
+// is leased, delayed or dying, an ack is not on disk yet, followers are catching up, or messages
 // remain and waited reports a waiting consumer. It calls leaving with the final
 // state, when that can no longer change and the log is still open.
 func (p *Partition) CloseIdle(waited func() bool, leaving func(Gauges)) (closed bool, err error) {
@@ -199,11 +230,14 @@ func (p *Partition) CloseIdle(waited func() bool, leaving func(Gauges)) (closed 
 	if l := p.leader.Load(); l != nil && l.Busy() {
 		return false, nil
 	}
+	if p.scheduleBusy() || p.dedup.KeysOnDisk() { // both take long to read from the log again
+		return false, nil
+	}
 	g := Gauges{Stats: p.log.Stats()}
 	if s := p.queue.Load(); s != nil {
 		s.mu.Lock()
 		s.gauges(&g)
-		used := g.InFlight > 0 || !s.tracked.Saved() || g.Frontier < g.HighWatermark && waited()
+		used := g.InFlight > 0 || g.Delayed > 0 || g.Dying > 0 || !s.tracked.Saved() || g.Frontier < g.HighWatermark && waited()
 		s.gone = s.gone || !used
 		s.mu.Unlock()
 		if used {
@@ -221,6 +255,7 @@ func (p *Partition) CloseNow() error {
 	p.shut = true
 	s := p.queue.Load()
 	p.state.Unlock()
+	p.closeSchedule()
 	p.dedup.Close()
 	if s != nil {
 		s.drop()

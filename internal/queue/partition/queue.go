@@ -72,41 +72,47 @@ func (p *Partition) load() error {
 	if p.queue.Load() != nil {
 		return nil
 	}
-	pos, err := p.opts.Committer.Load(p.key, p.opts.Log.Dir, p.opts.Log.Incarnation)
+	st, err := readStored(&p.opts, p.key)
 	if err == nil {
-		err = p.initQueue(pos, nil)
+		err = p.initQueue(st, nil)
 	}
 	if err == nil {
+		p.watchDying()
 		p.opts.Wake()
 	}
 	return err
 }
 
 // initQueue creates the queue from the state that the previous leader transferred
-// or, if from is nil, from the position on disk. If the partition has been closed
+// or, if from is nil, from the state on disk. If the partition has been closed
 // meanwhile, it keeps nothing and returns ErrLogClosed.
-func (p *Partition) initQueue(pos model.Position, from *lease.State) error {
+func (p *Partition) initQueue(st stored, from *lease.State) error {
 	var seed [32]byte
 	rand.Read(seed[:]) // never fails since Go 1.24: it crashes the program instead
 	s := &queue{scheduledAt: never, written: p.SidecarChanged}
 	s.tracked = p.opts.Committer.Track(p.key, p.opts.Log.Dir, p.opts.Log.Incarnation, s)
+	at := int64(never)
+	defer func() { p.schedule(at) }()
 	p.state.Lock()
 	defer p.state.Unlock()
 	if p.shut || p.ended {
 		return model.ErrLogClosed
 	}
+	s.mu.Lock() // the committer may look as soon as something changes
+	defer s.mu.Unlock()
 	nonces, resumed := lease.NewNonces(seed), false
 	if from != nil {
 		s.table, resumed = lease.Resume(p.opts.Caps, *from, p.opts.Now(), nonces)
 	} else {
-		s.table = lease.New(p.opts.Caps, pos, nonces)
+		s.table = lease.New(p.opts.Caps, st.position, nonces)
 	}
+	p.restoreDeliveries(s, st.entries, resumed)
 	s.transferState = p.transferState
 	p.queue.Store(s)
 	if resumed {
 		s.tracked.Dirty()
-		p.schedule(s.nextExpire())
 	}
+	at = s.nextExpire()
 	return nil
 }
 
@@ -122,6 +128,15 @@ func (p *Partition) EndQueue() {
 		s.ended = true
 		s.mu.Unlock()
 	}
+}
+
+// tell passes the high watermark and the wall clock to the table, and returns the time
+// for its next call. The caller holds the queue lock.
+func (p *Partition) tell(s *queue) (now int64) {
+	now = p.opts.Now()
+	s.table.Grow(p.log.HighWatermark())
+	s.table.SetWall(now, p.clk.Now().UnixMilli())
+	return now
 }
 
 // change applies f to the lease table, unless the queue was dropped, and applies
@@ -147,7 +162,7 @@ func (p *Partition) applyEvent(s *queue, ev lease.Event) {
 	if ev.Dirty {
 		s.tracked.Dirty()
 	}
-	if ev.Wake {
+	if ev.Wake || ev.Dirty && p.ordered { // settling a record opens its key
 		p.opts.Wake()
 	}
 }
@@ -179,8 +194,7 @@ func (p *Partition) Expire() (next int64, ok bool) {
 	n := 0
 	s.mu.Lock()
 	if !s.gone {
-		s.table.Grow(p.log.HighWatermark())
-		n = s.table.Expire(p.opts.Now())
+		n = s.table.Expire(p.tell(s))
 		s.scheduledAt = never
 		if next, ok = s.table.NextExpiry(); ok {
 			s.scheduledAt = next

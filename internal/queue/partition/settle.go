@@ -1,6 +1,7 @@
 package partition
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -10,14 +11,28 @@ import (
 
 // Settle applies an ack, extend or nack to the lease that the handle names. It
 // returns ErrNoLease if no live lease matches the handle, whatever the reason
-//
+// . For a settlement by offset, ErrNoLease means that the record is settled.
 func (p *Partition) Settle(ctx context.Context, req model.Settlement) error {
+	if err := req.Check(); err != nil {
+		return err
+	}
 	s := p.queue.Load()
+	if s == nil && req.ByOffset {
+		return fmt.Errorf("%w: the consumer position of %s is still being read", model.ErrUnavailable, p.key)
+	}
 	if s == nil {
 		return model.ErrNoLease // no lease was ever taken here
 	}
 	if err := p.lockToSettle(ctx, s); err != nil {
 		return err
+	}
+	switch {
+	case s.gone && req.ByOffset:
+		s.mu.Unlock()
+		return fmt.Errorf("%w: %s was just closed", model.ErrUnavailable, p.key)
+	case req.Dead && !s.table.DeadLetters():
+		s.mu.Unlock()
+		return model.ErrNoDeadLetterTopic
 	}
 	var (
 		ev lease.Event
@@ -30,14 +45,17 @@ func (p *Partition) Settle(ctx context.Context, req model.Settlement) error {
 		if ev.Dirty {
 			s.tracked.Dirty() // must precede the return of EndQueue, after which the committer accepts no changes
 		}
-		if req.Op == model.Extend {
-			at = s.nextExpire() // the lease may end earlier than before: visibility can be shortened
+		if req.Op != model.Ack {
+			at = s.nextExpire() // a shortened lease or a retry may be due before anything else
 		}
 	}
 	s.mu.Unlock()
 	p.schedule(at)
 	p.applyEvent(s, ev) // a rejected settlement may also have expired leases
 	if !ok {
+		if req.ByOffset && req.Handle.Offset >= p.log.HighWatermark() {
+			return cmp.Or(p.checkEnd(req.Handle.Offset), model.ErrNoLease)
+		}
 		return model.ErrNoLease
 	}
 	switch req.Op {

@@ -2,7 +2,9 @@ package partition
 
 import (
 	"errors"
+	"math"
 	"slices"
+	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/queue/lease"
@@ -24,19 +26,24 @@ const (
 type Budget struct {
 	Messages int
 	Bytes    int
+	Terms    model.LeaseTerms // of the leases
 }
 
 func (b *Budget) spent() bool { return b.Messages <= 0 || b.Bytes <= 0 }
 
+// Fleeting reports whether the leases may expire while the batch is being filled. A
+// second look at a partition could then put a message into the batch twice.
+func (b *Budget) Fleeting() bool { return b.Terms.Chosen && b.Terms.Length < time.Second }
+
 // Reserve leases up to limit records and appends them to dst. It appends nothing if
 // no record is available, or if the position could not be read by Open and no Take
 // has read it since. It does no I/O.
-func (p *Partition) Reserve(dst []lease.Lease, limit int) ([]lease.Lease, error) {
+func (p *Partition) Reserve(dst []lease.Lease, limit int, terms model.LeaseTerms) ([]lease.Lease, error) {
 	s := p.queue.Load()
 	if s == nil {
 		return dst, nil
 	}
-	now, hwm := p.opts.Now(), p.log.HighWatermark()
+	now, hwm, wall := p.opts.Now(), p.log.HighWatermark(), p.clk.Now().UnixMilli()
 	s.mu.Lock()
 	if s.gone {
 		s.mu.Unlock()
@@ -46,12 +53,21 @@ func (p *Partition) Reserve(dst []lease.Lease, limit int) ([]lease.Lease, error)
 		s.mu.Unlock()
 		return dst, nil
 	}
-	dst = s.table.Reserve(dst, now, hwm, limit)
+	s.table.SetWall(now, wall)
+	had := len(dst)
+	dst = s.table.ReserveOn(terms, dst, now, hwm, limit)
+	if len(dst) == had {
+		p.indexInBackground(s, hwm)
+	}
 	at, held := s.nextExpire(), s.table.Held(hwm)
 	frontier, gaps := s.table.Frontier(), s.table.Gaps()
 	s.mu.Unlock()
 	p.schedule(at)
-	if held {
+	if held && p.ordered {
+		p.opts.Limiter.Warn(p.logger, "held "+p.key.String(),
+			"new messages are held back: too many messages wait behind the leased or failing messages of their keys",
+			"topic", p.key.Topic, "partition", p.key.Partition, "oldest_unacked", frontier)
+	} else if held {
 		p.opts.Limiter.Warn(p.logger, "held "+p.key.String(),
 			"new messages are held back: the nacked or unacked messages have reached max_acked_ahead_per_partition, and only those are delivered",
 			"topic", p.key.Topic, "partition", p.key.Partition, "gaps", gaps, "oldest_unacked", frontier)
@@ -81,7 +97,9 @@ func (p *Partition) Available() int64 {
 	if s.gone || s.frozen != nil || s.moved || p.deliveryPaused() {
 		return 0
 	}
-	return s.table.Available(p.log.HighWatermark())
+	hwm := p.log.HighWatermark()
+	p.indexInBackground(s, hwm)
+	return s.table.Available(hwm)
 }
 
 // Unreserve releases reservations that will not be read, and returns how many were
@@ -108,12 +126,15 @@ func (p *Partition) Take(dst []model.Delivery, b *Budget) ([]model.Delivery, err
 	defer p.opts.Buffers.putScratch(sc)
 	had := len(dst)
 	for range takeRoundsMax {
+		if p.ordered {
+			p.indexKeys(sc)
+		}
 		var err error
-		sc.leases, err = p.Reserve(sc.leases[:0], b.Messages)
+		sc.leases, err = p.Reserve(sc.leases[:0], b.Messages, b.Terms)
 		if err == nil && len(sc.leases) == 0 {
 			return dst, nil
 		}
-		before := len(dst)
+		before, expired := len(dst), sc.expired.records
 		if err == nil {
 			dst, err = p.fetch(dst, sc, sc.leases, b)
 		}
@@ -123,8 +144,11 @@ func (p *Partition) Take(dst []model.Delivery, b *Budget) ([]model.Delivery, err
 			}
 			return dst, err
 		}
-		if b.spent() || len(dst)-before == len(sc.leases) {
+		if b.spent() || len(dst)-before == len(sc.leases) || len(dst) > had && b.Fleeting() {
 			return dst, nil
+		}
+		if sc.expired.records > expired && !p.passExpired(sc) {
+			return dst, nil // consumers are woken at the end of the run
 		}
 		if sc.failed >= readErrorsMax {
 			break
@@ -155,19 +179,27 @@ func (p *Partition) fetch(dst []model.Delivery, sc *scratch, leases []lease.Leas
 	for len(leases) > 0 && !b.spent() && sc.failed < readErrorsMax {
 		sc.stored, err = p.log.ReadRun(sc.stored[:0], leases[0].Offset, consecutive(leases), b.Bytes)
 		if err != nil {
-			if leases, err = p.handleReadError(sc, leases, err); err != nil {
-				break
+			if leases, err = p.handleReadError(sc, leases, err); err != nil || p.ordered {
+				break // on an ordered topic, the other leases may follow the unread record
 			}
 			continue
 		}
 		dst = slices.Grow(dst, len(sc.stored))
 		for i := range sc.stored {
+			if isHidden(sc.stored[i]) { // reserved before the lease table was told
+				p.change(func(t *lease.Table) (ev lease.Event) { _, ev = t.Discard(leases[i : i+1]); return ev })
+				continue
+			}
+			if p.expired(sc, &sc.stored[i], leases[i]) {
+				continue
+			}
 			dst = append(dst, p.delivery(&sc.stored[i], &leases[i]))
 			b.Messages--
 			b.Bytes -= sc.stored[i].Size()
 		}
 		leases = leases[len(sc.stored):]
 	}
+	p.removeExpired(sc)
 	p.Unreserve(leases)
 	p.countConsumed(dst[had:])
 	return dst, err
@@ -193,11 +225,15 @@ func (p *Partition) delivery(r *commitlog.Stored, l *lease.Lease) model.Delivery
 		Message: p.message(r),
 		Handle:  model.Handle{Partition: p.key.Partition, Offset: l.Offset, Nonce: l.Nonce},
 		Count:   l.Count,
+		FirstAt: l.FirstAt,
 	}
 }
 
 func (p *Partition) message(r *commitlog.Stored) model.Message {
-	return model.Message{Topic: p.key.Topic, Partition: p.key.Partition, Offset: r.Offset, Content: r.Content, CommittedAt: r.CommittedAt}
+	return model.Message{
+		Topic: p.key.Topic, Partition: p.key.Partition, Offset: r.Offset, Content: r.Content, CommittedAt: r.CommittedAt,
+		ID: r.MessageID(r.DedupID, p.opts.Log.Incarnation, p.key.Partition, r.Offset),
+	}
 }
 
 // consecutive counts the leases at the head whose offsets follow each other.
@@ -221,10 +257,7 @@ func (p *Partition) handleReadError(sc *scratch, leases []lease.Lease, err error
 		}
 		return leases, nil
 	case errors.Is(err, model.ErrDamaged):
-		end := leases[0].Offset + 1
-		if damage, ok := errors.AsType[*commitlog.DamageError](err); ok {
-			end = max(end, min(damage.Next, p.log.HighWatermark())) // skip the whole damaged range at once
-		}
+		end := p.damageEnd(leases[0].Offset, err)
 		mine := upTo(leases, end)
 		p.skipDamaged(leases[:mine], end, err)
 		return leases[mine:], nil
@@ -238,6 +271,15 @@ func (p *Partition) handleReadError(sc *scratch, leases []lease.Lease, err error
 	mine := upTo(leases, end)
 	p.deferUnreadable(leases[:mine], end, failed)
 	return leases[mine:], nil
+}
+
+// damageEnd returns the end of the damaged range that a read of offset found, so that
+// the whole range is skipped at once.
+func (p *Partition) damageEnd(offset int64, err error) int64 {
+	if damage, ok := errors.AsType[*commitlog.DamageError](err); ok {
+		return max(offset+1, min(damage.Next, p.log.HighWatermark()))
+	}
+	return offset + 1
 }
 
 // upTo counts the leading leases whose offsets lie in [leases[0].Offset, end).
@@ -296,9 +338,9 @@ func (p *Partition) skipDamaged(leases []lease.Lease, end int64, cause error) {
 }
 
 // Read is a replay read: no lease, no effect on queue state. ok is false at or past
-// the high watermark.
+// the high watermark. For a hidden record it returns the next message.
 func (p *Partition) Read(offset int64) (m model.Message, ok bool, err error) {
-	if offset >= p.log.HighWatermark() {
+	if offset = p.passHidden(offset, math.MaxInt64); offset >= p.log.HighWatermark() {
 		return m, false, nil
 	}
 	r, err := p.log.Read(offset)

@@ -13,6 +13,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/peer"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
+	"github.com/narad-mq/narad/internal/storage/deliveries"
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
@@ -26,13 +27,14 @@ type Follower struct {
 
 	recovered uint64 // epoch of the forced recovery whose history it holds; 0 = none
 
-	mu     sync.Mutex // serializes requests; guards what follows
-	log    *commitlog.Log
-	epoch  uint64      // the newest epoch in any request
-	seq    uint64      // the highest sequence number in that epoch
-	handed atomic.Bool // the last leader transferred its queue state here
-	hasDir bool        // the directory is known to be durable
-	closed bool
+	mu      sync.Mutex // serializes requests; guards what follows
+	log     *commitlog.Log
+	journal deliveries.Replica
+	epoch   uint64      // the newest epoch in any request
+	seq     uint64      // the highest sequence number in that epoch
+	handed  atomic.Bool // the last leader transferred its queue state here
+	hasDir  bool        // the directory is known to be durable
+	closed  bool
 }
 
 // OpenFollower opens a follower, using o for its log. A replica that predates the forced recovery at epoch recovered is
@@ -51,7 +53,7 @@ func OpenFollower(o commitlog.Options, recovered uint64) (*Follower, error) {
 		return nil, err
 	}
 	key := model.PartitionKey{Topic: o.Topic, Partition: o.Partition}
-	return &Follower{key: key, dir: o.Dir, fs: o.FS, logger: o.Logger, log: log, recovered: recovered}, nil
+	return &Follower{key: key, dir: o.Dir, fs: o.FS, logger: o.Logger, log: log, recovered: recovered, journal: deliveries.Replica{FS: o.FS, Dir: o.Dir}}, nil
 }
 
 // Outdated reports whether a request belongs to a forced recovery that happened after the follower was opened.
@@ -90,6 +92,8 @@ func (c *Follower) Take(s *peer.AppendRequest) peer.AppendResponse {
 		}
 		return peer.AppendResponse{Status: peer.AppendUnable}
 	}
+	mark := c.journal.Mark()
+	a.Deliveries = &mark
 	return a
 }
 
@@ -127,7 +131,8 @@ func (c *Follower) apply(s *peer.AppendRequest) (err error) {
 	return c.storeSidecars(s.Files)
 }
 
-// storeSidecars writes sidecar files durably.
+// storeSidecars writes sidecar files durably. It stores the delivery state last, because its snapshot leaves out what
+// the position settles.
 func (c *Follower) storeSidecars(files []peer.Sidecar) error {
 	if len(files) > 0 && !c.hasDir { // an empty log has no directory yet
 		if err := disk.MkdirDurable(c.fs, c.dir); err != nil {
@@ -136,10 +141,18 @@ func (c *Follower) storeSidecars(files []peer.Sidecar) error {
 	}
 	var group errgroup.Group
 	group.SetLimit(sidecarWritesMax)
+	var last []peer.Sidecar
 	for _, f := range files {
+		if f.Name == journalPart || f.Name == deliveries.FileName {
+			last = append(last, f)
+			continue
+		}
 		group.Go(func() error { return c.storeSidecar(f) })
 	}
 	err := group.Wait()
+	for i := 0; i < len(last) && err == nil; i++ {
+		err = c.storeJournal(last[i])
+	}
 	c.hasDir = err == nil && (c.hasDir || len(files) > 0)
 	return err
 }
@@ -147,6 +160,19 @@ func (c *Follower) storeSidecars(files []peer.Sidecar) error {
 // sidecarWritesMax is how many files are written concurrently, so that they share disk syncs. There is one file per
 // child topic, and commits wait behind them.
 const sidecarWritesMax = 32
+
+// storeJournal stores a part of the delivery state, or the whole file as an older release sends it.
+func (c *Follower) storeJournal(f peer.Sidecar) error {
+	if f.Name == deliveries.FileName {
+		c.journal.Forget()
+		return c.storeSidecar(f)
+	}
+	part, err := deliveries.DecodePart(f.Data)
+	if err != nil {
+		return err
+	}
+	return c.journal.Store(part)
+}
 
 func (c *Follower) storeSidecar(f peer.Sidecar) error {
 	if !IsSidecar(f.Name) && f.Name != handOverFile {

@@ -1,19 +1,13 @@
 package replica
 
 import (
-	"errors"
-	"fmt"
-	"hash/crc32"
-	"io/fs"
-	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/peer"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
-	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/storage/deliveries"
 )
 
 // Size limits of one append request.
@@ -21,13 +15,7 @@ const (
 	chunkMax    = 1 << 20 // bytes of frames; a single frame may be larger
 	liveMax     = 4 << 20 // the same for an in-sync follower, where each request costs commits one sync
 	segmentsMax = 64      // newest segments that a follower reports
-	filesMax    = 250     // sidecar files
-	fileMax     = 2 << 20 // bytes of one sidecar file
 )
-
-// sidecarReadTries is how often the leader tries an unreadable sidecar file before it lets a follower join InSync
-// without that file.
-const sidecarReadTries = 3
 
 // follower is the leader's view of one other replica. Its fields are guarded by the leader's lock.
 type follower struct {
@@ -49,6 +37,8 @@ type follower struct {
 	skipsFile        bool                // that request omits an unreadable file
 	skippedUpdates   int                 // consecutive updates that omitted a file
 	sums             map[string]uint32   // checksums of its sidecar files; owned by the link while busy
+	journal          *deliveries.Mark    // what it last reported of the delivery state; nil = unknown, or an older release
+	sendingJournal   *deliveries.Mark    // what it must report for sendingVersion to count; owned by the link while busy
 	overdue          *peer.AppendRequest // built too late for its RPC, so it goes with the next; owned by the link while busy
 	outage           outage              // zero = it responded to the last read
 	failures         failures
@@ -116,6 +106,8 @@ func (f *follower) planRequest() (read func() (peer.AppendRequest, error)) {
 		At: f.place, Committed: l.lead.Committed, Oldest: l.log.OldestOffset(), Recovered: l.lead.Set.Recovered,
 	}
 	f.targetEnd, f.sendingVersion = end, f.sidecarVersion // unless the request carries the files
+	f.sendingJournal = nil
+	journal := f.journal
 	most, bare := chunkMax, !f.placed || f.truncateTo != nil
 	switch {
 	case !f.placed:
@@ -130,16 +122,16 @@ func (f *follower) planRequest() (read func() (peer.AppendRequest, error)) {
 		if err := l.markRecovered(s.Recovered); err != nil || bare {
 			return s, err
 		}
-		return f.fill(s, news, behind, most)
+		return f.fill(s, news, journal, behind, most)
 	}
 }
 
 // fill adds data to a request: the sidecar files if the follower lacks version news, and up to most bytes of frames if
 // it is behind.
-func (f *follower) fill(s peer.AppendRequest, news int, behind bool, most int) (_ peer.AppendRequest, err error) {
+func (f *follower) fill(s peer.AppendRequest, news int, journal *deliveries.Mark, behind bool, most int) (_ peer.AppendRequest, err error) {
 	l := f.l
 	if f.sidecarVersion != news {
-		if s.Files, f.skipsFile, err = f.files(); err != nil {
+		if s.Files, f.skipsFile, err = f.files(journal); err != nil {
 			return s, err
 		}
 		f.sendingVersion = news
@@ -154,7 +146,7 @@ func (f *follower) fill(s peer.AppendRequest, news int, behind bool, most int) (
 	if err != nil || max(s.At.End, s.Chunk.Next) < committed {
 		// A consumer position past the follower's log end would hide new records if that follower became leader
 		// (RS-15).
-		s.Files, f.sums, f.sendingVersion = nil, nil, f.sidecarVersion
+		s.Files, f.sums, f.sendingJournal, f.sendingVersion = nil, nil, nil, f.sidecarVersion
 	}
 	return s, err
 }
@@ -181,13 +173,14 @@ func (f *follower) applyResponse(a *peer.AppendResponse, cut *commitlog.LogEnd) 
 	if a.Status != peer.AppendDone {
 		f.sums = nil // the follower did not store the files
 	}
+	journalGrew := f.noteJournal(a)
 	switch a.Status {
 	case peer.AppendDone:
 		if f.truncateTo != nil && f.truncateTo.Salt == 0 && *f.truncateTo != invalidPlace() { // not truncated to a common position, so probe again
 			f.placed, f.truncateTo, f.nearEnd = false, nil, false
 			return false
 		}
-		rest = f.placed && a.LogEnd == f.place && f.sidecarVersion == f.sendingVersion // no progress, so an immediate retry would spin
+		rest = f.placed && a.LogEnd == f.place && f.sidecarVersion == f.sendingVersion && !journalGrew // no progress, so an immediate retry would spin
 		if f.sidecarVersion != f.sendingVersion {
 			f.noteSidecarsSent()
 		}
@@ -217,76 +210,4 @@ func (f *follower) applyResponse(a *peer.AppendResponse, cut *commitlog.LogEnd) 
 	}
 	f.confirmed = f.place.End // may decrease, if its disk lost records
 	return rest
-}
-
-// noteSidecarsSent records whether the follower got all sidecar files. If not, it schedules another read. Caller holds
-// the leader's lock.
-func (f *follower) noteSidecarsSent() {
-	if !f.skipsFile {
-		f.skippedUpdates = 0
-		return
-	}
-	f.skippedUpdates++
-	f.l.SidecarChanged()
-}
-
-// files returns the sidecar files that differ on the follower. It skips unreadable files, because commits and
-// leadership transfers must not wait for them.
-func (f *follower) files() (out []peer.Sidecar, skipped bool, err error) {
-	l := f.l
-	files, err := ReadSidecars(l.n.opts.FS, l.dir)
-	if skipped = errors.Is(err, errSidecarUnreadable); skipped {
-		l.n.warn.Warn(l.n.opts.Logger, "beside "+l.key.String(), "leader cannot read a consumer position or fan-out cursor, so it is not replicated",
-			"topic", l.key.Topic, "partition", l.key.Partition, "err", err)
-		err = nil
-	}
-	return f.changed(files), skipped, err
-}
-
-// changed returns the files that differ on the follower, and assumes that the follower will receive them.
-func (f *follower) changed(files []peer.Sidecar) (out []peer.Sidecar) {
-	for _, file := range files {
-		if sum := crc32.ChecksumIEEE(file.Data); f.sums[file.Name] != sum {
-			if f.sums == nil {
-				f.sums = map[string]uint32{}
-			}
-			f.sums[file.Name] = sum
-			out = append(out, file)
-		}
-	}
-	return out
-}
-
-var errSidecarUnreadable = errors.New("a position or cursor cannot be read")
-
-// ReadSidecars reads the sidecar files in a partition's directory. If a file is unreadable, it returns the other files
-// together with the error.
-func ReadSidecars(fsys disk.FS, dir string) (out []peer.Sidecar, err error) {
-	infos, err := fsys.List(dir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, nil // an empty log has no directory
-	}
-	if err != nil {
-		return nil, err
-	}
-	var unread error
-	for _, i := range infos {
-		if !IsSidecar(i.Name) || i.Size > fileMax || len(out) == filesMax {
-			continue
-		}
-		b, err := disk.ReadFile(fsys, path.Join(dir, i.Name), fileMax)
-		switch {
-		case err == nil:
-			out = append(out, peer.Sidecar{Name: i.Name, Data: b})
-		case !errors.Is(err, fs.ErrNotExist):
-			unread = fmt.Errorf("%w: %w", errSidecarUnreadable, err)
-		}
-	}
-	return out, unread
-}
-
-// IsSidecar reports whether a file in a partition's directory is a sidecar file that is replicated. Consumer positions
-// and fan-out cursors are, and the log's own files are not.
-func IsSidecar(name string) bool {
-	return model.PathElement(name) == nil && (strings.HasSuffix(name, ".position") || strings.HasSuffix(name, ".offset"))
 }

@@ -213,7 +213,7 @@ func TestRS10LateStepBringsNoOldPositionBack(t *testing.T) {
 		}
 		c.Take(late)
 		pass(time.Minute)
-		if b, err := disk.ReadFile(sim, name, fileMax); string(b) != "new" {
+		if b, err := disk.ReadFile(sim, name, fileBytesMax); string(b) != "new" {
 			p.t.Errorf("the copy has %q, %v", b, err)
 		}
 	})

@@ -43,6 +43,7 @@ type pair struct {
 	hold   chan struct{} // changes of the record wait for it; nil = they do not
 	hear   func(to string, s *peer.AppendRequest) error
 	calls  int
+	older  bool // the followers respond like a release without delivery state
 }
 
 // inBubble runs f with a partition whose record has the epoch 5 and a as its leader.
@@ -180,7 +181,7 @@ const callsMax = 5000
 func (p *pair) Replicate(ctx context.Context, to string, steps []peer.AppendRequest) ([]peer.AppendResponse, error) {
 	p.mu.Lock()
 	p.calls++
-	c, hear, calls := p.copies[to], p.hear, p.calls
+	c, hear, calls, older := p.copies[to], p.hear, p.calls, p.older
 	p.mu.Unlock()
 	if calls > callsMax {
 		clock.Sleep(ctx, clock.Real(), time.Second)
@@ -195,7 +196,9 @@ func (p *pair) Replicate(ctx context.Context, to string, steps []peer.AppendRequ
 				return nil, err
 			}
 		}
-		answers[i] = c.Take(&steps[i])
+		if answers[i] = c.Take(&steps[i]); older {
+			answers[i].Deliveries = nil
+		}
 	}
 	return answers, nil
 }

@@ -2,13 +2,9 @@ package replica
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
-	"path"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/clock"
@@ -16,58 +12,8 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/cluster/peer"
 	"github.com/narad-mq/narad/internal/queue/lease"
-	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/storage/deliveries"
 )
-
-// handOverFile is the sidecar file that holds the queue state from a leadership transfer until the new leader starts.
-const handOverFile = "handover"
-
-// handOverMax is the maximum size of that file, enough for about 100,000 leases.
-const handOverMax = peer.AppendBytesMax
-
-// TransfersQueue reports whether a request transfers the queue state to the follower.
-func TransfersQueue(s *peer.AppendRequest) bool {
-	return slices.ContainsFunc(s.Files, func(f peer.Sidecar) bool { return f.Name == handOverFile })
-}
-
-// transferState is the JSON content of handOverFile.
-type transferState struct {
-	Epoch uint64       `json:"epoch"` // the epoch at which the successor will lead
-	Queue *lease.State `json:"queue"`
-}
-
-// at returns the queue state for a leader that starts at epoch. It returns nil for any epoch but the intended one,
-// because the transfer may have failed and the old leader may have continued.
-func (l *transferState) at(epoch uint64) *lease.State {
-	if l.Epoch != epoch {
-		return nil
-	}
-	return l.Queue
-}
-
-// TransferredQueue returns the queue state that the previous leader transferred for this epoch. The state is nil if there was no
-// transfer, or the file is damaged. The caller calls done after loading the state, so that it is used only once.
-func TransferredQueue(fsys disk.FS, dir string, epoch uint64) (queue *lease.State, done func() error, err error) {
-	name := path.Join(dir, handOverFile)
-	b, err := disk.ReadFile(fsys, name, handOverMax)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, func() error { return nil }, nil
-	}
-	if errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) {
-		return nil, nil, fmt.Errorf("take over delivery state: %w", err) // a retry may get a file descriptor
-	}
-	done = func() error {
-		if err := fsys.Remove(name); err != nil {
-			return fmt.Errorf("take over delivery state: %w", err)
-		}
-		return nil
-	}
-	var l transferState
-	if err != nil || json.Unmarshal(b, &l) != nil {
-		return nil, done, nil // the consumer positions suffice; some messages are redelivered
-	}
-	return l.at(epoch), done, nil
-}
 
 // Successor returns the node to which a leader transfers leadership at shutdown: the first in-sync follower for which
 // able returns true. It returns false if there is none.
@@ -240,20 +186,28 @@ var errNoRaftContact = errors.New("the successor has no contact with the Raft le
 
 // sendState has the successor store the sidecar files and the queue state.
 func (l *Leader) sendState(f *follower, set *model.ReplicaSet, queue *lease.State) error {
+	l.mu.Lock()
+	journal := f.journal
+	l.mu.Unlock()
+	files, part := l.filesInTime(journal)
 	s := peer.AppendRequest{
 		Topic: l.key.Topic, Partition: l.key.Partition, Incarnation: l.id, Epoch: set.Epoch, Volume: f.volume.Instance,
-		At: f.place, Committed: l.log.End(), Files: f.changed(l.filesInTime()), Recovered: set.Recovered,
+		At: f.place, Committed: l.log.End(), Files: append(f.changed(files), part...), Recovered: set.Recovered,
 	}
 	if queue != nil {
-		b, err := json.Marshal(transferState{Epoch: set.Epoch + 1, Queue: queue})
+		room := handOverMax
+		for _, file := range s.Files {
+			room -= len(file.Data)
+		}
+		b, fits, err := transferState{Epoch: set.Epoch + 1, Queue: queue}.encode(journal == nil, room)
 		if err != nil {
 			return err
 		}
-		if len(b) <= handOverMax {
+		if fits {
 			s.Files = append(s.Files, peer.Sidecar{Name: handOverFile, Data: b})
 		} else {
 			l.n.opts.Logger.Warn("too many leases to transfer; their messages are redelivered, as after a failover",
-				"topic", l.key.Topic, "partition", l.key.Partition, "leases", len(queue.Leases), "bytes", len(b), "max_bytes", handOverMax)
+				"topic", l.key.Topic, "partition", l.key.Partition, "leases", len(queue.Leases), "bytes", len(b))
 		}
 	}
 	answers, err := f.link.sendTransfer(s)
@@ -282,15 +236,18 @@ func (k *link) sendTransfer(s peer.AppendRequest) ([]peer.AppendResponse, error)
 	return answers, err
 }
 
-// filesInTime returns the sidecar files, or nil if reading takes longer than readMax. The partition is paused
-// meanwhile.
-func (l *Leader) filesInTime() []peer.Sidecar {
-	var files []peer.Sidecar
-	read := func() { files, _ = ReadSidecars(l.n.opts.FS, l.dir) } // a failing disk must not prevent the transfer
-	if !clock.Within(l.n.opts.Clock, readMax, read) {
-		return nil
+// filesInTime returns the sidecar files and the next part of the delivery state for a follower at journal, or nothing if
+// reading takes longer than readMax. The partition is paused meanwhile.
+func (l *Leader) filesInTime(journal *deliveries.Mark) (_, _ []peer.Sidecar) {
+	var files, part []peer.Sidecar
+	read := func() { // a failing disk must not prevent the transfer
+		part, _, _ = l.nextPart(journal)
+		files, _ = ReadSidecars(l.n.opts.FS, l.dir)
 	}
-	return files
+	if !clock.Within(l.n.opts.Clock, readMax, read) {
+		return nil, nil
+	}
+	return files, part
 }
 
 // invalidateTransfer increments the epoch, so that the successor never uses queue state that it may have stored; this

@@ -69,7 +69,7 @@ func (r *Router) Peek(ctx context.Context, view *model.TopicView, partition int,
 		}
 		err := t.visit(ctx, p, func(ctx context.Context, b peer.QueueManager, id model.PartitionID) error {
 			got, err := b.Peek(ctx, id, q)
-			if err != nil {
+			if err != nil || q.Delayed && !got.Delayed { // a leader of an older release has no delayed messages
 				return err
 			}
 			for i := range got.Messages {

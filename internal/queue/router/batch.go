@@ -13,7 +13,7 @@ import (
 const (
 	// fillFor is the time after which no further leader is asked to fill a batch that has messages.
 	fillFor = 500 * time.Millisecond
-	// fillLeaseMin is the shortest visibility timeout that leaves time for both fillFor and a hung leader.
+	// fillLeaseMin is the shortest lease that leaves time for both fillFor and a hung leader.
 	fillLeaseMin = 2 * time.Second
 )
 

@@ -136,7 +136,7 @@ func (r *Router) gather(ctx context.Context, to *route, req model.ConsumeRequest
 		return nil, err
 	}
 	now := r.now()
-	fills := to.view.VisibilityTimeoutMS >= fillLeaseMin.Milliseconds() && now >= to.fillDue.Load()
+	fills := req.Terms.Or(time.Duration(to.view.VisibilityTimeoutMS)*time.Millisecond) >= fillLeaseMin && now >= to.fillDue.Load()
 	skip := make([]bool, 1+len(to.others))
 	skip[self] = local == nil
 	var leasedAt int64 // no lease of the batch is older

@@ -7,16 +7,18 @@ import (
 	"strconv"
 	"unicode/utf8"
 
+	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/rawjson"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
 // batch is the body of a batch produce.
 type batch struct {
-	origin  string // needs no escaping; "" = the target does not support origins
-	topicID string // the model.TargetID of the only topic that may accept it; "" = any
-	opaque  bool   // payloads go in base64 even if they are JSON
-	body    []byte
+	origin   string // needs no escaping; "" = the target does not support origins
+	topicID  string // the model.TargetID of the only topic that may accept it; "" = any
+	opaque   bool   // payloads go in base64 even if they are JSON
+	untraced bool   // trace contexts are left out
+	body     []byte
 }
 
 // encode makes the body of as many records as fit into limit bytes, at least one, and returns how many.
@@ -48,7 +50,7 @@ func (b *batch) appendMessage(dst []byte, r *commitlog.Stored) []byte {
 		dst = strconv.AppendInt(append(dst, `,"source_time_ms":`...), r.CommittedAt, 10)
 		dst = append(dst, ',')
 	}
-	if attrs := r.Attrs.Remote(); len(attrs) > 0 { // a target that does not know them rejects the message (FMT-27)
+	if attrs := b.attributes(r); len(attrs) > 0 { // a target that does not know them rejects the message (FMT-27)
 		dst = append(rawjson.AppendBase64(append(dst, `"attributes":`...), attrs), ',')
 	}
 	switch {
@@ -64,6 +66,21 @@ func (b *batch) appendMessage(dst []byte, r *commitlog.Stored) []byte {
 	}
 	dst = base64.StdEncoding.AppendEncode(append(dst, `"payload_encoding":"base64","payload":"`...), r.Payload)
 	return append(dst, `"}`...)
+}
+
+// attributes returns what the target gets of a record's attributes. Without an origin it takes none, and
+// a trace context, which no producer asked for, is no reason to stop the link.
+func (b *batch) attributes(r *commitlog.Stored) model.Attributes {
+	attrs := r.Attrs.Remote()
+	if b.untraced || b.origin == "" {
+		return attrs.With(model.TagTrace, nil)
+	}
+	return attrs
+}
+
+// onlyTraced reports whether a trace context is all that a record sends besides key and payload.
+func onlyTraced(r *commitlog.Stored) bool {
+	return r.Attrs.Get(model.TagTrace) != nil && r.Attrs.Remote().With(model.TagTrace, nil) == nil
 }
 
 func needsEscape(c byte) bool { return c < ' ' || c > '~' || c == '"' || c == '\\' }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/remote/remote"
@@ -130,6 +131,8 @@ func (ln *lane) sendBatch(ctx context.Context, r *route, recs []*commitlog.Store
 			return 0, ln.narrowCut(ctx, r, recs[:n], f)
 		case !state.ofRecord():
 			return 0, err
+		case f.Class == remote.RejectedRecord && !f.ByProxy && !b.untraced && slices.ContainsFunc(recs[:n], onlyTraced):
+			b.untraced = true // the target may be of a release without attributes
 		case n > 1 && f.Index >= 0 && f.Index < n:
 			n = max(f.Index, 1)
 		case n > 1:

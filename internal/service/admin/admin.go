@@ -14,6 +14,7 @@ package admin
 import (
 	"cmp"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/clock"
@@ -37,6 +38,10 @@ type Options struct {
 	Nodes     Nodes
 	Duties    Duties
 	Leader    Leader
+	Redrives  Redrives
+
+	// FormatHeldBack returns a model.HeldBackError while a member is too old for a data format; nil = none is.
+	FormatHeldBack func(model.DataFormat) error
 
 	Secured bool          // security.enabled; without it every caller counts as root (AUTH-13)
 	Timeout time.Duration // of one change; after it the outcome is unknown (SRV-2)
@@ -49,6 +54,8 @@ type Service struct {
 	Options
 	errorLog  *telemetry.Limiter
 	usersLock chan struct{} // held while the leader checks and applies a change of users
+
+	redriveSteps sync.Mutex // held while the leader applies a step of a redrive
 }
 
 // New returns the service of one node.

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -21,9 +22,9 @@ func (s *Service) AlterTopic(ctx context.Context, by request.Caller, name string
 		return topic, err
 	}
 	defer s.Leader.WaitUntilShown(ctx)
-	denied := s.mayManage(by, name)
+	denied := cmp.Or(s.mayManage(by, name), s.checkFormat(req.TopicSettings))
 	if err = denied; err == nil {
-		topic, err = alterTopic().run(ctx, s, by, peer.Change{Topic: name}, req)
+		topic, err = alterTopic().run(ctx, s, by, peer.Change{Topic: name, Force: req.AllowCycle}, req)
 	}
 	groups := req.Groups()
 	if err == nil {
@@ -59,7 +60,7 @@ func (s *Service) auditAlter(by request.Caller, topic string, groups []string, s
 func alterTopic() change[topics.AlterRequest, model.Topic] {
 	return change[topics.AlterRequest, model.Topic]{op: noderpc.OpAlterTopic, name: "alter topic", status: 200,
 		apply: func(s *Service, ctx context.Context, ch peer.Change, req topics.AlterRequest) (topic model.Topic, err error) {
-			req.Caller = ch.Caller
+			req.Caller, req.AllowCycle = ch.Caller, ch.Force
 			applied := 0
 			for _, step := range req.Steps() {
 				if topic, err = shown(s.Topics.Alter(ctx, ch.Topic, step)); err != nil {

@@ -56,7 +56,7 @@ func changes() []server {
 	return []server{
 		createTopic(), alterTopic(), deleteTopic(), attach(), checkRemoteChild(), attachRemoteChild(), detach(),
 		pauseChild(), resumeChild(), skipRecord(), writeRemote(), createUser(), setPassword(), setGrants(), deleteUser(),
-		decommission(), changePartition(), rebalance(),
+		decommission(), changePartition(), rebalance(), startRedrive(), cancelRedrive(), stepRedrive(),
 	}
 }
 

@@ -1,9 +1,12 @@
 package admin
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"log/slog"
+	"math"
+	"slices"
 
 	"github.com/narad-mq/narad/internal/base/access"
 	"github.com/narad-mq/narad/internal/base/model"
@@ -65,8 +68,8 @@ func (s *Service) CreateTopic(ctx context.Context, by request.Caller, req Create
 	if view, ok := s.Directory.Topic(req.Parent); ok {
 		parent = &view.Topic
 	}
-	if err = by.MayCreate(req.Name, parent); err == nil {
-		topic, err = createTopic().run(ctx, s, by, peer.Change{}, req)
+	if err = cmp.Or(by.MayCreate(req.Name, parent), s.checkFormat(req.TopicSettings)); err == nil {
+		topic, err = createTopic().run(ctx, s, by, peer.Change{Force: req.AllowCycle}, req)
 	}
 	return topic, s.finish(ctx, by, "topic.create", req.Name, 201, err)
 }
@@ -74,7 +77,7 @@ func (s *Service) CreateTopic(ctx context.Context, by request.Caller, req Create
 func createTopic() change[CreateTopicRequest, model.Topic] {
 	return change[CreateTopicRequest, model.Topic]{op: noderpc.OpCreateTopic, name: "create topic", status: 201,
 		apply: func(s *Service, ctx context.Context, ch peer.Change, req CreateTopicRequest) (model.Topic, error) {
-			req.Caller = ch.Caller
+			req.Caller, req.AllowCycle = ch.Caller, ch.Force
 			topic, err := shown(s.Topics.Create(ctx, req.CreateRequest))
 			if topic.Parent == "" {
 				topic.Role = "" // absent in this one response
@@ -92,7 +95,8 @@ func shown(view *model.TopicView, err error) (model.Topic, error) {
 	return view.Shown(), nil
 }
 
-// DeleteTopic deletes a topic. With force it also abandons what its remote children have not sent (RC-13).
+// DeleteTopic deletes a topic. With force it also abandons what its remote children have not sent (RC-13),
+// and deletes a dead-letter topic that is in use.
 func (s *Service) DeleteTopic(ctx context.Context, by request.Caller, name string, force bool) error {
 	var extra []slog.Attr
 	if view, ok := s.Directory.Topic(name); ok {
@@ -117,13 +121,18 @@ func deleteTopic() change[none, none] {
 	}
 }
 
-// forced reports whether force has an effect, which it has if deleting the topic ends a remote child.
-// If so, it adds that to the attributes of the audit line.
+// forced reports whether force has an effect, which it has if deleting the topic ends a remote child or
+// takes another topic's dead-letter topic away. If so, it adds that to the attributes of the audit line.
 func (s *Service) forced(force bool, topic string, extra []slog.Attr) (bool, []slog.Attr) {
-	if view, ok := s.Directory.Topic(topic); force && ok && len(topics.Stubs(s.Directory, view)) > 0 {
+	if view, ok := s.Directory.Topic(topic); force && ok && (len(topics.Stubs(s.Directory, view)) > 0 || s.takesDeadLetters(topic)) {
 		return true, append(extra, slog.Bool("force", true))
 	}
 	return false, extra
+}
+
+func (s *Service) takesDeadLetters(topic string) bool {
+	all, _ := s.Directory.ListTopics("", math.MaxInt)
+	return len(topics.DeadLetterSources(slices.Values(all), topic)) > 0
 }
 
 // mayManage checks the caller against this node's metadata. If this node lacks the topic, the leader

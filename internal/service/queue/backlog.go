@@ -78,7 +78,7 @@ func (b *Browser) Replay(ctx context.Context, from router.PageCursor, limit int)
 	}
 	reads.Wait()
 	for i := 1; i < len(messages); i++ {
-		if size += messages[i].Content.Size(); !found[i] || size > model.PeekBytesMax {
+		if size += messages[i].Content.Size(); !found[i] || messages[i].Offset != first.Offset+int64(i) || size > model.PeekBytesMax {
 			return messages[:i], nil
 		}
 	}
@@ -88,11 +88,16 @@ func (b *Browser) Replay(ctx context.Context, from router.PageCursor, limit int)
 // Purge removes messages from one partition or from all, and writes an audit line.
 func (s *Service) Purge(ctx context.Context, by request.Caller, topic string, partition int, q model.PurgeRequest) (done model.Purged, err error) {
 	err = s.manage(ctx, by, topic, func(ctx context.Context, view *model.TopicView) (err error) {
+		if q.Leased || q.Keys { // an older leader would ignore both
+			if err := s.requireFormat3(ctx); err != nil {
+				return err
+			}
+		}
 		done, err = s.opts.Router.Purge(ctx, view, partition, q)
 		return err
 	})
 	return done, request.Audit(s.opts.Logger, by, "topic.purge", topic, 200, err, slog.Int("partition", partition), slog.Bool("storage", q.Storage),
-		slog.Int64("purged", done.Messages), slog.Int64("freed_bytes", done.FreedBytes))
+		slog.Bool("leased", q.Leased), slog.Int64("purged", done.Messages), slog.Int64("freed_bytes", done.FreedBytes))
 }
 
 // SeekRequest moves the queue position of one partition or of all to a time.

@@ -39,6 +39,11 @@ func (c *Consumer) Take(ctx context.Context, req model.ConsumeRequest) ([]model.
 		return nil, access.DeniedConsume
 	}
 	req.Topic, req.Wait = c.topic, min(req.Wait, c.s.MaxWait())
+	if req.Terms != (model.LeaseTerms{}) {
+		if err := c.s.allowTerms(ctx, &req); err != nil {
+			return nil, err
+		}
+	}
 	got, err := c.s.opts.Router.Consume(ctx, req)
 	if err != nil || len(got) == 0 {
 		return nil, err

@@ -46,9 +46,9 @@ func CheckIdempotencyKey(key string) error {
 
 func checkMessage(m *ingress.Message) error {
 	if m.IdempotencyKey == "" {
-		return CheckPayload(m.Payload)
+		return cmp.Or(CheckPayload(m.Payload), checkHeadersSize(&m.Content))
 	}
-	return cmp.Or(CheckPayload(m.Payload), CheckIdempotencyKey(m.IdempotencyKey))
+	return cmp.Or(CheckPayload(m.Payload), checkHeadersSize(&m.Content), CheckIdempotencyKey(m.IdempotencyKey))
 }
 
 // Producer is an admitted produce.
@@ -80,7 +80,7 @@ func (p *Producer) Close() {
 // One stores a message durably. With committed it also waits until consumers can get the message, and
 // returns its position. The caller must not write to the message's content again.
 func (p *Producer) One(ctx context.Context, m ingress.Message, committed bool) (ingress.Position, error) {
-	if err := cmp.Or(checkMessage(&m), p.recheck()); err != nil {
+	if err := cmp.Or(checkMessage(&m), p.applyDelay(&m), p.recheck()); err != nil {
 		return ingress.Position{}, err
 	}
 	if committed {
@@ -105,7 +105,7 @@ func (p *Producer) Many(ctx context.Context, b Batch) ([]ingress.Position, error
 		return nil, ErrTooManyMessages
 	}
 	for i := range b.Messages {
-		if err := checkMessage(&b.Messages[i]); err != nil {
+		if err := cmp.Or(checkMessage(&b.Messages[i]), p.applyDelay(&b.Messages[i])); err != nil {
 			return nil, &ingress.MessageError{Index: i, Err: err}
 		}
 	}

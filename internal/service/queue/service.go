@@ -52,6 +52,7 @@ type Router interface {
 	Offsets(ctx context.Context, view *model.TopicView, partition int, at int64) (router.Offsets, error)
 	Purge(ctx context.Context, view *model.TopicView, partition int, q model.PurgeRequest) (model.Purged, error)
 	Seek(ctx context.Context, view *model.TopicView, partition int, at int64) (router.Offsets, error)
+	Cancel(ctx context.Context, view *model.TopicView, q model.CancelRequest) error
 }
 
 // Options configures a Service.
@@ -64,6 +65,10 @@ type Options struct {
 	Clock     clock.Clock
 	Logger    *slog.Logger
 	Registry  prometheus.Registerer // nil = metrics are not exported
+
+	// RequireFormat returns nil once the cluster may use a data format; see node.Node.RequireFormat.
+	// nil = it always may.
+	RequireFormat func(context.Context, model.DataFormat) error
 }
 
 // Service serves the data plane of one node. All front ends share it, and so its limits. It starts

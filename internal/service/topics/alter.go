@@ -20,6 +20,7 @@ type AlterRequest struct {
 	Schema     json.RawMessage `json:"schema,omitempty"`              // the next version; JSON null removes the schema
 	SchemaBase *int            `json:"schema_base_version,omitempty"` // the version that must be current; 0 = none
 	Caller     access.Identity `json:"-"`
+	AllowCycle bool            `json:"-"` // as in CreateRequest
 }
 
 // SchemaGroup is the name that Groups has for a change of the schema.
@@ -42,7 +43,7 @@ func (r AlterRequest) Check() error {
 // partitions and the schema (TA-15).
 func (r AlterRequest) Steps() (steps []AlterRequest) {
 	if r.TopicSettings != (model.TopicSettings{}) {
-		steps = append(steps, AlterRequest{TopicSettings: r.TopicSettings, Caller: r.Caller})
+		steps = append(steps, AlterRequest{TopicSettings: r.TopicSettings, Caller: r.Caller, AllowCycle: r.AllowCycle})
 	}
 	if r.Partitions != 0 {
 		steps = append(steps, AlterRequest{Partitions: r.Partitions, Caller: r.Caller})
@@ -83,7 +84,7 @@ func (m *Manager) Alter(ctx context.Context, name string, r AlterRequest) (*mode
 			case step.Schema != nil:
 				return m.alterSchema(ctx, v, step)
 			}
-			return m.alterSettings(ctx, v, step.WithDefaults(m.defaults()))
+			return m.alterWithDeadLetters(ctx, v, step)
 		})
 		if err != nil {
 			return nil, err
@@ -148,6 +149,9 @@ func format2Entries(before, after *model.Topic, s model.TopicSettings) (entries 
 }
 
 func (m *Manager) alterPartitions(ctx context.Context, v *model.TopicView, n int) error {
+	if err := v.CheckGrowth(m.lookup); err != nil {
+		return err
+	}
 	if n <= v.Partitions {
 		return invalid("partitions %d, must be greater than the current %d", n, v.Partitions)
 	}

@@ -75,7 +75,7 @@ func (m *Manager) Attach(ctx context.Context, r AttachRequest) (*model.TopicView
 		if err != nil {
 			return err
 		}
-		return m.Store.Propose(ctx, catalog.LinkChild{
+		return m.proposeLink(ctx, catalog.LinkChild{
 			Parent: parent.Name, ParentID: parent.ID, Child: child.Name, ChildID: child.ID,
 			Epoch: newEpoch(), DelayMS: r.DelayMS, Offsets: offsets,
 		})
@@ -174,7 +174,7 @@ func (m *Manager) createUnder(ctx context.Context, by *access.Caller, r CreateRe
 		return nil, err
 	}
 	if r.Partitions == 0 {
-		rec.Partitions = parent.Partitions
+		rec.Partitions = max(parent.Partitions, rec.MinPartitions())
 	}
 	offsets, err := m.attachPoint(ctx, parent)
 	if err != nil {

@@ -25,6 +25,7 @@ import (
 // change, so the manager's result can be used at once.
 type Store interface {
 	Topic(name string) (*model.TopicView, bool)
+	Range(f func(*model.TopicView) bool)
 	NameTaken(name string) (existing string, ok bool)
 	// LatestSchema is the newest version of a topic's schema; version 0 = none.
 	LatestSchema(topic string) (doc []byte, version int, err error)
@@ -78,6 +79,8 @@ type CreateRequest struct {
 	Parent  string          `json:"parent,omitempty"`          // the topic it becomes a child of
 	DelayMS int64           `json:"fanout_delay_ms,omitempty"` // of a child
 	Caller  access.Identity `json:"-"`                         // becomes the owner
+	// AllowCycle accepts a dead-letter topic from which messages come back to this topic (Q-7).
+	AllowCycle bool `json:"-"`
 }
 
 // Create creates a topic, places its partitions and registers its schema in one entry. The topic is usable when
@@ -124,15 +127,34 @@ func (m *Manager) tryCreate(ctx context.Context, r CreateRequest, rec model.Topi
 	if err := m.checkNameFree(rec.Name); err != nil {
 		return nil, err
 	}
-	if r.Parent != "" {
-		return m.createUnder(ctx, by, r, rec)
+	var view *model.TopicView
+	create := func() (err error) {
+		if r.Parent != "" {
+			view, err = m.createUnder(ctx, by, r, rec)
+		} else {
+			view, err = m.createStandalone(ctx, rec, r.Schema)
+		}
+		return err
 	}
+	if rec.MaxDeliveries == 0 && rec.DeadLetterTopic == "" {
+		err = create()
+		return view, err
+	}
+	if parent := m.lookup(r.Parent); parent != nil && r.Partitions == 0 {
+		rec.Partitions = parent.Partitions
+	}
+	err = m.withDeadLetterTopic(ctx, by, &rec, r.Parent, r.AllowCycle, create)
+	return view, err
+}
+
+// createStandalone creates a topic without a parent. schema may be nil.
+func (m *Manager) createStandalone(ctx context.Context, rec model.Topic, schema json.RawMessage) (*model.TopicView, error) {
 	placed, done, err := m.place(ctx, &rec, rec.Partitions, nil, createdUnplaced)
 	if err != nil {
 		return nil, err
 	}
 	defer done()
-	if err := m.proposeCreate(ctx, catalog.CreateLinkedTopic{Topic: rec, Schema: r.Schema}, placed); err != nil {
+	if err := m.proposeCreate(ctx, catalog.CreateLinkedTopic{Topic: rec, Schema: schema}, placed); err != nil {
 		return nil, err
 	}
 	view := &model.TopicView{Topic: rec, Owners: make([]string, rec.Partitions)}
@@ -157,9 +179,10 @@ func (m *Manager) newTopic(r CreateRequest) (model.Topic, error) {
 	if err := model.ValidateTopicName(r.Name); err != nil {
 		return rec, invalid("%w", err)
 	}
+	settingsErr := rec.Set(r.WithDefaults(m.defaults()))
 	err := cmp.Or(
-		checkRange("partitions", rec.Partitions, model.PartitionsMin, m.Defaults.MaxPartitions),
-		rec.Set(r.WithDefaults(m.defaults())),
+		checkRange("partitions", rec.Partitions, rec.MinPartitions(), m.Defaults.MaxPartitions),
+		settingsErr,
 		checkParent(r),
 	)
 	return rec, err

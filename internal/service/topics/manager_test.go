@@ -127,7 +127,7 @@ func TestCreateTC1(t *testing.T) {
 	}
 	want := model.Topic{
 		Name: "orders", ID: v.ID, Partitions: 3, RetentionMS: 604_800_000, VisibilityTimeoutMS: 30_000,
-		MaxInFlight: 1024, MaxAckedAhead: 1024, CreatedAt: 1_700_000_000, Owner: "alice",
+		MaxInFlight: 131072, MaxAckedAhead: 131072, CreatedAt: 1_700_000_000, Owner: "alice",
 	}
 	if !reflect.DeepEqual(v.Topic, want) {
 		t.Errorf("created %+v, want %+v (no role)", v.Topic, want)
@@ -297,7 +297,7 @@ func TestAlterTA1(t *testing.T) {
 	if v.RetentionMS != 7_200_000 || v.MaxInFlight != 9 || v.MaxAckedAhead != 6 || v.Partitions != 5 || v.OwnerOf(4) != node || v.ID != created.ID {
 		t.Errorf("%+v", v)
 	}
-	if v, err = g.Alter(ctx, "t", AlterRequest{Partitions: 0, TopicSettings: settings{MaxInFlight: ptr(0)}}); err != nil || v.MaxInFlight != 1024 || v.Partitions != 5 {
+	if v, err = g.Alter(ctx, "t", AlterRequest{Partitions: 0, TopicSettings: settings{MaxInFlight: ptr(0)}}); err != nil || v.MaxInFlight != 131072 || v.Partitions != 5 {
 		t.Errorf("0 sets the default cap and leaves the partitions: %+v, %v", v, err)
 	}
 	if v, err = g.Alter(ctx, "t", AlterRequest{TopicSettings: settings{RetentionMS: ptr(int64(0))}}); err != nil || v.RetentionMS != 0 {

@@ -12,7 +12,6 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/access"
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/cluster/peer"
 	"github.com/narad-mq/narad/internal/remote/remote"
 )
@@ -27,7 +26,8 @@ func (m *Manager) Delete(ctx context.Context, name string, caller access.Identit
 	return m.delete(ctx, name, caller, false)
 }
 
-// Abandon is Detach, or Delete if child is "", even if remote children have unsent messages (RC-13).
+// Abandon is Detach, or Delete if child is "", even if remote children have unsent messages (RC-13), or the
+// topic is a dead-letter topic.
 func (m *Manager) Abandon(ctx context.Context, topic, child string, caller access.Identity) error {
 	if child == "" {
 		return m.delete(ctx, topic, caller, true)
@@ -58,7 +58,7 @@ func (m *Manager) remove(ctx context.Context, v *model.TopicView, caller access.
 			return err
 		}
 	}
-	if err := m.Store.Propose(ctx, catalog.RemoveTopic{Name: v.Name, ID: v.ID}); err != nil {
+	if err := m.proposeRemove(ctx, v, force); err != nil {
 		return err
 	}
 	if len(stubs) > 0 && !left.none() {

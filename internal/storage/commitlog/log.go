@@ -48,6 +48,9 @@ type Options struct {
 	// Retention returns how long records are currently kept; 0 keeps them forever. Each Sweep calls it
 	// under the log's write lock.
 	Retention func() time.Duration
+	// Keep returns an offset from which Sweep and Purge delete nothing; nil = there is none. It is called
+	// under the log's write lock.
+	Keep func() int64
 }
 
 // Log is the log of one partition. It is safe for concurrent use.

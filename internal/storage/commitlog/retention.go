@@ -74,7 +74,7 @@ func (l *Log) DropBefore(oldest int64) error {
 // Sweep, it fails while any file remains, including one from an earlier call. The segments that it reports
 // are no longer readable even then.
 func (l *Log) Purge(before int64) (Swept, error) {
-	swept, err := l.drop(func() int { return l.below(min(before, l.hwm.Load())) })
+	swept, err := l.drop(func() int { return l.below(min(before, l.deletable())) })
 	if err != nil {
 		return swept, err
 	}
@@ -136,10 +136,18 @@ func (l *Log) expired(now time.Time) (n int) {
 	if a := l.view.active(); l.tail.poison == nil && a.size > 0 && a.first < cutoff && l.next.Load() == committed {
 		l.roll(committed)
 	}
-	for segs := l.view.segs; n < len(segs)-1 && segs[n].last < cutoff && segs[n+1].base <= committed; {
+	for segs := l.view.segs; n < len(segs)-1 && segs[n].last < cutoff && segs[n+1].base <= l.deletable(); {
 		n++
 	}
 	return n
+}
+
+// deletable returns the offset below which the leader may delete records. Caller holds write.
+func (l *Log) deletable() int64 {
+	if l.opt.Keep == nil {
+		return l.hwm.Load()
+	}
+	return min(l.hwm.Load(), l.opt.Keep())
 }
 
 // below returns the number of segments that end at or before oldest. If all do, it starts an empty segment

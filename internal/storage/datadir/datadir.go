@@ -24,6 +24,7 @@ const (
 	Restored  = "restored"        // names the backup that was restored; empty until the restore is complete
 	Metastore = "metastore"       // replicated metadata
 	WAL       = "ingress/produce" // ingress write-ahead log
+	Keys      = "keys"            // scratch files of the index of idempotency keys
 	topics    = "topics"          // partition logs, by topic
 )
 

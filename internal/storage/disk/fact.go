@@ -17,7 +17,7 @@ const FactSize = 16
 //	+---------+--------------------+---------+
 //
 // The CRC covers the 12 bytes before it. Magics in use: NHW1 (hwm), NCP1
-// (dispatch.checkpoint).
+// (dispatch.checkpoint), NKC1 (keys-cleared.offset).
 func EncodeFact(magic [4]byte, v int64) (b [FactSize]byte) {
 	copy(b[:4], magic[:])
 	binary.BigEndian.PutUint64(b[4:12], uint64(v))

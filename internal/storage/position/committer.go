@@ -16,6 +16,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/base/workers"
+	"github.com/narad-mq/narad/internal/storage/deliveries"
 	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
@@ -37,6 +38,8 @@ type Options struct {
 	// MaxFiles bounds the descriptors held open; a quarter of the soft RLIMIT_NOFILE is a good value. 0,
 	// or a value above FilesMax, means FilesMax.
 	MaxFiles int
+	// Format returns the newest data format that may be written; nil = format 2.
+	Format func() model.DataFormat
 }
 
 // Source is the live state of a partition.
@@ -44,7 +47,7 @@ type Source interface {
 	// Position returns the current state, with its runs appended to dst[:0]. ok is false if the partition
 	// is gone. The committer calls it, and it may take the partition's lock.
 	Position(dst []model.Run) (pos model.Position, ok bool)
-	// Written reports that the file now holds the last result of Position. It must not take any lock that
+	// Written reports that the position file or the journal has changed. It must not take any lock that
 	// Position takes.
 	Written()
 }
@@ -143,6 +146,7 @@ func newCommitter(opts Options) *Committer {
 // Dirty. The package comment describes the lock that Load and Track must be called under.
 func (c *Committer) Track(k model.PartitionKey, dir string, inc model.Incarnation, src Source) *Tracked {
 	t := &Tracked{c: c, key: k, dir: dir, inc: inc, src: src}
+	t.journal.Writer = deliveries.Writer{FS: c.opts.FS, Dir: dir, Incarnation: inc}
 	t.turn = (int64(crc32.ChecksumIEEE([]byte(k.Topic))) + int64(k.Partition)) % c.turns
 	if info, err := c.opts.FS.Stat(dir); err == nil {
 		t.file.dirID = info.ID // a directory that appears there later is not ours
@@ -261,6 +265,7 @@ func (c *Committer) finish() error {
 	bounded := func(t *Tracked, do func(*Tracked) error) {
 		err := errStuck
 		if len(hung) < stuckAtEnd {
+			c.work.scratch.closing = true
 			err = do(t)
 		}
 		if errors.Is(err, errStuck) {

@@ -27,10 +27,13 @@
 //
 // # Limits
 //
-// A partition has at most max_acked_ahead_per_partition + max_in_flight_per_partition runs (package
-// lease), 2,048 by default. Each takes 2 to 20 bytes, so the file stays under 96 KiB; with a single gap it
-// has 8 KiB. A slot has at most 1 MiB, which is room for 52,000 runs of any length. Of a larger set only
-// the lowest offsets are stored, and the rest are redelivered after a restart.
+// The caps of package lease bound the number of runs. A run takes 2 to 20 bytes, and at most 4 if it and
+// its gap are each shorter than 16,384 offsets. With a single gap the file has 8 KiB.
+//
+// From data format 3 on, a slot has up to 2.5 MiB, which is room for 131,072 runs of any length and for
+// 655,000 runs of 4 bytes. In format 2 it has up to 1 MiB, the most that an older release reads. That is
+// room for 262,000 runs of 4 bytes, and for any 120,000 runs that span fewer than 10^13 offsets. Of a
+// larger set only the lowest offsets are stored, which is logged; the rest are redelivered after a restart.
 //
 // # Write order and sync points
 //
@@ -42,6 +45,12 @@
 // tick. Once per interval D each written partition is synced and its slots swap roles. A failed sync
 // leaves the anchor unchanged, and the window is rewritten in full before the next sync. Close writes and
 // syncs everything outstanding.
+//
+// # The journal of deliveries
+//
+// The committer also writes the partition's journal (package deliveries), with the same ticks and syncs. A
+// changed entry waits for one tick and is dropped if its message is settled by then. A tick in which only
+// entries changed does not write the position.
 //
 // # Files that hang or fail
 //

@@ -26,7 +26,12 @@ func (f *flushes) waiting() bool { return f.synced.Load() < f.asked.Load() }
 func (t *Tracked) Flush(ctx context.Context) error {
 	mine := t.flushes.asked.Add(1)
 	t.Dirty()
-	for t.flushes.synced.Load() < mine {
+	return t.await(ctx, &t.flushes, mine)
+}
+
+// await waits until f has caught up with call number mine.
+func (t *Tracked) await(ctx context.Context, f *flushes, mine uint64) error {
+	for f.synced.Load() < mine {
 		if t.flushes.forgotten.Load() {
 			return t.failure(model.ErrLogClosed)
 		}

@@ -11,15 +11,16 @@ import (
 
 // Shape of a slot; see the package comment. Sizes and offsets are in bytes.
 const (
-	pageSize   = 4096
-	slotMax    = 1 << 20 // header and body
-	slotMagic  = "NPO1"
-	slotHeader = 40                   // where the body is
-	bodyMax    = slotMax - slotHeader // of runs
-	runMin     = 2                    // of the shortest run
-	runMax     = 2 * binary.MaxVarintLen64
-	offsetMax  = int64(1) << 62  // offsets on disk are below it
-	seqMax     = uint64(1) << 63 // and so is a slot's seq
+	pageSize     = 4096
+	slotMax      = 1 << 20                   // header and body, in data format 2
+	largeSlotMax = 131_072*runMax + pageSize // the same from data format 3 on
+	bodyMax      = largeSlotMax - slotHeader // of runs
+	slotMagic    = "NPO1"
+	slotHeader   = 40 // where the body is
+	runMin       = 2  // of the shortest run
+	runMax       = 2 * binary.MaxVarintLen64
+	offsetMax    = int64(1) << 62  // offsets on disk are below it
+	seqMax       = uint64(1) << 63 // and so is a slot's seq
 )
 
 // slot is one decoded position.
@@ -27,6 +28,7 @@ type slot struct {
 	seq         uint64
 	incarnation model.Incarnation
 	pos         model.Position
+	large       bool // it may be encoded in up to largeSlotMax bytes
 }
 
 // append appends the encoded slot to dst, padded with zeros to whole pages.
@@ -41,11 +43,15 @@ func (s slot) append(dst []byte) []byte {
 	dst = append(dst, id[:]...)
 	dst = be.AppendUint64(dst, 0) // runs and length
 	runs, end := 0, s.pos.Committed+1
+	limit := slotMax
+	if s.large {
+		limit = largeSlotMax
+	}
 	var pair [runMax]byte
 	for _, r := range s.pos.Ahead {
 		p := binary.AppendUvarint(pair[:0], uint64(r.Start-end))
 		p = binary.AppendUvarint(p, uint64(r.End-r.Start))
-		if len(dst)-from+len(p) > slotMax {
+		if len(dst)-from+len(p) > limit {
 			break
 		}
 		dst = append(dst, p...)
@@ -61,6 +67,9 @@ func (s slot) append(dst []byte) []byte {
 	}
 	return dst
 }
+
+// slotRuns returns the number of runs in an encoded slot.
+func slotRuns(b []byte) int { return int(binary.BigEndian.Uint32(b[32:])) }
 
 // slotPages returns the number of pages of the slot that begins with b, or 1 if the header is invalid.
 func slotPages(b []byte) int64 {
@@ -101,6 +110,7 @@ func decodeSlot(b []byte) (s slot, written bool, err error) {
 		seq:         be.Uint64(b[8:]),
 		incarnation: model.IncarnationFromBytes([8]byte(b[24:32])),
 		pos:         model.Position{Committed: int64(be.Uint64(b[16:]))},
+		large:       len(b) > slotMax,
 	}
 	if s.seq >= seqMax || s.pos.Committed < -1 || s.pos.Committed >= offsetMax {
 		return slot{}, true, corrupt("slot seq %d, committed %d: out of range", s.seq, s.pos.Committed)

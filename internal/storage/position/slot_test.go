@@ -120,8 +120,8 @@ func TestSlotLimits(t *testing.T) {
 		{"default caps", 2048, 1, 1, 2048, 2},
 		{"default caps, a million acked between two", 2048, 1, 1 << 20, 2048, 3},
 		{"default caps, any offsets", 2048, 1 << 50, 1 << 50, 2048, 9},
-		{"exactly full", bodyMax / 2, 1, 1, bodyMax / 2, slotMax / pageSize},
-		{"one run too many", bodyMax/2 + 1, 1, 1, bodyMax / 2, slotMax / pageSize},
+		{"exactly full", (slotMax - slotHeader) / 2, 1, 1, (slotMax - slotHeader) / 2, slotMax / pageSize},
+		{"one run too many", (slotMax-slotHeader)/2 + 1, 1, 1, (slotMax - slotHeader) / 2, slotMax / pageSize},
 	} {
 		pos := model.Position{Committed: -1, Ahead: runs(c.n, c.gap, c.leng)}
 		b := slot{seq: 1, pos: pos}.append(nil)
@@ -166,7 +166,7 @@ func FuzzSlot(f *testing.F) {
 	f.Add([]byte{}, true)
 	f.Add(b[:30], false)
 	f.Fuzz(func(t *testing.T, in []byte, sum bool) {
-		if pages := slotPages(in); pages < 1 || pages > slotMax/pageSize {
+		if pages := slotPages(in); pages < 1 || pages > largeSlotMax/pageSize {
 			t.Fatalf("%d pages", pages)
 		}
 		if sum && len(in) >= slotHeader { // let the mutator behind the CRC

@@ -51,7 +51,7 @@ func (c *Committer) syncDue(now time.Time) {
 			return false
 		}
 		since, waiting := t.waiting()
-		if waiting && (t.turn == turn || t.flushes.waiting() || now.Sub(since) >= c.opts.Interval) {
+		if waiting && (t.turn == turn || t.flushes.waiting() || t.journalFlushes.waiting() || now.Sub(since) >= c.opts.Interval) {
 			err := c.runBounded(t, t.sync)
 			c.backOffOnError(t, now, err)
 			if errors.Is(err, errStuck) {

@@ -24,6 +24,7 @@ type workspace struct {
 	runs    []model.Run
 	slot    []byte // as encoded last
 	primed  bool   // this tick primed a partition
+	closing bool   // this is the last pass, so nothing may wait for a later tick
 	handled int    // partitions this tick wrote or synced
 }
 

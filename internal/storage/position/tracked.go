@@ -29,14 +29,17 @@ type Tracked struct {
 	inc  model.Incarnation
 	turn int64 // which tick of an interval syncs it
 
-	isDirty atomic.Bool // acked since the last snapshot; stays set when stranded
-	flushes flushes
+	isDirty        atomic.Bool // queued for the next tick; stays set when stranded
+	acked          atomic.Bool // the position has changed since it was last written
+	flushes        flushes
+	journalFlushes flushes
 
 	// mu is held by the committer while it works on this partition, I/O included,
 	// and while it calls src. It guards what follows.
-	mu   sync.Mutex
-	src  Source // nil once forgotten
-	file stateFile
+	mu      sync.Mutex
+	src     Source // nil once forgotten
+	file    stateFile
+	journal journal
 
 	stuck atomic.Bool // the last write or sync has timed out and not returned
 
@@ -55,15 +58,24 @@ type stateFile struct {
 	fileID   disk.ID
 	window   int64     // slot that is written next, 0 or 1
 	seq      uint64    // of the newest record
+	written  bool      // the window was written since the last sync
 	rewrite  bool      // the window must be written again before any sync
 	suspect  bool      // priming failed at its sync: the newest slot may not be durable
-	since    time.Time // of the first write since the last sync; zero = all durable
+	since    time.Time // of the first write since the last sync, to the journal too; zero = all durable
 }
 
-// Dirty marks the position as changed. It is cheap enough for every ack: one
-// atomic load when the partition is dirty already. The lock that Source.Position takes
+// Dirty marks the position as changed. It is cheap enough for every ack: two
+// atomic loads when the partition is dirty already. The lock that Source.Position takes
 // may be held.
 func (t *Tracked) Dirty() {
+	if !t.acked.Load() {
+		t.acked.Store(true)
+	}
+	t.enqueue()
+}
+
+// enqueue has the next tick look at the partition.
+func (t *Tracked) enqueue() {
 	if !t.isDirty.Load() && t.isDirty.CompareAndSwap(false, true) {
 		t.c.dirty(t)
 	}
@@ -81,7 +93,7 @@ func (t *Tracked) Forget() {
 	t.src = nil
 	t.flushes.forgotten.Store(true)
 	t.release()
-	t.file = stateFile{}
+	t.file, t.journal = stateFile{}, journal{}
 }
 
 // Saved reports whether the live state is fully durable, so that dropping it loses no ack. It returns
@@ -102,7 +114,7 @@ func (t *Tracked) waiting() (since time.Time, waiting bool) {
 	return t.file.since, !t.file.since.IsZero()
 }
 
-// write puts a fresh snapshot into the window.
+// write puts a fresh snapshot into the window if the position has changed, and updates the journal.
 func (t *Tracked) write(h *workspace) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -110,11 +122,12 @@ func (t *Tracked) write(h *workspace) error {
 		return errGone
 	}
 	t.isDirty.Store(false) // before the snapshot, so that no later ack is missed
-	asked := t.flushes.asked.Load()
+	asked, journalAsked := t.flushes.asked.Load(), t.journalFlushes.asked.Load()
+	acked := t.acked.Swap(false) || asked > t.flushes.written
 	if err := t.prepare(h); err != nil {
 		return t.handleError(err)
 	}
-	c := t.c
+	due := t.takeChanges(h.closing || t.journalFlushes.waiting())
 	pos, ok := t.src.Position(h.runs)
 	if !ok {
 		t.file.since = time.Time{}
@@ -122,7 +135,36 @@ func (t *Tracked) write(h *workspace) error {
 	}
 	h.runs = pos.Ahead[:0]
 	h.handled++
-	h.slot = slot{seq: t.file.seq + 1, incarnation: t.inc, pos: pos}.append(h.slot[:0])
+	if acked {
+		if err := t.writeWindow(h, pos); err != nil {
+			t.journal.held = append(due, t.journal.held...)
+			return t.handleError(err)
+		}
+		t.flushes.written = asked
+	}
+	journaled, err := t.writeJournal(h, due, pos, journalAsked)
+	if errors.Is(err, errGone) {
+		t.file.since = time.Time{}
+		return err
+	}
+	if err != nil {
+		return t.handleError(err)
+	}
+	if acked || journaled {
+		t.src.Written()
+	}
+	return nil
+}
+
+// writeWindow writes pos into the window. Caller holds mu.
+func (t *Tracked) writeWindow(h *workspace, pos model.Position) error {
+	c := t.c
+	large := c.opts.Format != nil && c.opts.Format() >= model.DataFormat3
+	h.slot = slot{seq: t.file.seq + 1, incarnation: t.inc, pos: pos, large: large}.append(h.slot[:0])
+	if kept := slotRuns(h.slot); kept < len(pos.Ahead) {
+		c.limit.Warn(c.opts.Logger, "full", "consumer position has too many gaps to store; the last acked messages would be redelivered after a restart",
+			"topic", t.key.Topic, "partition", t.key.Partition, "gaps", len(pos.Ahead), "stored", kept)
+	}
 	err := t.withFile(func(f disk.File) error {
 		if err := t.checkSameFile(); err != nil {
 			return err
@@ -133,19 +175,17 @@ func (t *Tracked) write(h *workspace) error {
 		return writeSlot(f, t.file.window, h.slot)
 	})
 	if err != nil {
-		return t.handleError(err)
+		return err
 	}
-	t.file.rewrite, t.flushes.written = false, asked
+	t.file.rewrite, t.file.written = false, true
 	if t.file.since.IsZero() {
 		t.file.since = c.opts.Clock.Now()
 	}
-	t.src.Written()
 	return nil
 }
 
-// sync makes the window durable and turns it into the anchor. A window that was
-// not written in full since a failure is left alone: syncing it again could report
-// success for bytes that never reached the disk.
+// sync makes the window and the journal durable. A window that was not written in full since a failure is
+// left alone: syncing it again could report success for bytes that never reached the disk.
 func (t *Tracked) sync(h *workspace) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -155,8 +195,20 @@ func (t *Tracked) sync(h *workspace) error {
 	if t.file.since.IsZero() || t.file.rewrite {
 		return nil
 	}
-	c := t.c
 	h.handled++
+	if t.file.written {
+		if err := t.syncWindow(); err != nil {
+			return t.handleError(err)
+		}
+	}
+	t.syncJournal()
+	t.markDurable()
+	return nil
+}
+
+// syncWindow makes the window durable and turns it into the anchor. Caller holds mu.
+func (t *Tracked) syncWindow() error {
+	c := t.c
 	start := c.opts.Clock.Now()
 	err := t.withFile(func(f disk.File) error {
 		if err := t.checkSameFile(); err != nil {
@@ -167,14 +219,18 @@ func (t *Tracked) sync(h *workspace) error {
 		return err
 	})
 	if err != nil {
-		return t.handleError(err)
+		return err
 	}
 	c.metrics.syncs.Observe(c.opts.Clock.Now().Sub(start).Seconds())
-	t.file.window = 1 - t.file.window
+	t.file.window, t.file.written = 1-t.file.window, false
+	return nil
+}
+
+// markDurable records that nothing waits for a sync. Caller holds mu.
+func (t *Tracked) markDurable() {
 	t.flushes.synced.Store(t.flushes.written)
 	t.file.since = time.Time{}
 	t.idle()
-	return nil
 }
 
 // finish syncs the last write. It first writes the position again if it is still dirty, as after a hung

@@ -38,12 +38,14 @@ var floors = map[string]floor{
 	"internal/cluster/membership": {level: 5},
 	"internal/queue/fanout":       {level: 5},
 	"internal/node/backup":        {level: 5, also: []string{"internal/queue/fanout"}},
+	"internal/queue/redrive":      {level: 5},
 	"internal/queue/reclaim":      {level: 5},
 
-	"internal/remote/sender": {level: 4, also: []string{"internal/remote/remote"}},
-	"internal/queue/broker":  {level: 4},
-	"internal/queue/ingress": {level: 4},
-	"internal/remote/remote": {level: 4},
+	"internal/remote/sender":    {level: 4, also: []string{"internal/remote/remote"}},
+	"internal/queue/broker":     {level: 4},
+	"internal/queue/deadletter": {level: 4},
+	"internal/queue/ingress":    {level: 4},
+	"internal/remote/remote":    {level: 4},
 
 	"internal/queue/partition":   {level: 3, also: []string{"internal/queue/replica", "internal/queue/dedup"}},
 	"internal/queue/commit":      {level: 3, also: []string{"internal/cluster/peer"}},
@@ -55,8 +57,10 @@ var floors = map[string]floor{
 	"internal/cluster/replicaset": {level: 2},
 	"internal/storage/wal":        {level: 2},
 	"internal/storage/commitlog":  {level: 2},
+	"internal/queue/schedule":     {level: 2},
 	"internal/queue/lease":        {level: 2},
-	"internal/storage/position":   {level: 2},
+	"internal/storage/position":   {level: 2, also: []string{"internal/storage/deliveries"}},
+	"internal/storage/deliveries": {level: 2},
 	"internal/base/schema":        {level: 2},
 	"internal/base/access":        {level: 2},
 	"internal/cluster/noderpc":    {level: 2},
@@ -69,6 +73,7 @@ var floors = map[string]floor{
 	"internal/storage/identity": {level: 2},
 	"internal/storage/datadir":  {level: 2},
 
+	"internal/base/bitset":    {level: 1},
 	"internal/base/memory":    {level: 1},
 	"internal/base/model":     {level: 1},
 	"internal/storage/disk":   {level: 1},
@@ -83,7 +88,7 @@ var floors = map[string]floor{
 // beside are the directories that stand beside the house. What is in them may
 // import anything, unless a rule below says otherwise; of the house, only tests may
 // import testutil, disktest and clocktest of internal/testing, and nothing else of these.
-var beside = []string{"client", "bench", "tests", "internal/testing/testutil", "internal/testing/disktest", "internal/testing/clocktest", "internal/testing/lint", "internal/deps"}
+var beside = []string{"client", "bench", "examples", "tests", "internal/testing/testutil", "internal/testing/disktest", "internal/testing/clocktest", "internal/testing/lint", "internal/deps"}
 
 // groups are the folders of internal, lowest first. A package imports only from its own group and lower ones.
 var groups = []string{"base", "storage", "cluster", "remote", "queue", "service", "api", "node"}

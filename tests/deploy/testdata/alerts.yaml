@@ -45,7 +45,9 @@ NaradConsumersBehind:
   narad_oldest_unconsumed_message_age_seconds{topic="a"}: ["5", "1000"]
   narad_messages_consumed_total{topic="a"}: ["1", "1"]
 NaradAckedAheadFull:
-  narad_acked_ahead_size{topic="a"}: ["1023", "1024"]
+  narad_topic_blocked_partitions{topic="a",cap="max_acked_ahead_per_partition"}: ["0", "1"]
+NaradDeadLettersGrowing:
+  narad_dead_letters_total{topic="a",cause="max_deliveries"}: ["0", "0+1"]
 NaradMessagesExpired:
   narad_consumer_dropped_messages{topic="a"}: ["0", "7"]
   narad_messages_consumed_total{topic="a"}: ["1", "1"]

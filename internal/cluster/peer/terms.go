@@ -1,0 +1,88 @@
+package peer
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/noderpc"
+)
+
+// This file has the fields that data format 3 appends to consumes and settlements. They are sent only
+// when they are used. An older release rejects them as trailing data, and applies nothing.
+
+func (r *ConsumeRequest) hasTerms() bool { return r.Terms != model.LeaseTerms{} }
+
+// appendMillis rounds up, so that nothing ends early. d is at most model.LeaseMax.
+func appendMillis(e *noderpc.Encoder, d time.Duration) {
+	e.AppendU32(uint32((d + time.Millisecond - 1) / time.Millisecond))
+}
+
+func decodeMillis(d *noderpc.Decoder) time.Duration { return time.Duration(d.U32()) * time.Millisecond }
+
+func appendTerms(e *noderpc.Encoder, t model.LeaseTerms) {
+	e.AppendBool(t.Chosen)
+	appendMillis(e, t.Length)
+	e.AppendU8(uint8(t.Marks))
+}
+
+func decodeTerms(d *noderpc.Decoder) model.LeaseTerms {
+	return model.LeaseTerms{Chosen: d.Bool(), Length: decodeMillis(d), Marks: model.LeaseMarks(d.U8())}
+}
+
+// appendFirstDeliveries appends all optional fields of a response, of which these times are the last.
+func appendFirstDeliveries(e *noderpc.Encoder, backlogged int, ds []model.Delivery) {
+	e.AppendI32(int32(backlogged))
+	appendMessageIDs(e, len(ds), func(i int) *model.MessageID { return &ds[i].ID })
+	for i := range ds {
+		e.AppendI64(ds[i].FirstAt)
+	}
+}
+
+// decodeFirstDeliveries leaves missing times at 0, because the records are leased already.
+func decodeFirstDeliveries(d *noderpc.Decoder, ds []model.Delivery) {
+	for i := range ds {
+		ds[i].FirstAt = d.I64()
+	}
+}
+
+// The flags of a settlement's details.
+const (
+	detailTimed = 1 << iota
+	detailDead
+	detailByOffset
+	detailsKnown = detailTimed | detailDead | detailByOffset
+)
+
+func (s settlement) detailed() bool { return !s.Plain() }
+
+func (s *settlement) appendDetails(e *noderpc.Encoder) {
+	var flags uint8
+	for bit, set := range [...]bool{s.Timed, s.Dead, s.ByOffset} {
+		if set {
+			flags |= 1 << bit
+		}
+	}
+	e.AppendU8(flags)
+	appendMillis(e, s.After)
+	e.AppendStr(s.Reason)
+}
+
+func (e *entry) decodeDetails(d *noderpc.Decoder) {
+	flags := d.U8()
+	e.Timed, e.Dead, e.ByOffset = flags&detailTimed != 0, flags&detailDead != 0, flags&detailByOffset != 0
+	e.After, e.Reason = decodeMillis(d), d.Str()
+	switch {
+	case e.err != nil:
+	case flags&^detailsKnown != 0:
+		e.err = fmt.Errorf("%w: settlement with flags %#x", model.ErrInvalid, flags)
+	default:
+		e.err = e.Check()
+	}
+}
+
+// errNoDetails is the result of a settlement with details that its leader does not know.
+func errNoDetails() error {
+	return toStatusError(noderpc.OpAckBatch,
+		fmt.Errorf("%w: the partition's leader runs a release that cannot delay a nack, keep its reason or choose the length of a lease", model.ErrHeldBack))
+}

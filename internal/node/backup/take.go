@@ -125,7 +125,7 @@ func (t *taker) readEnds(ctx context.Context, topics []catalog.TopicContents) (o
 			lost = fmt.Errorf("%s/%d ended at offset %d when the backup began, and now at %d: it has lost messages, so keep the backup before this one",
 				r.Topic, r.Partition, end, x.End)
 		}
-		x.Files, x.Oldest = t.extents[r].Files, min(x.Oldest, t.extents[r].Oldest) // records removed since then show as expired
+		x.Files, x.Oldest = filesAt(t.extents[r], x), min(x.Oldest, t.extents[r].Oldest) // records removed since then show as expired
 		t.extents[r] = x
 		offsets += x.End - x.Oldest
 	})

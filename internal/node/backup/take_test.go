@@ -17,6 +17,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/queue/schedule"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
@@ -36,6 +37,8 @@ type stage struct {
 	cursor  int64        // of b
 	history peer.History // of the logs
 	volume  model.ID     // of the WALs
+
+	scheduled map[string]int64 // by topic, the start of its schedule, if it has one
 
 	index   map[string]uint64 // of the members' metadata
 	reaches uint64            // how far that of the sending node can come
@@ -96,6 +99,10 @@ func (m member) Extent(_ context.Context, r peer.LogRange) (peer.Extent, error) 
 	m.mu.Unlock()
 	cursor := peer.Sidecar{Name: "fanout-b.offset", Data: fmt.Appendf(nil, `{"epoch":"e","next_offset":%d}`, m.cursor)}
 	x := peer.Extent{Oldest: m.oldest, End: m.end, Files: []peer.Sidecar{position, cursor}, History: m.history}
+	if offset, ok := m.scheduled[r.Topic]; ok {
+		start := schedule.EncodeStart(offset)
+		x.Files = append(x.Files, peer.Sidecar{Name: schedule.StartFile, Data: start[:]})
+	}
 	return x, m.read("extent " + r.Topic)
 }
 

@@ -24,6 +24,14 @@ var startMagic = [4]byte{'N', 'S', 'C', '1'}
 // EncodeStart returns the content of StartFile.
 func EncodeStart(offset int64) [disk.FactSize]byte { return disk.EncodeFact(startMagic, offset) }
 
+// DecodeStart is the inverse of EncodeStart. ok is false if b is damaged.
+func DecodeStart(b []byte) (offset int64, ok bool) {
+	if offset, ok = disk.DecodeFact(startMagic, b); !ok || offset < 0 {
+		return 0, false
+	}
+	return offset, true
+}
+
 // Used reports whether the partition in dir may hold scheduled messages.
 func Used(fsys disk.FS, dir string) bool {
 	_, err := fsys.Stat(path.Join(dir, StartFile))
@@ -44,10 +52,7 @@ type Files struct {
 // ReadStart returns the offset in StartFile. ok is false if the file is missing, unreadable or damaged.
 func (f *Files) ReadStart() (offset int64, ok bool) {
 	b, _ := disk.ReadFile(f.FS, path.Join(f.Dir, StartFile), disk.FactSize) // nothing decodes after an error
-	if offset, ok = disk.DecodeFact(startMagic, b); !ok || offset < 0 {
-		return 0, false
-	}
-	return offset, true
+	return DecodeStart(b)
 }
 
 // WriteStart replaces StartFile durably.

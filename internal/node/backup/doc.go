@@ -17,7 +17,8 @@
 //  5. The logs up to those ends, frame by frame, from their current leaders. Parents come first, so that
 //     what a child still needs does not expire while other logs are read. If it expires or is purged
 //     anyway, the backup fails. Any other record that a log has lost since step 1 is marked as expired
-//     in the archive, and the reader counts those that were not acked.
+//     in the archive, and the reader counts those that were not acked. A scheduled message outlives
+//     its record, so the backup moves the end past its new record, or else fails.
 //
 // A log or WAL that replaces a lost one reuses offsets and seqs. So each response identifies its log
 // (peer.History) or its WAL (the data directory's id), and the backup fails if that identity changes.

@@ -241,7 +241,7 @@ func (r *reader) partition(ctx context.Context, t *model.Topic, p int) error {
 			r.summary.Unreadable += next - at - records
 		}
 		r.done, at = r.done+next-at, next
-		r.progress(r.done, r.manifest.Offsets, r.at)
+		r.progress(r.done, max(r.done, r.manifest.Offsets), r.at) // see followSchedule
 	}
 	if n := unacked(x, t.ID, start.oldest); n > 0 {
 		r.summary.Removed[t.Name] += n

@@ -1,8 +1,11 @@
 package backup
 
 import (
+	"context"
+	"math"
 	"slices"
 
+	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/cluster/peer"
 	"github.com/narad-mq/narad/internal/queue/schedule"
 )
@@ -28,4 +31,25 @@ func filesAt(first, last peer.Extent) []peer.Sidecar {
 	}
 	start := schedule.EncodeStart(first.End)
 	return append(slices.Clip(first.Files), peer.Sidecar{Name: schedule.StartFile, Data: start[:]})
+}
+
+// followSchedule returns the offset from which the archive needs every record of x for its scheduled messages.
+// Retention deletes such a record once the message has been released or carried forward to the end of the log. If
+// that has happened since step 4, x is extended to the current end, unless it is a child's.
+func (t *taker) followSchedule(ctx context.Context, v *model.TopicView, r peer.LogRange, x *peer.Extent) (needed int64, err error) {
+	needed, ok := t.starts[r]
+	if !ok || needed >= x.End {
+		return math.MaxInt64, nil
+	}
+	if v.Parent != "" {
+		return needed, nil
+	}
+	now, err := askLeader(ctx, t, r, peer.BackupSource.Extent)
+	if err != nil {
+		return 0, err
+	}
+	if start, ok := scheduleStart(now); ok && now.Oldest > needed {
+		x.End, needed = max(x.End, now.End), start
+	}
+	return needed, t.sameLog(r, x.History, now.History)
 }

@@ -2,6 +2,8 @@ package backup
 
 import (
 	"bytes"
+	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/narad-mq/narad/internal/base/model"
@@ -45,5 +47,37 @@ func TestQ10ABackupHasTheScheduleThatBeganMeanwhile(t *testing.T) {
 	}
 	if _, ok := scheduleStart(got["b"]); ok {
 		t.Errorf("b has %s", schedule.StartFile)
+	}
+}
+
+// The message at offset 1 waits, and is carried forward to offset 3 so that retention can delete the others.
+func TestQ11ABackupFollowsAMessageThatIsCarriedForward(t *testing.T) {
+	for _, c := range []struct {
+		topic, at string
+		oldest    int64
+		want      string
+	}{
+		{"a", "extent a", 1, "ends at 3"}, // it stays
+		{"a", "extent a", 3, "ends at 4"},
+		{"a", "frames a", 3, "scheduled messages of a/0"},
+		{"b", "frames a", 1, "ends at 3"},
+		{"b", "frames a", 3, "scheduled messages of b/0"}, // a child's end must not pass its parent's
+	} {
+		s := newStage()
+		s.end, s.cursor, s.scheduled = 3, 4, map[string]int64{c.topic: 1}
+		s.at = map[string]func(*stage) error{c.at: func(s *stage) error {
+			if strings.Count(strings.Join(s.reads, ","), "extent a") > 1 { // the ends are read
+				s.oldest, s.end, s.scheduled[c.topic] = c.oldest, 4, c.oldest
+			}
+			return nil
+		}}
+		extents, err := s.takeExtents(t)
+		got := fmt.Sprint("ends at ", extents[c.topic].End)
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%+v: %s", c, got)
+		}
 	}
 }

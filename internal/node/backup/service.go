@@ -77,7 +77,7 @@ func (s *Service) Take(ctx context.Context, to io.Writer, without []string) (dig
 	}
 	defer s.busy.Unlock()
 	head := Head{Cluster: cluster, Began: s.opts.Clock.Now().UTC(), EntryTypes: catalog.NewestTypeOf(s.opts.Format()), Without: without}
-	t := taker{Options: s.opts, out: newWriter(to), extents: map[peer.LogRange]peer.Extent{}, volumes: map[string]model.ID{}}
+	t := taker{Options: s.opts, out: newWriter(to), extents: map[peer.LogRange]peer.Extent{}, starts: map[peer.LogRange]int64{}, volumes: map[string]model.ID{}}
 	if err = t.take(ctx, head); err != nil {
 		err = cmp.Or(context.Cause(ctx), err)
 		_ = t.out.put(kindFailed, []byte(err.Error())) // the receiver may be gone

@@ -29,6 +29,7 @@ type taker struct {
 	Options
 	out     *writer
 	extents map[peer.LogRange]peer.Extent // as at step 1, with the end of step 4
+	starts  map[peer.LogRange]int64       // see scheduleStart; as at step 4
 	volumes map[string]model.ID           // the ids of the members' data directories, as first seen
 }
 
@@ -124,6 +125,9 @@ func (t *taker) readEnds(ctx context.Context, topics []catalog.TopicContents) (o
 		if end := t.extents[r].End; x.End < end && lost == nil {
 			lost = fmt.Errorf("%s/%d ended at offset %d when the backup began, and now at %d: it has lost messages, so keep the backup before this one",
 				r.Topic, r.Partition, end, x.End)
+		}
+		if start, ok := scheduleStart(x); ok {
+			t.starts[r] = start
 		}
 		x.Files, x.Oldest = filesAt(t.extents[r], x), min(x.Oldest, t.extents[r].Oldest) // records removed since then show as expired
 		t.extents[r] = x
@@ -235,10 +239,15 @@ func (t *taker) copyTopic(ctx context.Context, topic catalog.TopicContents, chil
 }
 
 func (t *taker) copyPartition(ctx context.Context, children []*model.Topic, r peer.LogRange) error {
-	if _, err := t.view(r); err != nil {
+	v, err := t.view(r)
+	if err != nil {
 		return err
 	}
 	x, before := t.extents[r], t.extents[r].Oldest
+	needed, err := t.followSchedule(ctx, v, r, &x)
+	if err != nil {
+		return err
+	}
 	if err := t.out.put(kindPartition, x.Encode()); err != nil {
 		return err
 	}
@@ -255,6 +264,9 @@ func (t *taker) copyPartition(ctx context.Context, children []*model.Topic, r pe
 		}
 		if r.From = f.Chunk.Next; f.Expired {
 			x.Oldest = r.From
+		}
+		if f.Expired && r.From > needed {
+			return fmt.Errorf("retention or a purge took records meanwhile that may have held scheduled messages of %s/%d: take the backup again", r.Topic, r.Partition)
 		}
 	}
 	return checkChildren(children, r.Partition, before, x)

@@ -108,7 +108,10 @@ func (m member) Extent(_ context.Context, r peer.LogRange) (peer.Extent, error) 
 
 func (m member) Frames(_ context.Context, r peer.LogRange) (peer.Frames, error) {
 	err := m.read("frames " + r.Topic)
-	return peer.Frames{Chunk: commitlog.Chunk{Next: r.Until}, Expired: r.From < m.oldest, History: m.history}, err
+	if r.From < m.oldest {
+		return peer.Frames{Chunk: commitlog.Chunk{Next: min(m.oldest, r.Until)}, Expired: true, History: m.history}, err
+	}
+	return peer.Frames{Chunk: commitlog.Chunk{Next: r.Until}, History: m.history}, err
 }
 
 func TestBAK2AllIsReadBeforeThePlaceItMovesTo(t *testing.T) {

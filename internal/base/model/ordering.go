@@ -34,6 +34,17 @@ func (t *Topic) OrderedChild(topics TopicLookup) string {
 	return ""
 }
 
+// KeepsKeyOrder reports whether the topic must commit the messages of each key in the producer's order: it is
+// ordered, or the parent of an ordered child.
+func (t *Topic) KeepsKeyOrder(topics func(name string) (*TopicView, bool)) bool {
+	return t.Ordered() || t.OrderedChild(func(name string) *Topic {
+		if child, ok := topics(name); ok {
+			return &child.Topic
+		}
+		return nil
+	}) != ""
+}
+
 // CheckGrowth rejects more partitions for a topic whose keys must stay in their partitions.
 func (t *Topic) CheckGrowth(topics TopicLookup) error {
 	if t.Ordered() {

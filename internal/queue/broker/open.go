@@ -222,7 +222,7 @@ func (b *Broker) partitionOptions(t *topic, v *model.TopicView, p int, dir strin
 		Gate:      func() (model.Incarnation, error) { return b.gate(t, p) },
 		Wake:      func() { b.wake(t) },
 		Due:       b.expirer.schedule,
-		Delay:     t.delay,
+		Delay:     func() (int64, bool) { return b.delay(t) },
 		Admit:     b.admitOwn,
 		Closing:   b.draining.Load,
 		Now:       b.now,

@@ -24,9 +24,9 @@ func (b *Broker) Cancel(ctx context.Context, id model.PartitionID, q model.Cance
 }
 
 // delay implements partition.Options.Delay.
-func (t *topic) delay() (ms int64, ordered bool) {
+func (b *Broker) delay(t *topic) (ms int64, ordered bool) {
 	if v := t.view.Load(); v != nil {
-		return v.DelayMS, v.Ordered()
+		return v.DelayMS, v.KeepsKeyOrder(b.opts.Topics.Topic)
 	}
 	return 0, false
 }

@@ -19,21 +19,10 @@ import (
 
 var errOrderedPartition = fmt.Errorf("%w: partition cannot be combined with a key here, because the topic keeps the order of each key", model.ErrInvalid)
 
-// keepsKeyOrder reports whether the topic must commit the messages of each key in the producer's order: it is
-// ordered, or the parent of an ordered child.
-func (in *Ingress) keepsKeyOrder(view *model.TopicView) bool {
-	return view.Ordered() || view.OrderedChild(func(name string) *model.Topic {
-		if child, ok := in.dir.Topic(name); ok {
-			return &child.Topic
-		}
-		return nil
-	}) != ""
-}
-
 // ordered reports whether a produce takes the ordered path.
 func (in *Ingress) ordered(view *model.TopicView, ms ...Message) bool {
 	return view.Ordered() ||
-		len(view.Children) > 0 && slices.ContainsFunc(ms, func(m Message) bool { return len(m.Key) > 0 }) && in.keepsKeyOrder(view)
+		len(view.Children) > 0 && slices.ContainsFunc(ms, func(m Message) bool { return len(m.Key) > 0 }) && view.KeepsKeyOrder(in.dir.Topic)
 }
 
 // leaderAlive reports whether partition p has a leader that membership considers alive.

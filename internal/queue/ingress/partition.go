@@ -17,7 +17,7 @@ func (in *Ingress) choosePartition(view *model.TopicView, m Message) (int, error
 	switch p := m.Partition; {
 	case p < AnyPartition || p >= view.Partitions || view.Partitions < 1:
 		return 0, errPartitionRange
-	case p != AnyPartition && len(m.Key) > 0 && in.keepsKeyOrder(view):
+	case p != AnyPartition && len(m.Key) > 0 && view.KeepsKeyOrder(in.dir.Topic):
 		return 0, errOrderedPartition
 	case p != AnyPartition:
 		return p, nil

@@ -50,8 +50,8 @@ type Options struct {
 	// called only if at is earlier than every deadline that was passed to Due or
 	// returned by Expire since Expire was last called. It must not block.
 	Due func(p *Partition, at int64)
-	// Delay returns the topic's default delay in milliseconds, and whether the topic is
-	// ordered. It must not block; nil = neither.
+	// Delay returns the topic's default delay in milliseconds, and whether the topic or a
+	// child is ordered. It must not block; nil = neither.
 	Delay func() (ms int64, ordered bool)
 	// Installed is closed once the partition may commit by itself. Until Lead has been
 	// called, it would bypass its followers. nil = at once.

@@ -55,3 +55,27 @@ func TestQ10ScheduledMessagesSurviveBackupAndRestore(t *testing.T) {
 		t.Errorf("%+v, %v", d, err)
 	}
 }
+
+func TestQ21OrderSurvivesBackupAndRestore(t *testing.T) {
+	from := testutil.NewNode(t, t.TempDir())
+	from.Start()
+	t.Setenv("NARAD_ADDR", from.URL)
+	must(t, "", "topic", "create", "jobs", "--ordering", "key", "--partitions", "1")
+	must(t, "", "produce", "jobs", "0", "--key", "a", "--delay", "300d")
+	must(t, "1\n2\n", "produce", "jobs", "--key", "a", "--lines")
+	must(t, "", "produce", "jobs", "3", "--key", "b")
+	file := filepath.Join(t.TempDir(), "backup")
+	must(t, "", "backup", file)
+	from.Stop()
+
+	to := testutil.NewNode(t, filepath.Join(t.TempDir(), "data"))
+	must(t, "", "restore", file, "--node-id", to.ID, "--data-dir", to.Dir)
+	to.Start()
+	t.Setenv("NARAD_ADDR", to.URL)
+	for _, payload := range []string{"1", "3"} { // 2 waits behind the lease of 1
+		ds, err := to.Client().Receive(t.Context(), "jobs", client.ReceiveOptions{Max: 1, Wait: 10 * time.Second, Lease: time.Hour})
+		if err != nil || len(ds) != 1 || string(ds[0].Payload) != payload {
+			t.Fatalf("%+v, %v; want %s", ds, err, payload)
+		}
+	}
+}

@@ -51,8 +51,18 @@ func topicPeek(r *app) *cobra.Command {
 	return c
 }
 
+// peekHeadersMax is how many bytes of a message's headers the table of a peek shows.
+const peekHeadersMax = 1024
+
+// lastReason returns the reason of a message's last nack, or why it is a dead letter.
+func lastReason(m client.Peeked) string { return cmp.Or(m.LastReason, m.Headers["narad-reason"]) }
+
 func printPeeked(w io.Writer, seen []client.Peeked, delayed bool) {
-	until, reasons := "LEASE ENDS IN", slices.ContainsFunc(seen, func(m client.Peeked) bool { return m.LastReason != "" })
+	until, reasons := "LEASE ENDS IN", slices.ContainsFunc(seen, func(m client.Peeked) bool { return lastReason(m) != "" })
+	last, headers := "PAYLOAD", slices.ContainsFunc(seen, func(m client.Peeked) bool { return len(m.Headers) > 0 })
+	if headers {
+		last += "\tHEADERS"
+	}
 	if delayed {
 		until = "DUE IN"
 	}
@@ -65,15 +75,22 @@ func printPeeked(w io.Writer, seen []client.Peeked, delayed bool) {
 		}
 		return cmp.Or(printable(strings.Join(strings.Fields(string(b)), " "), true), "-")
 	}
-	fmt.Fprintln(w, "PARTITION\tOFFSET\tAGE\tDELIVERIES\t"+until+"\tSIZE\tKEY\tPAYLOAD")
+	fmt.Fprintln(w, "PARTITION\tOFFSET\tAGE\tDELIVERIES\t"+until+"\tSIZE\tKEY\t"+last)
 	for _, m := range seen {
 		left := ageText(cmp.Or(m.LeaseEndsIn, m.DueIn))
 		if reasons {
-			left += "\t" + cell([]byte(m.LastReason))
+			left += "\t" + cell([]byte(lastReason(m)))
 		}
 		payload := cell(m.Payload)
 		if len(m.Payload) < m.Size {
 			payload += "..."
+		}
+		if headers {
+			text := headersText(m.Headers)
+			if len(text) > peekHeadersMax {
+				text = strings.ToValidUTF8(text[:peekHeadersMax], "") + "..."
+			}
+			payload += "\t" + cell([]byte(text))
 		}
 		fmt.Fprintf(w, "%d\t%d\t%s\t%d\t%s\t%s\t%s\t%s\n", m.Partition, m.Offset, ageText(m.Age), m.DeliveryCount,
 			left, sizeText(int64(m.Size)), cell(m.Key), payload)

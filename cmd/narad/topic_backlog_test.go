@@ -82,6 +82,23 @@ func TestQ32PurgeWaitsForTheRefusal(t *testing.T) {
 	}
 }
 
+func TestQ33PeekShowsHeadersAndDeadLetterReasonsAsText(t *testing.T) {
+	table := func(headers ...map[string]string) string {
+		var seen []client.Peeked
+		for _, h := range headers {
+			seen = append(seen, client.Peeked{Delivery: client.Delivery{Payload: []byte("job"), Headers: h}, Size: 3})
+		}
+		var out strings.Builder
+		printPeeked(&out, seen, false)
+		return out.String()
+	}
+	want(t, "no headers", table(nil), `.*\tLEASE ENDS IN\tSIZE\tKEY\tPAYLOAD\n.*\tjob\n`)
+	want(t, "headers", table(map[string]string{"a": "x\ty\n\x1b[2J", "b": "\xff"}, nil),
+		`.*\tPAYLOAD\tHEADERS\n.*\tjob\t\[a=x y\\n\\u001b\[2J, b=ff\(binary\)\]\n.*\tjob\t-\n`)
+	want(t, "a dead letter", table(map[string]string{"narad-reason": "550\r\nno such user"}), `.*\tLAST REASON\tSIZE.*\n.*\t550 no such user\t3B\t.*\n`)
+	want(t, "long headers", table(map[string]string{"a": strings.Repeat("é", peekHeadersMax)}), `.*\n.*\t\[a=é{510}\.\.\.\n`)
+}
+
 func TestQ30AListCallsNoTopicEmptyThatLacksPartitions(t *testing.T) {
 	var out strings.Builder
 	printTopics(&out, []client.Topic{{Name: "orders", Partial: true, Messages: &client.Depth{Leased: 2}}})

@@ -47,6 +47,7 @@ func TestLinkCommandsAgainstANode(t *testing.T) {
 		{exitUsage, "--lag-zero", []string{"topic", "wait", "orders", "audit"}},
 		{exitUsage, "must be positive", []string{"topic", "wait", "orders", "audit", "--lag-zero", "--interval", "0s"}},
 		{exitFailure, "needs parent", []string{"topic", "create", "x", "--delay", "1s"}},
+		{exitFailure, "--default-delay", []string{"topic", "create", "x", "--delay", "1s"}},
 	} {
 		if code, _, errOut := cli(t, "", c.args...); code != c.code || !strings.Contains(errOut, c.text) {
 			t.Errorf("%v: %d, %s", c.args, code, errOut)

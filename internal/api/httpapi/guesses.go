@@ -66,7 +66,7 @@ var guesses = [...]guess{
 	{[]string{"ack"}, "ack success ok delete remove", valuesOn, adviceNack},
 	{[]string{"ack"}, "action op operation mode outcome result status", "ack acked ok success done complete completed delete", "this route acks; use POST /v1/topics/{topic}/nack or /extend"},
 	{[]string{"ack"}, stemsExtend, valuesOff, adviceExtend},
-	{[]string{"nack"}, "requeue redeliver retry", valuesOn, "a nack always gives the message back; " + adviceAck},
+	{[]string{"nack"}, "requeue redeliver retry", valuesOn, "to send the message to the dead-letter topic instead of giving it back, use dead=true; " + adviceAck},
 	{[]string{"nack"}, stemsExtend, "0", adviceExtend},
 	{[]string{"nack"}, stemsLease, "0", "to delay a redelivery, use retry_after with a duration such as 30s"},
 	{[]string{"nack", "extend"}, "ack discard drop delete", valuesOff, adviceAck},

@@ -103,6 +103,8 @@ func (r *route) objection(name, value string, strict bool) string {
 	switch {
 	case guessed && !hasWord(g.harmless, strings.ToLower(value)):
 		return g.advice
+	case strict && len(r.params) == 0 && r.body == jsonBody:
+		return adviceBody
 	case strict:
 		return "want " + strings.Join(r.params, ", ")
 	}

@@ -42,6 +42,7 @@ func TestBODY11GuessesOnOtherRoutes(t *testing.T) {
 		"GET t/consume?auto_ack=true": "/ack", "GET t/consume?auto_ack=false": "", "GET t/consume?limit=10": "use max", "GET t/consume?dry_run=true": "/messages",
 		"GET t/consume?timestamp=1798279200": "", "GET t?dry_run=true": "", "PATCH t?retention_ms=0": "JSON body",
 		"POST t/nack?receipt_handle=0:0:1&requeue=false": "/ack", "POST t/nack?receipt_handle=0:0:1&requeue=true": "",
+		"POST t/nack?receipt_handle=0:0:1&requeue=0": "dead=true", "POST t/redrive?to=u": "JSON body",
 		"POST t/nack?receipt_handle=0:0:1&extend=true": "/extend", "POST t/extend?receipt_handle=0:0:1&extend=0": "/nack",
 		"POST t/extend?receipt_handle=0:0:1&seconds=60": "visibility_timeout_ms", "POST t/nack?receiptHandle=0:0:1": "use receipt_handle",
 	} {

@@ -51,7 +51,7 @@ func checkDelay(field string, ms int64) error { return checkRange(field, ms, 0, 
 func checkParent(r CreateRequest) error {
 	switch {
 	case r.Parent == "" && r.DelayMS != 0:
-		return invalid("fanout_delay_ms needs parent")
+		return invalid("fanout_delay_ms needs parent; to delay a topic's own messages, use delay_ms (narad: --default-delay)")
 	case r.Parent != "" && r.Parent == r.Name:
 		return invalid("parent %q, must differ from the topic", r.Parent)
 	}

@@ -99,6 +99,12 @@ func TestQ33PeekShowsHeadersAndDeadLetterReasonsAsText(t *testing.T) {
 	want(t, "long headers", table(map[string]string{"a": strings.Repeat("é", peekHeadersMax)}), `.*\n.*\t\[a=é{510}\.\.\.\n`)
 }
 
+func TestQ14AListSaysThatATopicIsPaused(t *testing.T) {
+	var out strings.Builder
+	printTopics(&out, []client.Topic{{Name: "held", Paused: true, Messages: &client.Depth{}}, {Name: "open", Messages: &client.Depth{}}})
+	want(t, "the list", out.String(), `NAME.*\nheld.*\t- \(paused\)\nopen.*\t-\n`)
+}
+
 func TestQ30AListCallsNoTopicEmptyThatLacksPartitions(t *testing.T) {
 	var out strings.Builder
 	printTopics(&out, []client.Topic{{Name: "orders", Partial: true, Messages: &client.Depth{Leased: 2}}})

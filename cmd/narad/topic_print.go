@@ -22,6 +22,9 @@ func printTopics(w io.Writer, topics []client.Topic) {
 		if d := t.Messages; d != nil && t.Partial {
 			depth = atLeast(d.Ready) + "\t" + atLeast(d.Leased) + "\t" + atLeast(d.Delayed) + "\t? (some partitions did not respond: see 'narad topic describe " + t.Name + "')"
 		}
+		if t.Paused {
+			depth += " (paused)"
+		}
 		fmt.Fprintf(w, "%s\t%d\t%s\t%s\t%s\n", t.Name, t.Partitions, durationText(t.Retention), roleText(t.Role), depth+blockedText(t.Messages))
 	}
 }

@@ -35,7 +35,7 @@ type Message struct {
 	Pin     Pin    // the partition to store it in; overrides Key
 
 	// IdempotencyKey is an optional deduplication id of 1 to 256 bytes of text. A message that is produced
-	// again with the same key within 10 minutes is stored only once.
+	// again with the same key within the topic's DedupWindow is stored only once.
 	IdempotencyKey string
 
 	// Delay keeps the message from consumers for that long after the server accepts it, and DeliverAt until

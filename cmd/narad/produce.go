@@ -80,7 +80,7 @@ func produceCommand(r *app) *cobra.Command {
 		},
 	}
 	c.Flags().StringVarP(&f.key, "key", "k", "", "message key; messages with the same key go to the same partition")
-	c.Flags().StringVar(&f.idempotencyKey, "idempotency-key", "", "deduplication id: if the same message is sent with it again within 10 minutes, it is stored only once")
+	c.Flags().StringVar(&f.idempotencyKey, "idempotency-key", "", "deduplication id: if the same message is sent with it again within the topic's dedup window, it is stored only once")
 	c.Flags().StringArrayVarP(&f.headerFlags, "header", "H", nil, "a header of each message, as name=value; may be repeated")
 	durationVar(c, &f.ttl, "ttl", 0, "time to live: after it the message is dead-lettered or dropped instead of delivered (0 = no limit)")
 	f.schedule.bind(c)

@@ -914,7 +914,7 @@ paths:
             minimum: 0
         - name: Idempotency-Key
           in: header
-          description: Deduplication id. If the same message is sent with the same id within 10 minutes, the request succeeds without storing it again.
+          description: Deduplication id. If the same message is sent with the same id within the topic's dedup window, the request succeeds without storing it again.
           schema:
             type: string
             minLength: 1

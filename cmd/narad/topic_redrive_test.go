@@ -46,7 +46,7 @@ func TestQ8RedriveAndQ14PauseCommandsAcrossAKill(t *testing.T) {
 		}
 	}
 	topic("redrive from --to to --limit 1", `redrive \w{32} completed: 1 moved, 0 left, 0 failed\n`)
-	must(t, "", "consume", "from") // the lease keeps the next tasks running
+	must(t, "", "consume", "from", "--wait", "10s") // the lease keeps the next tasks running
 	topic("pause from", `.*Paused: +true\n.*`)
 	topic("redrive from --to to --no-wait", `redrive \w{32} running: 0 moved, 2 left, 0 failed\n`)
 	topic("redrive from --cancel", `redrive \w{32} cancel.*`)

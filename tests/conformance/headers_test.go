@@ -34,6 +34,9 @@ func (p *probe) views(s *server, topic string, offset int) []labelled {
 
 const traceparent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 
+// viewedLeases keeps the lease that views takes from ending, so that the next call sees the next message.
+const viewedLeases = `"visibility_timeout_ms":600000`
+
 var uuidForm = regexp.MustCompile(`^[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}$`)
 
 // messageChecks are the rules about what a message has besides key and payload.
@@ -48,7 +51,7 @@ var messageChecks = map[string]check{
 
 func headersShown(p *probe) {
 	s := p.server()
-	topic := p.newTopic(s)
+	topic := p.newTopic(s, viewedLeases)
 	line, trace := "POST /v1/topics/"+topic+"/produce", "traceparent: "+traceparent
 	for offset, c := range []struct {
 		query, body     string
@@ -119,7 +122,7 @@ func messageIDs(p *probe) {
 	s := p.server()
 	var all []string
 	for range 2 { // the same messages have other ids in another topic
-		topic := p.newTopic(s)
+		topic := p.newTopic(s, viewedLeases)
 		line := "POST /v1/topics/" + topic + "/produce"
 		one := func(query string, status int) string {
 			return p.ask(s, line+"?partition=0"+query, "1").is(status, "").header.Get("Narad-Message-Id")

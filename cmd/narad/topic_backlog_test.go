@@ -108,7 +108,7 @@ func TestQ14AListSaysThatATopicIsPaused(t *testing.T) {
 func TestQ30AListCallsNoTopicEmptyThatLacksPartitions(t *testing.T) {
 	var out strings.Builder
 	printTopics(&out, []client.Topic{{Name: "orders", Partial: true, Messages: &client.Depth{Leased: 2}}})
-	want(t, "the list", out.String(), `NAME.*\norders.*\t\?\t2\+\t\? .*topic describe orders.*\n`)
+	want(t, "the list", out.String(), `NAME.*\norders.*\t\?\t2\+\t\?\t\? .*topic describe orders.*\n`)
 }
 
 func TestCLI22ASlipIsNotTakenForEverything(t *testing.T) {

@@ -99,7 +99,7 @@ var rare = []string{
 	"narad_raft_tls_cert_not_after_seconds", "narad_http_tls_cert_not_after_seconds", "narad_produce_rejections_total", "narad_produce_rerouted_records_total",
 	"narad_storage_high_watermark_persist_duration_seconds", "narad_storage_retention_bytes_deleted_total", "narad_storage_retention_messages_deleted_total",
 	"narad_cluster_rpc_requests_total", "narad_cluster_rpc_request_seconds",
-	"narad_decommission_blocked",
+	"narad_decommission_blocked", "narad_messages_expired_total",
 }
 
 // The registry and docs/metrics.md agree both ways: names, types and labels.

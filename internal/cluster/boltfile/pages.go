@@ -84,19 +84,44 @@ func (w *pageWalk) visit(id uint64) error {
 		}
 		w.seen[p] = true
 	}
-	n := int64(run) * w.size
-	if int64(cap(w.buf)) < n {
-		w.buf = make([]byte, n)
+	// Only the values of buckets are looked at, so large values of other kinds stay on disk.
+	size := int64(run) * w.size
+	count := int64(binary.NativeEndian.Uint16(h[10:]))
+	b, err := w.read(id, min(size, pageHeaderSize+count*pageElementSize))
+	if err == nil && holdsBucket(b) {
+		b, err = w.read(id, size)
 	}
-	b := w.buf[:n]
-	if _, err := w.file.ReadAt(b, int64(id)*w.size); err != nil {
+	if err != nil {
 		return err
 	}
-	return w.elements(b)
+	return w.elements(b, size)
 }
 
-// elements checks that a page's elements lie inside it.
-func (w *pageWalk) elements(b []byte) error {
+// read returns the first n bytes of a page. They are valid until the next read.
+func (w *pageWalk) read(id uint64, n int64) ([]byte, error) {
+	if int64(cap(w.buf)) < n {
+		w.buf = make([]byte, max(n, w.size))
+	}
+	_, err := w.file.ReadAt(w.buf[:n], int64(id)*w.size)
+	return w.buf[:n], err
+}
+
+// holdsBucket reports whether a page, given by its header and element table, is a leaf with a bucket.
+func holdsBucket(table []byte) bool {
+	if binary.NativeEndian.Uint16(table[8:]) != pageLeaf {
+		return false
+	}
+	for e := table[pageHeaderSize:]; len(e) >= pageElementSize; e = e[pageElementSize:] {
+		if binary.NativeEndian.Uint32(e)&leafBucket != 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// elements checks that the elements of a page of size bytes lie inside it. b holds the page up to
+// the end of its element table, or all of it if the page holds a bucket.
+func (w *pageWalk) elements(b []byte, size int64) error {
 	if len(b) < pageHeaderSize {
 		return fmt.Errorf("%d bytes", len(b))
 	}
@@ -111,13 +136,13 @@ func (w *pageWalk) elements(b []byte) error {
 		at := pageHeaderSize + i*pageElementSize
 		e := b[at : at+pageElementSize]
 		if flags == pageBranch {
-			if !inside(b, at, e[0:], e[4:]) {
+			if !inside(size, at, e[0:], e[4:]) {
 				return fmt.Errorf("element %d is out of bounds", i)
 			}
 			w.todo = append(w.todo, binary.NativeEndian.Uint64(e[8:]))
 			continue
 		}
-		if !inside(b, at, e[4:], e[8:], e[12:]) {
+		if !inside(size, at, e[4:], e[8:], e[12:]) {
 			return fmt.Errorf("element %d is out of bounds", i)
 		}
 		if binary.NativeEndian.Uint32(e)&leafBucket != 0 {
@@ -131,12 +156,12 @@ func (w *pageWalk) elements(b []byte) error {
 
 // inside reports whether an element's data, given by its relative position and its lengths, lies
 // inside the page.
-func inside(b []byte, at int, fields ...[]byte) bool {
+func inside(size int64, at int, fields ...[]byte) bool {
 	end := int64(at)
 	for _, f := range fields {
 		end += int64(binary.NativeEndian.Uint32(f))
 	}
-	return end <= int64(len(b))
+	return end <= size
 }
 
 // value returns a leaf element's value. The caller has checked the element with inside.
@@ -158,5 +183,5 @@ func (w *pageWalk) bucket(v []byte) error {
 	if len(page) < pageHeaderSize || binary.NativeEndian.Uint16(page[8:]) != pageLeaf {
 		return fmt.Errorf("bucket without a page")
 	}
-	return w.elements(page)
+	return w.elements(page, int64(len(page)))
 }

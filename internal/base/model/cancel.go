@@ -6,6 +6,7 @@ import "errors"
 type CancelRequest struct {
 	IdempotencyKey []byte `json:"idempotency_key"`
 	Key            []byte `json:"key,omitempty"`
+	DryRun         bool   `json:"dry_run,omitempty"` // only report whether the message can be cancelled
 }
 
 // KeyCancelled is the result of a lookup by dedup id, like NotStored, if the message was cancelled. It is also

@@ -109,7 +109,7 @@ func (n *Node) openRoutes(context.Context) error {
 	n.startRedrives()
 	dataPlane := queue.New(queue.Options{
 		Config: n.cfg.HTTP, Directory: n.store, Ingress: n.ingress, Router: n.router, Memory: n.memory.Requests, Clock: n.clk, Logger: n.log, Registry: n.reg,
-		RequireFormat: n.RequireFormat,
+		RequireFormat: n.RequireFormat, Format: n.Format, FormatHeldBack: n.formatHeldBack,
 	})
 	n.api.Begin(httpapi.Backends{Auth: n.auth, Admin: n.admin, Queue: dataPlane, Health: n, Current: n.current})
 	n.servePeers()

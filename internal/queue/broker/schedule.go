@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
@@ -16,11 +17,43 @@ import (
 // does not know the message.
 func (b *Broker) Cancel(ctx context.Context, id model.PartitionID, q model.CancelRequest) (found bool, err error) {
 	return withPartition(b, id, func(pt *partition.Partition) (bool, error) {
-		if err := pt.Cancel(ctx, q); !errors.Is(err, model.ErrMessageNotFound) {
+		var err error
+		if q.DryRun {
+			err = checkCancel(ctx, pt, q)
+		} else {
+			err = pt.Cancel(ctx, q)
+		}
+		if !errors.Is(err, model.ErrMessageNotFound) {
 			return true, err
 		}
 		return false, nil
 	})
+}
+
+// checkCancel returns the error that a cancel would have, and stores nothing. It leaves the decision about hidden
+// records to the cancel, and returns nil for them.
+func checkCancel(ctx context.Context, pt *partition.Partition, q model.CancelRequest) error {
+	offsets, err := pt.Find(ctx, []model.DedupID{model.KeyDedupID(string(q.IdempotencyKey), &model.Content{}).AnyMessage()}, 0)
+	if err != nil || offsets[0] == model.KeyCancelled {
+		return err
+	}
+	if offsets[0] < 0 {
+		return model.ErrMessageNotFound
+	}
+	r, err := pt.Log().Read(offsets[0])
+	switch {
+	case errors.Is(err, model.ErrOffsetGone):
+		return model.ErrDelivered
+	case err != nil || r.Attrs.Hidden():
+		return err
+	case !bytes.Equal(r.Key, q.Key):
+		return model.ErrMessageNotFound
+	}
+	ready, err := pt.Peek(ctx, model.PeekRequest{From: r.Offset, Limit: 1, Bytes: model.PeekBytesMax})
+	if err == nil && (len(ready.Messages) == 0 || ready.Messages[0].Offset != r.Offset || ready.Messages[0].Deliveries > 0) {
+		return model.ErrDelivered
+	}
+	return err
 }
 
 // delay implements partition.Options.Delay.

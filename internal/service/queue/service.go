@@ -69,6 +69,10 @@ type Options struct {
 	// RequireFormat returns nil once the cluster may use a data format; see node.Node.RequireFormat.
 	// nil = it always may.
 	RequireFormat func(context.Context, model.DataFormat) error
+	// Format returns the data format in use, and FormatHeldBack the error that RequireFormat has while a member is
+	// too old. Neither raises the format. Both are nil, or neither.
+	Format         func() model.DataFormat
+	FormatHeldBack func(model.DataFormat) error
 }
 
 // Service serves the data plane of one node. All front ends share it, and so its limits. It starts

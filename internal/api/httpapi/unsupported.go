@@ -40,7 +40,9 @@ func (c *call) rejectUnsupported() error {
 		}
 	}
 	switch r := c.route; {
-	case c.req.ContentLength == 0 || r.ops || r.body == messageBody:
+	case r.body == messageBody:
+		return c.checkHeaders()
+	case c.req.ContentLength == 0 || r.ops:
 		return nil
 	case r.body == jsonBody:
 		return rejectCompression(c.req.Header.Get("Content-Encoding"))
@@ -83,6 +85,21 @@ func (c *call) checkParams() error {
 	}
 	if len(ignored) > 0 {
 		c.resp.Header().Set(ignoredHeader, strings.Join(ignored, ", "))
+	}
+	return nil
+}
+
+// checkHeaders rejects a request header such as Narad-Delay, which stands for a parameter. Names without the
+// prefix pass, because a proxy or a library may have added them.
+func (c *call) checkHeaders() error {
+	for header, values := range c.req.Header {
+		name, ours := strings.CutPrefix(strings.TrimPrefix(header, "X-"), "Narad-")
+		if !ours || header == clientHeader || strings.HasPrefix(header, headerPrefix) {
+			continue
+		}
+		if why := c.route.objection(name, strings.Join(values, ","), false); why != "" {
+			return request.Invalid(fmt.Sprintf("header %.*q is not supported: %s", nameBytesMax, header, why))
+		}
 	}
 	return nil
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/cmd/narad/internal/loadgen"
+	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
@@ -388,12 +389,12 @@ func TestConsumeWaitsAsLongAsItSays(t *testing.T) {
 
 func TestDurations(t *testing.T) {
 	for s, want := range map[string]time.Duration{"7d": 7 * day, "1.5d": 36 * time.Hour, "1d12h": 36 * time.Hour, "90s": 90 * time.Second, "0d": 0} {
-		if got, err := parseDuration(s); err != nil || got != want {
+		if got, err := model.ParseDuration(s); err != nil || got != want {
 			t.Errorf("%s: %v, %v", s, got, err)
 		}
 	}
 	for _, s := range []string{"", "d", "7", "1d-1h", "99999999d", "NaNd", "1h1d"} {
-		if got, err := parseDuration(s); err == nil {
+		if got, err := model.ParseDuration(s); err == nil {
 			t.Errorf("%q is %v", s, got)
 		}
 	}

@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"math"
 	"regexp"
 	"strconv"
 	"strings"
@@ -18,24 +17,6 @@ import (
 
 const day = 24 * time.Hour
 
-// parseDuration is time.ParseDuration with a unit for days: 7d, 1d12h.
-func parseDuration(s string) (time.Duration, error) {
-	days, rest, ok := strings.Cut(s, "d")
-	if !ok {
-		return time.ParseDuration(s)
-	}
-	n, err := strconv.ParseFloat(days, 64)
-	if err != nil || strings.HasPrefix(rest, "-") || !(math.Abs(n)*float64(day) < 1<<63) { // the negation also rejects NaN
-		return 0, fmt.Errorf("invalid duration %q", s)
-	}
-	d := time.Duration(n * float64(day))
-	if rest == "" {
-		return d, nil
-	}
-	more, err := time.ParseDuration(rest)
-	return d + more, err
-}
-
 // durationText formats a duration as people type it, such as 7d or 1h30m. Zero is "-".
 func durationText(d time.Duration) string {
 	switch {
@@ -49,7 +30,7 @@ func durationText(d time.Duration) string {
 	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
 }
 
-// durationFlag is a flag whose value is read by parseDuration.
+// durationFlag is a flag whose value is read by model.ParseDuration.
 type durationFlag struct{ to *time.Duration }
 
 func durationVar(c *cobra.Command, to *time.Duration, name string, value time.Duration, usage string) {
@@ -70,7 +51,7 @@ func (durationFlag) Type() string { return "duration" }
 
 // Set implements pflag.Value.
 func (d durationFlag) Set(s string) (err error) {
-	if *d.to, err = parseDuration(s); err != nil {
+	if *d.to, err = model.ParseDuration(s); err != nil {
 		err = errors.New("want a duration such as 90s, 12h or 7d")
 	}
 	return err
@@ -80,7 +61,7 @@ func (d durationFlag) Set(s string) (err error) {
 // -2h and 0: the user means the past or the first offset, and reading them as the future or now would make a
 // seek skip every message.
 func parseSince(flag, s string, now time.Time) (time.Time, error) {
-	if d, err := parseDuration(s); err == nil && d > 0 {
+	if d, err := model.ParseDuration(s); err == nil && d > 0 {
 		return now.Add(-d), nil
 	}
 	if t, err := model.ParseTimeIn(s, now.Location()); err == nil && strings.Trim(s, "0 ") != "" {

@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/narad-mq/narad/client"
+	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/userfile"
 )
 
@@ -36,7 +37,7 @@ func parseRetention(s string) (time.Duration, error) {
 	case foreverWord:
 		return client.Forever, nil
 	}
-	d, err := parseDuration(s)
+	d, err := model.ParseDuration(s)
 	if err != nil {
 		return 0, usagef("--retention %q: want a duration such as 48h or 7d, or %s", s, foreverWord)
 	}

@@ -19,9 +19,9 @@ func delayQuery(query string) (d model.Delay, err error) {
 		return d, err
 	}
 	if d.For = q[0].set; d.For {
-		wait, err := time.ParseDuration(q[0].value)
+		wait, err := model.ParseDuration(q[0].value)
 		if err != nil || wait < 0 {
-			return d, request.Invalid(fmt.Sprintf("delay %.40q: want a duration with a unit, such as 30s, 5m or 48h", q[0].value))
+			return d, request.Invalid(fmt.Sprintf("delay %.40q: want a duration with a unit, such as 30s, 5m, 48h or 7d", q[0].value))
 		}
 		d.MS = wait.Milliseconds() + int64(min(wait%time.Millisecond, 1))
 	}

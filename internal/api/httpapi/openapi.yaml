@@ -892,7 +892,7 @@ paths:
       parameters:
         - name: ttl
           in: query
-          description: Time to live, such as 10m; 1ms to 8760h, or 0 for none, counted from when the message is due. After it the message is dead-lettered with the reason expired, or dropped if the topic has no dead-letter topic.
+          description: Time to live, such as 10m; 1ms to 365d, or 0 for none, counted from when the message is due. After it the message is dead-lettered with the reason expired, or dropped if the topic has no dead-letter topic.
           schema:
             type: string
         - name: traceparent
@@ -929,7 +929,7 @@ paths:
             maxLength: 256
         - name: delay
           in: query
-          description: Keep the message from consumers for this long, such as 30s or 48h. Up to 366 days. 0 overrides the topic's delay_ms.
+          description: Keep the message from consumers for this long, such as 30s, 48h or 7d. Up to 366 days. 0 overrides the topic's delay_ms.
           schema:
             type: string
         - name: deliver_at

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/service/queue"
@@ -15,9 +14,9 @@ func withQueryTTL(a model.Attributes, query string) (model.Attributes, error) {
 	if err := onceEach(query, []string{"ttl"}, q[:]); err != nil || !q[0].set {
 		return a, err
 	}
-	d, err := time.ParseDuration(q[0].value)
+	d, err := model.ParseDuration(q[0].value)
 	if err != nil || d != 0 && d.Milliseconds() == 0 {
-		return nil, request.Invalid(fmt.Sprintf("ttl %.40q: want a duration with a unit, of 1ms or more, such as 90s or 10m", q[0].value))
+		return nil, request.Invalid(fmt.Sprintf("ttl %.40q: want a duration with a unit, of 1ms or more, such as 90s, 10m or 7d", q[0].value))
 	}
 	return queue.WithTTL(a, d.Milliseconds())
 }

@@ -39,6 +39,7 @@ type reply struct {
 	status    int
 	body      []byte
 	messageID string
+	paused    bool // the topic of a consume
 	attempts  int
 	uncertain bool // an earlier attempt may have taken effect
 }
@@ -175,7 +176,7 @@ func (c *Client) send(ctx context.Context, base string, r *request) (reply, erro
 	if err != nil {
 		return reply{}, &ConnError{Node: base, Sent: true, Err: fmt.Errorf("read response: %w", err)}
 	}
-	return reply{status: resp.StatusCode, body: b, messageID: resp.Header.Get("Narad-Message-Id")}, nil
+	return reply{status: resp.StatusCode, body: b, messageID: resp.Header.Get("Narad-Message-Id"), paused: resp.Header.Get("X-Narad-Paused") == "true"}, nil
 }
 
 // open sends a request and returns a successful response, whose body the caller must close.

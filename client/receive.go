@@ -16,6 +16,8 @@ type ReceiveOptions struct {
 	Pin  Pin           // restricts the request to one partition
 	// Lease is how long the messages stay leased, 1 second to 12 hours; 0 = the topic's visibility timeout.
 	Lease time.Duration
+	// Paused, if not nil, is set to whether the result is empty because the topic is paused.
+	Paused *bool
 }
 
 // Receive leases up to o.Max messages. If none arrives within o.Wait, it returns an empty result and no error.
@@ -35,6 +37,9 @@ func (c *Client) Receive(ctx context.Context, topic string, o ReceiveOptions) ([
 		r.wait = o.Wait + waitMargin
 	}
 	rep, err := c.do(ctx, &r)
+	if o.Paused != nil {
+		*o.Paused = rep.paused
+	}
 	if err != nil || rep.status == http.StatusNoContent {
 		return nil, err
 	}

@@ -28,6 +28,8 @@ type consumeFlags struct {
 	follow    bool
 	ack       bool
 	raw       bool
+
+	paused bool // what the last response said about the topic
 }
 
 func consumeCommand(r *app) *cobra.Command {
@@ -54,7 +56,7 @@ func consumeCommand(r *app) *cobra.Command {
 			}
 			for until := time.Now().Add(f.wait); ; { // the server limits the length of one long poll
 				left := max(time.Until(until), 0)
-				ds, err := cl.Receive(cmd.Context(), args[0], client.ReceiveOptions{Wait: left, Max: f.max, Pin: client.Partition(f.partition), Lease: f.lease})
+				ds, err := f.receive(cmd.Context(), cl, r, args[0], left)
 				if err != nil {
 					return fmt.Errorf("consume %q: %w", args[0], err)
 				}
@@ -74,12 +76,26 @@ func consumeCommand(r *app) *cobra.Command {
 	return c
 }
 
+// receive sends one request. It says once for each pause of the topic why nothing arrives.
+func (f *consumeFlags) receive(ctx context.Context, cl *client.Client, r *app, topic string, wait time.Duration) ([]client.Delivery, error) {
+	var paused bool
+	ds, err := cl.Receive(ctx, topic, client.ReceiveOptions{Wait: wait, Max: f.max, Pin: client.Partition(f.partition), Lease: f.lease, Paused: &paused})
+	if err != nil {
+		return ds, err
+	}
+	if paused && !f.paused {
+		note(r.err, "topic %q is paused; it delivers nothing until 'narad topic resume %[1]s'", topic)
+	}
+	f.paused = paused
+	return ds, nil
+}
+
 // run consumes until the context ends, which is not an error. It retries after every transient failure.
 func (f *consumeFlags) run(ctx context.Context, cl *client.Client, r *app, topic string) error {
 	c := f.consumer(cl, r, topic)
 	retry := retrier{notes: r.err, what: fmt.Sprintf("consume %q", topic)}
 	for ctx.Err() == nil {
-		ds, err := cl.Receive(ctx, topic, client.ReceiveOptions{Wait: followWait, Max: f.max, Pin: client.Partition(f.partition), Lease: f.lease})
+		ds, err := f.receive(ctx, cl, r, topic, followWait)
 		if err != nil && len(ds) == 0 {
 			if err := retry.failed(ctx, err); err != nil {
 				return err

@@ -147,9 +147,12 @@ func (w *world) createCopied(name string, partitions int) {
 	}
 }
 
-// watch does the Raft leader's part: it has copies take over from nodes that are silent.
+// watch does the Raft leader's part: it has copies take over from nodes that are silent, and drops
+// the volumes of nodes that are back with another.
 func (w *world) watch(ctx context.Context, silent func(*node) bool) {
 	since := map[*node]time.Time{}
+	answers := func(v model.Volume) bool { n := w.node(v.Node); return since[n].IsZero() && n.volume() == v }
+	replaced := func(v model.Volume) bool { n := w.node(v.Node); return since[n].IsZero() && n.volume() != v }
 	for clock.Sleep(ctx, clock.Real(), 250*time.Millisecond) {
 		for _, n := range w.nodes {
 			if !silent(n) {
@@ -163,13 +166,11 @@ func (w *world) watch(ctx context.Context, silent func(*node) bool) {
 			for p, set := range v.Sets {
 				leader := w.node(set.Leader)
 				gone := !since[leader].IsZero() && time.Since(since[leader]) >= 3*time.Second
-				if !gone && set.LedBy(leader.volume()) {
-					continue
+				next, ok := replicaset.FailOver(*set, v.MinCopiesOf(set), answers)
+				if !gone && set.LedBy(leader.volume()) { // an idle leader cannot notice that a follower's volume is gone
+					stay := slices.DeleteFunc(slices.Clone(set.InSync), replaced)
+					next, ok = set.WithInSync(stay, v.MinCopiesOf(set)), len(stay) < len(set.InSync)
 				}
-				next, ok := replicaset.FailOver(*set, v.MinCopiesOf(set), func(vol model.Volume) bool {
-					n := w.node(vol.Node)
-					return since[n].IsZero() && n.volume() == vol
-				})
 				if ok {
 					changes = append(changes, catalog.ReplicaChange{Topic: v.Name, ID: v.ID, Partition: p, Epoch: set.Epoch, Set: next})
 				}

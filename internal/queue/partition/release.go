@@ -143,21 +143,27 @@ func (p *Partition) release(ctx context.Context, s *scheduler, now int64) (relea
 	}
 	slices.SortFunc(byOffset, func(a, b *schedule.Entry) int { return cmp.Compare(a.Offset, b.Offset) })
 	copies := make(map[int64]commitlog.Record, len(due))
+	_, ordered := p.delay()
+	ahead := due // of the first unreadable message, if the order matters
 	picker := p.log.Picker()
 	defer picker.Close()
 	for _, e := range byOffset {
 		r, err := picker.Read(e.Offset)
 		if err == nil {
 			copies[e.Offset] = p.successor(&r, model.Released)
-		} else if retry, ok := p.unreadableScheduled(s, e.Offset, err); ok {
-			e.Due = now + retry.Milliseconds()
-		} else {
+		} else if retry, ok := p.unreadableScheduled(s, e.Offset, err); !ok {
 			return false, false, err
+		} else if ordered && retry > 0 {
+			// Its key is unknown, so all that are due after it wait too.
+			ahead = ahead[:min(len(ahead), slices.Index(due, *e))]
+			s.with(func(state *schedule.Schedule) { state.Pause(now + retry.Milliseconds()) })
+		} else {
+			e.Due = now + retry.Milliseconds()
 		}
 	}
 	picker.Close() // the commit may wait for replicas
 	recs := make([]commitlog.Record, 0, len(copies))
-	for _, e := range due {
+	for _, e := range ahead {
 		if r, ok := copies[e.Offset]; ok {
 			recs = append(recs, r)
 		}

@@ -278,12 +278,18 @@ type plan struct {
 	ready bool // it is prepared, and has seen the whole log
 }
 
+// delay calls Options.Delay, if there is one.
+func (p *Partition) delay() (ms int64, ordered bool) {
+	if p.opts.Delay == nil {
+		return 0, false
+	}
+	return p.opts.Delay()
+}
+
 // beginPlan returns the plan for a commit cycle. The caller holds the produce lock.
 func (p *Partition) beginPlan(now int64) (c plan) {
 	c.Now = now
-	if p.opts.Delay != nil {
-		c.DelayMS, c.Ordered = p.opts.Delay()
-	}
+	c.DelayMS, c.Ordered = p.delay()
 	if s := p.scheduler.Load(); s != nil {
 		s.mu.Lock()
 		defer s.mu.Unlock()

@@ -13,6 +13,7 @@ type Schedule struct {
 	next    int64      // the first offset that Apply has not seen
 	pending bitset.Set // the records that wait
 	index   index      // has an entry for each of them, except between Take and Return; other entries are stale
+	paused  int64      // nothing is due before this time
 
 	inOrder bitset.Set // the pending records of kind ScheduledInOrder
 	lastDue int64      // the latest due time of those
@@ -102,8 +103,11 @@ func (s *Schedule) LastInOrder() int64 { return s.lastDue }
 // NextDue returns a time before which no message is due. ok is false if the index is empty.
 func (s *Schedule) NextDue() (at int64, ok bool) {
 	e, ok := s.index.peek()
-	return e.Due, ok
+	return max(e.Due, s.paused), ok
 }
+
+// Pause makes all messages wait until the given time at least. They keep their order.
+func (s *Schedule) Pause(until int64) { s.paused = until }
 
 // Take removes entries that are due at now from the index, and returns those of pending records in the order
 // of their delivery. It stops after the given number of entries, or once their records have the given size.
@@ -111,7 +115,7 @@ func (s *Schedule) NextDue() (at int64, ok bool) {
 //
 // After an error the schedule is reset to its Start, and has to see the log again.
 func (s *Schedule) Take(now int64, entries int, bytes int64) (due []Entry, err error) {
-	for e, ok := s.index.peek(); ok && e.Due <= now && entries > 0 && bytes > 0; e, ok = s.index.peek() {
+	for e, ok := s.index.peek(); ok && max(e.Due, s.paused) <= now && entries > 0 && bytes > 0; e, ok = s.index.peek() {
 		if err := s.index.pop(); err != nil {
 			s.Reset(s.Start())
 			return nil, err

@@ -1,10 +1,14 @@
 package partition
 
 import (
+	"fmt"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/narad-mq/narad/internal/base/memory"
+	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/queue/dedup"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
@@ -25,4 +29,36 @@ func TestQ21UnreadableScheduledMessageIsOvertakenOnlyIfUnordered(t *testing.T) {
 			o.Delay = func() (int64, bool) { return time.Minute.Milliseconds(), ordered }
 		})
 	}
+}
+
+// The schedule is built again while a release has messages in hand, and that release then fails.
+func TestQ10ReleasedOnceAfterAScratchFileFails(t *testing.T) {
+	scheduleTest(t, func(t *testing.T, r *rig) {
+		recs := make([]model.Record, 1000)
+		for i := range recs {
+			recs[i] = r.keyedDueIn(time.Hour, fmt.Sprint(i))
+		}
+		failed := false
+		wantErr(t, r.Partition.Close(), nil)
+		r.open(func(o *Options) {
+			o.Dedup = dedup.NewBudget(memory.NewPool("dedup", 16<<10), dedup.Scratch{FS: r.sim, Dir: "/keys", Failed: func(error) {}})
+			o.Admit = func(int, int) (func(), error) {
+				if failed {
+					return func() {}, nil
+				}
+				failed = true
+				r.sim.Fail(disktest.Rule{Op: disktest.OpRead, Path: "*.keys", N: 1})
+				if _, err := r.Find(t.Context(), []model.DedupID{recs[0].DedupID}, 0); err != nil || r.sim.Fired() != 1 {
+					t.Errorf("%d reads failed, %v", r.sim.Fired(), err)
+				}
+				return nil, model.ErrUnavailable
+			}
+		})
+		for i := range recs {
+			r.commitRecords(recs[i])
+		}
+		r.pass(time.Hour)
+		r.pass(time.Second)
+		r.wantDepth(int64(len(recs)), 0)
+	})
 }

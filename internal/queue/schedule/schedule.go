@@ -13,6 +13,7 @@ type Schedule struct {
 	next    int64      // the first offset that Apply has not seen
 	pending bitset.Set // the records that wait
 	index   index      // has an entry for each of them, except between Take and Return; other entries are stale
+	taken   bool       // Take has run since the last Reset
 	paused  int64      // nothing is due before this time
 
 	inOrder bitset.Set // the pending records of kind ScheduledInOrder
@@ -115,6 +116,7 @@ func (s *Schedule) Pause(until int64) { s.paused = until }
 //
 // After an error the schedule is reset to its Start, and has to see the log again.
 func (s *Schedule) Take(now int64, entries int, bytes int64) (due []Entry, err error) {
+	s.taken = true
 	for e, ok := s.index.peek(); ok && max(e.Due, s.paused) <= now && entries > 0 && bytes > 0; e, ok = s.index.peek() {
 		if err := s.index.pop(); err != nil {
 			s.Reset(s.Start())
@@ -127,8 +129,12 @@ func (s *Schedule) Take(now int64, entries int, bytes int64) (due []Entry, err e
 	return due, nil
 }
 
-// Return puts the entries that Take returned back, as far as their records are still pending.
+// Return puts the entries that Take returned back, as far as their records are still pending. After a Reset
+// it does nothing, because Apply gives those records new entries.
 func (s *Schedule) Return(entries []Entry) {
+	if !s.taken {
+		return
+	}
 	for _, e := range entries {
 		if s.pending.Has(e.Offset) {
 			s.index.push(e)

@@ -204,11 +204,17 @@ func (p *Partition) catchUp(ctx context.Context, s *scheduler) error {
 	})
 }
 
-// scanSchedule applies the committed records that the schedule has not seen.
+// scanSchedule applies the committed records that the schedule has not seen. It starts over if the schedule
+// was reset meanwhile.
 func (p *Partition) scanSchedule(ctx context.Context, s *scheduler) error {
-	return p.scan(ctx, s.next(), func(recs []commitlog.Stored, next int64) {
+	from, reset := s.next(), false
+	err := p.scan(ctx, from, func(recs []commitlog.Stored, next int64) {
 		var hidden []int64
 		s.with(func(state *schedule.Schedule) {
+			if reset = reset || state.Next() < from; reset {
+				return // the schedule would skip the records before this batch
+			}
+			from = next
 			for i := range recs {
 				hidden = s.apply(hidden, recs[i].Offset, &commitlog.Record{Content: recs[i].Content, DedupID: recs[i].DedupID, CommittedAt: recs[i].CommittedAt})
 			}
@@ -217,6 +223,10 @@ func (p *Partition) scanSchedule(ctx context.Context, s *scheduler) error {
 		})
 		_ = s.keys.MakeRoom() // on failure the keys stay in memory, and produces of further keys are rejected
 	})
+	if reset && err == nil {
+		return p.scanSchedule(ctx, s)
+	}
+	return err
 }
 
 // apply shows the schedule one record, and appends the offsets that it hides to hidden. The caller holds mu.

@@ -1,7 +1,10 @@
 package partition
 
 import (
+	"context"
 	"fmt"
+	"math"
+	"slices"
 	"syscall"
 	"testing"
 	"time"
@@ -9,6 +12,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/memory"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/queue/dedup"
+	"github.com/narad-mq/narad/internal/queue/schedule"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 	"github.com/narad-mq/narad/internal/testing/disktest"
 )
@@ -60,5 +64,33 @@ func TestQ10ReleasedOnceAfterAScratchFileFails(t *testing.T) {
 		r.pass(time.Hour)
 		r.pass(time.Second)
 		r.wantDepth(int64(len(recs)), 0)
+	})
+}
+
+// betweenReads is a context that calls f whenever a scan asks whether to go on.
+type betweenReads struct {
+	context.Context
+	f func()
+}
+
+func (c betweenReads) Err() error { c.f(); return nil }
+
+// A scratch file fails, which resets the schedule, while another goroutine is reading the log into it.
+func TestQ10ResetDuringAScanLosesNoMessage(t *testing.T) {
+	scheduleTest(t, func(t *testing.T, r *rig) {
+		const n = scanRecordsMax + 1
+		r.commitRecords(slices.Repeat([]model.Record{r.dueIn(time.Hour, "a")}, n)...)
+		r.pass(0)
+		s, reads := r.scheduler.Load(), 0
+		reset := func(state *schedule.Schedule) { state.Reset(state.Start()) }
+		s.with(reset)
+		wantErr(t, r.scanSchedule(betweenReads{t.Context(), func() {
+			if reads++; reads == 2 {
+				s.with(reset)
+			}
+		}}, s), nil)
+		if got, err := r.scheduledOffsets(t.Context(), 0, math.MaxInt); len(got) != n || reads < 2 || err != nil {
+			t.Errorf("%d of %d messages are scheduled after %d reads, %v", len(got), n, reads, err)
+		}
 	})
 }

@@ -76,6 +76,12 @@ type rig struct {
 }
 
 func newRig(t *testing.T) *rig {
+	g := newRigWithoutRemotes(t)
+	must(t, g.create("west", g.west))
+	return g
+}
+
+func newRigWithoutRemotes(t *testing.T) *rig {
 	t.Parallel()
 	g := &rig{t: t, clk: clocktest.NewFake(time.Now()), dns: newDNSServer(t), ca: testutil.NewAuthority(t, time.Now().Add(time.Hour))}
 	g.serve(func(w http.ResponseWriter, _ *http.Request) { say(w, 202, `{"accepted":1}`) })
@@ -107,7 +113,6 @@ func newRig(t *testing.T) *rig {
 		URL: new(fmt.Sprintf("https://%s:%d", host, port)), Username: new("east"), Password: new(password),
 		CAPEM: new(g.present(g.ca, host, time.Hour)), Private: true,
 	}
-	must(t, g.create("west", g.west))
 	return g
 }
 

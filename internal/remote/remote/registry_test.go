@@ -3,6 +3,7 @@ package remote
 import (
 	"encoding/hex"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -175,5 +176,29 @@ func TestREM14APasswordGoesOnlyWhereItsGiverSaid(t *testing.T) {
 func TestRC29OriginGolden(t *testing.T) {
 	if got, want := (&Client{salt: []byte("salt")}).Origin("stream"), "55c4131658ba6aa9f5ffb5ada9e17e20"; got != want {
 		t.Errorf("origin %s, want %s", got, want)
+	}
+}
+
+// Each of the first creates proposes a salt of its own, and only one salt wins.
+func TestREM6ConcurrentFirstCreatesAllSucceed(t *testing.T) {
+	g := newRigWithoutRemotes(t)
+	names := []string{"a", "b", "c", "d"}
+	var wg sync.WaitGroup
+	for _, name := range names {
+		wg.Go(func() {
+			if err := g.create(name, g.west); err != nil {
+				t.Errorf("%s: %v", name, err)
+			}
+		})
+	}
+	wg.Wait()
+	keys, err := g.opts.Store.RemoteKeys()
+	must(t, err)
+	for _, name := range names {
+		rec, err := g.record(name)
+		must(t, err)
+		if got, err := unseal(&rec, keys.Salt, secret); err != nil || string(got) != password {
+			t.Errorf("%s: %q, %v", name, got, err)
+		}
 	}
 }

@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -43,11 +44,23 @@ func (r *Registry) Create(ctx context.Context, by *access.Caller, name string, f
 		Name: name, ID: string(model.NewIncarnation()), Limits: defaultLimits(),
 		CreatedAtMS: now, CreatedBy: by.Username(), PasswordSetAtMS: now, PasswordSetBy: by.Username(),
 	}
-	salt, err := r.fill(ctx, &rec, f)
-	if err != nil {
-		return Info{}, err
+	for {
+		salt, err := r.fill(ctx, &rec, f)
+		if err != nil {
+			return Info{}, err
+		}
+		info, err := r.commit(ctx, by, Write{Create: &catalog.CreateRemote{Remote: rec, Salt: salt}})
+		if err == nil || !r.lostSalt(salt) {
+			return info, err
+		}
 	}
-	return r.commit(ctx, by, Write{Create: &catalog.CreateRemote{Remote: rec, Salt: salt}})
+}
+
+// lostSalt reports whether a concurrent write gave the cluster another salt than this one, so that nothing sealed
+// with it can be stored. The cluster's salt never changes, so a write that seals again does not lose twice.
+func (r *Registry) lostSalt(salt []byte) bool {
+	keys, err := r.opts.Store.RemoteKeys()
+	return err == nil && keys.Salt != nil && !bytes.Equal(keys.Salt, salt)
 }
 
 // Update changes a remote. Changing where its password is sent requires the password.

@@ -350,11 +350,16 @@ func TestFMT1EveryKindOfFile(t *testing.T) {
 			defer unchanged(t, filepath.Join(dir, partition))()
 			n := testutil.NewNode(t, dir)
 			n.Start()
+			// Consumers do not need a child's cursor, so a consume would succeed and store a delivery count.
+			use, cursor := "/v1/topics/orders/consume", strings.HasSuffix(file, ".offset")
+			if cursor {
+				use = "/v1/topics/orders/replay?partition=0&offset=0"
+			}
 			testutil.Eventually(t, deadline, func() bool {
-				request(t, n, "/v1/topics/orders/consume", "")
+				request(t, n, use, "")
 				return n.Logged(want...)
 			}, fmt.Sprintf("a log line with %q", want))
-			if !strings.HasSuffix(file, ".offset") { // consumers do not need a child's cursor
+			if !cursor {
 				status, response := request(t, n, "/v1/topics/orders/consume?partition=0", "")
 				if status != http.StatusInternalServerError || !strings.Contains(response, `"format_version"`) || strings.Contains(response, dir) {
 					t.Errorf("consume: %d %s", status, response)

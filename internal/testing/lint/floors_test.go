@@ -69,6 +69,7 @@ var floors = map[string]floor{
 	"internal/cluster/boltfile":   {level: 2},
 
 	"internal/api/httpserver": {level: 2},
+	"internal/api/sigv4":      {level: 2},
 
 	"internal/storage/identity": {level: 2},
 	"internal/storage/datadir":  {level: 2},

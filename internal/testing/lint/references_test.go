@@ -26,7 +26,7 @@ var (
 )
 
 // notIDs only look like one.
-var notIDs = []string{"UTF-8", "UTF-16", "UTF-32", "SHA-256", "SHA-512", "CRC-32", "CRC-32C", "FNV-1a"}
+var notIDs = []string{"UTF-8", "UTF-16", "UTF-32", "SHA-256", "SHA-512", "HMAC-SHA256", "CRC-32", "CRC-32C", "FNV-1a"}
 
 // text is a file that people read: code, a page, a list.
 type text struct{ path, body string }

@@ -103,7 +103,7 @@ func routeMatch(p *probe) {
 	s := p.server()
 	topic := p.newTopic(s)
 	for _, path := range []string{
-		"/", "/v1", "/v2/topics", "/v1/topics/", "//v1/topics", "/v1//topics", "/v1/./topics", "/v1/../v1/topics",
+		"/v1", "/v2/topics", "/v1/topics/", "//v1/topics", "/v1//topics", "/v1/./topics", "/v1/../v1/topics",
 		"/v1/topics/" + topic + "/", "/v1/topics//" + topic, "/v1/topics/./consume", "/v1/topics/../consume",
 		"/v1/topics/" + topic + "/produce/", "/v1/topics/" + topic + "/shred", "/healthz/", "/V1/topics", "/debug/pprof/",
 	} {

@@ -121,7 +121,7 @@ func (a *API) OpsHandler() http.Handler {
 func (a *API) serve(w http.ResponseWriter, r *http.Request, ops bool) {
 	c := a.calls.Get().(*call)
 	*c = call{api: a, req: r, resp: w, start: a.clock.Now(), route: &unmatched}
-	c.path, c.query = target(r)
+	c.path, c.query = httpserver.Target(r)
 	w.Header()["Cache-Control"] = noStoreHeader
 	a.metrics.inFlight.Inc()
 	defer a.finish(c)
@@ -211,7 +211,7 @@ func (a *API) reject(c *call, err error) {
 	if r.Status == 401 {
 		c.resp.Header().Set("WWW-Authenticate", challenge)
 	}
-	if r.Status == request.ErrClientGone.Status || aboutNode(r) {
+	if request.ClosesConnection(r) {
 		c.resp.Header().Set("Connection", "close")
 	}
 	if r.Status == 405 {

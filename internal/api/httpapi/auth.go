@@ -3,6 +3,7 @@ package httpapi
 import (
 	"context"
 
+	"github.com/narad-mq/narad/internal/api/httpserver"
 	"github.com/narad-mq/narad/internal/base/access"
 	"github.com/narad-mq/narad/internal/service/request"
 )
@@ -45,7 +46,7 @@ func (c *call) Reauthenticate() (*access.Caller, error) {
 // so that nobody can probe for paths. A path that needs none has a nil caller, which may do nothing.
 func (a *API) authenticate(c *call, r *route, ops bool, be *Backends) error {
 	if !a.secured {
-		c.caller, c.identity = a.everybody, remoteHost(c.req.RemoteAddr)
+		c.caller, c.identity = a.everybody, httpserver.RemoteHost(c.req.RemoteAddr)
 		return nil
 	}
 	switch {

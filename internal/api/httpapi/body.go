@@ -23,14 +23,6 @@ const (
 	ackBodyMax   = 64 << 10              // LIM-4
 )
 
-// A body of at most exactMax declared bytes is read into one buffer of exactly
-// its size; any other starts at exactMax and grows growth-fold as bytes arrive,
-// so that a stalled upload pins at most max(64 KiB, 4 x the bytes received).
-const (
-	exactMax = 64 << 10
-	growth   = 4
-)
-
 // readBody reads a whole body of at most limit bytes; a longer one is rejected
 // with over. held may be nil. The caller owns the buffer.
 func readBody(r *http.Request, limit int, over *apiError, held *queue.BodyMemory) ([]byte, error) {
@@ -40,58 +32,12 @@ func readBody(r *http.Request, limit int, over *apiError, held *queue.BodyMemory
 		return nil, over
 	case n == 0:
 		return nil, nil
-	case n > 0 && n <= exactMax:
-		buf := make([]byte, n)
-		if _, err := io.ReadFull(r.Body, buf); err != nil {
-			return nil, bodyError(r, err)
-		}
-		return buf, nil
 	}
-	buf, err := readGrowing(r.Body, n, limit, over, held)
+	buf, err := held.Read(r.Body, n, limit, over)
 	if err != nil {
 		return nil, bodyError(r, err)
 	}
 	return buf, nil
-}
-
-// readGrowing reads src to its end. declared is its length if known (else
-// negative) and only bounds the last growth step.
-func readGrowing(src io.Reader, declared int64, limit int, over *apiError, held *queue.BodyMemory) ([]byte, error) {
-	size := exactMax
-	ceiling := limit + 1 // one more byte than allowed proves that there are more
-	if declared > 0 && declared <= int64(limit) {
-		ceiling = int(declared) + 1
-	}
-	buf := make([]byte, 0, min(size, ceiling))
-	for {
-		if len(buf) == cap(buf) {
-			size = min(size*growth, ceiling)
-			buf = append(make([]byte, 0, size), buf...)
-		}
-		n, err := src.Read(buf[len(buf):cap(buf)])
-		buf = buf[:len(buf)+n]
-		if len(buf) > limit {
-			return nil, over
-		}
-		if e := held.Grow(int64(len(buf))); e != nil {
-			return nil, e
-		}
-		if err == io.EOF {
-			return trim(buf), nil
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-}
-
-// trim frees the unused part of a buffer that is mostly unused: stored payloads
-// alias the buffer until they are committed.
-func trim(buf []byte) []byte {
-	if len(buf) < cap(buf)/2 {
-		return append(make([]byte, 0, len(buf)), buf...)
-	}
-	return buf
 }
 
 // bodyError classifies a failed read. A stalled or malformed body is an error of
@@ -163,7 +109,7 @@ func (p *decoders) readCompressed(r *http.Request, enc coding, limit int, over *
 	}
 	w := &wire{src: r.Body, left: batchBodyMax}
 	defer func() { w.src = nil }() // a pooled decoder may still hold w
-	buf, err := p.decode(w, enc, func(z io.Reader) ([]byte, error) { return readGrowing(z, -1, limit, over, held) })
+	buf, err := p.decode(w, enc, func(z io.Reader) ([]byte, error) { return held.Read(z, -1, limit, over) })
 	var ref *apiError
 	switch {
 	case err == nil:

@@ -1,10 +1,7 @@
 package httpapi
 
 import (
-	"errors"
-
 	"github.com/narad-mq/narad/internal/base/model"
-	"github.com/narad-mq/narad/internal/cluster/peer"
 	"github.com/narad-mq/narad/internal/service/request"
 )
 
@@ -32,19 +29,3 @@ var (
 	errReplayPart     = &apiError{Status: 400, Code: request.CodeInvalid, Text: "partition required for replay-mode consume"}
 	errBatchHeader    = &apiError{Status: 400, Code: "client_header_required", Text: "batch consume requires an X-Narad-Client header"}
 )
-
-// aboutNode reports whether the error is a state of this node, so that another node may serve the
-// request. The response then closes the connection: behind a balancer that picks a node for each
-// connection, a client has no other way to leave (SRV-5). Overload is not such a state, because
-// reconnecting adds to it.
-func aboutNode(r *apiError) bool {
-	if _, remote := errors.AsType[*peer.StatusError](r); remote || r.Relayed != "" {
-		return false
-	}
-	switch r.Code {
-	case request.CodeNotReady, request.CodeInternal, "shutting_down", "node_draining", "disk_reserve", "authentication_unavailable",
-		"control_plane_unavailable": // also returned by a node that is cut off from the Raft leader
-		return true
-	}
-	return false
-}

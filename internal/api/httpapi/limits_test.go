@@ -205,7 +205,7 @@ func TestReadBodyMemory(t *testing.T) {
 		got += n
 		return n, nil
 	})
-	if _, err := readGrowing(probe, 8<<20, 16<<20, errBodyTooLarge, nil); err != nil || grown == 0 {
+	if _, err := (*queue.BodyMemory)(nil).Read(probe, 8<<20, 16<<20, errBodyTooLarge); err != nil || grown == 0 {
 		t.Fatal(err)
 	}
 }

@@ -220,7 +220,7 @@ func expectedSize(declared int64, enc coding, limit int64) int64 {
 	case declared > limit:
 		return 0 // it is rejected unread
 	case declared < 0:
-		return exactMax
+		return queue.FirstReadBytes
 	case enc != codingNone:
 		return min(declared*compressionRate, limit)
 	}

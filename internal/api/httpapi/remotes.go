@@ -3,13 +3,14 @@ package httpapi
 import (
 	"net"
 
+	"github.com/narad-mq/narad/internal/api/httpserver"
 	"github.com/narad-mq/narad/internal/remote/remote"
 	"github.com/narad-mq/narad/internal/service/admin"
 )
 
 // private reports whether nobody on a network could read the request.
 func (c *call) private() bool {
-	return c.req.TLS != nil || net.ParseIP(remoteHost(c.req.RemoteAddr)).IsLoopback()
+	return c.req.TLS != nil || net.ParseIP(httpserver.RemoteHost(c.req.RemoteAddr)).IsLoopback()
 }
 
 func (a *API) createRemote(c *call, be *Backends) error {

@@ -2,10 +2,8 @@ package httpapi
 
 import (
 	"bytes"
-	"net"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/access"
@@ -74,23 +72,6 @@ var (
 
 // empty sends a response without a body, and ignores a write error.
 func (c *call) empty(status int) { _ = c.send(status, "", nil) }
-
-// target is the request target as sent, split at the query.
-func target(r *http.Request) (path, query string) {
-	if strings.HasPrefix(r.RequestURI, "/") {
-		path, query, _ = strings.Cut(r.RequestURI, "?")
-		return path, query
-	}
-	return r.URL.EscapedPath(), r.URL.RawQuery // absolute form, or none
-}
-
-// remoteHost is the address of the connection's other end without its port.
-func remoteHost(addr string) string {
-	if host, _, err := net.SplitHostPort(addr); err == nil {
-		return host
-	}
-	return addr
-}
 
 // recorder is an http.ResponseWriter that keeps the response.
 type recorder struct {

@@ -189,3 +189,10 @@ func Stranger(ctx context.Context) {
 		c.since.Store(c.before)
 	}
 }
+
+// Authenticated undoes Stranger, for a request that could only be authenticated after its body.
+func Authenticated(ctx context.Context) {
+	if c, ok := ctx.Value(connKey{}).(*limitConn); ok {
+		c.since.Store(0)
+	}
+}

@@ -16,6 +16,7 @@ type Config struct {
 	Topic    Topic
 	Fanout   Fanout
 	Remotes  Remotes
+	SQS      SQS
 	Log      Log
 	Metrics  Metrics
 	Security Security
@@ -173,6 +174,7 @@ func Default() Config {
 		},
 		Fanout:   Fanout{MaxBatchRecords: 4096, MaxBatchBytes: 4 << 20, LingerMS: 25},
 		Remotes:  Remotes{AllowedPorts: []int{443}},
+		SQS:      SQS{Enabled: true, Region: "us-east-1", AccountID: "000000000000"},
 		Log:      Log{Level: "info", Format: "json"},
 		Metrics:  Metrics{MaxBytes: 2_000_000},
 		Security: Security{Enabled: true},
@@ -240,6 +242,10 @@ func (c *Config) keys() []key {
 		{"remotes.allowed_ports", "NARAD_REMOTES_ALLOWED_PORTS", &c.Remotes.AllowedPorts},
 		{"remotes.allow_addresses", "NARAD_REMOTES_ALLOW_ADDRESSES", &c.Remotes.AllowAddresses},
 		{"remotes.api_hop_encrypted", "NARAD_REMOTES_API_HOP_ENCRYPTED", &c.Remotes.APIHopEncrypted},
+		{"sqs.enabled", "NARAD_SQS_ENABLED", &c.SQS.Enabled},
+		{"sqs.public_url", "NARAD_SQS_PUBLIC_URL", &c.SQS.PublicURL},
+		{"sqs.region", "NARAD_SQS_REGION", &c.SQS.Region},
+		{"sqs.account_id", "NARAD_SQS_ACCOUNT_ID", &c.SQS.AccountID},
 		{"log.level", "NARAD_LOG_LEVEL", &c.Log.Level},
 		{"log.format", "NARAD_LOG_FORMAT", &c.Log.Format},
 		{"metrics.max_bytes", "NARAD_METRICS_MAX_BYTES", &c.Metrics.MaxBytes},

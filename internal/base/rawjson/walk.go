@@ -37,6 +37,15 @@ func (s *Scanner) Null() (bool, error) {
 // Object walks the members of one object. field is called with each name, the
 // cursor before the value, and takes the value.
 func (s *Scanner) Object(of string, field func(name []byte) error) error {
+	return s.object(of, false, field)
+}
+
+// RawObject is Object with each name as it is written between its quotes: a slice of the text.
+func (s *Scanner) RawObject(of string, field func(name []byte) error) error {
+	return s.object(of, true, field)
+}
+
+func (s *Scanner) object(of string, raw bool, field func(name []byte) error) (err error) {
 	if s.Peek() != '{' {
 		return s.Mistyped(of, "object")
 	}
@@ -49,7 +58,12 @@ func (s *Scanner) Object(of string, field func(name []byte) error) error {
 		if s.Peek() != '"' {
 			return s.bad("looking for beginning of object key string")
 		}
-		name, _, err := s.Text()
+		var name []byte
+		if raw {
+			name, _, err = s.str()
+		} else {
+			name, _, err = s.Text()
+		}
 		if err != nil {
 			return err
 		}

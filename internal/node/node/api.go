@@ -5,6 +5,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/api/httpapi"
 	"github.com/narad-mq/narad/internal/api/httpserver"
+	"github.com/narad-mq/narad/internal/api/sqsapi"
 	"github.com/narad-mq/narad/internal/base/access"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
@@ -23,6 +24,7 @@ func (n *Node) listen(context.Context) error {
 		Config: n.cfg.HTTP, Secured: n.cfg.Security.Enabled, Clock: n.clk, Logger: n.log, Registry: n.reg,
 		Metrics: telemetry.NewBudget(n.reg, n.cfg.Metrics.MaxBytes), Starting: n.starting,
 	})
+	n.sqs = sqsapi.New(sqsapi.Options{Config: n.cfg.SQS, Secured: n.cfg.Security.Enabled, Clock: n.clk, Logger: n.log, Registry: n.reg})
 	if err := n.setClusterSecret(); err != nil {
 		return err
 	}
@@ -31,7 +33,7 @@ func (n *Node) listen(context.Context) error {
 		return err
 	}
 	n.listeners = &listeners{log: n.log, clock: n.clk, fail: n.fail, cert: cert}
-	return n.listeners.open(n.api, n.cfg.HTTP, n.listenRPC)
+	return n.listeners.open(apiPort{n.api, n.sqs}, n.cfg.HTTP, n.listenRPC)
 }
 
 // loadCertificate returns the API port's certificate, or nil without TLS.
@@ -111,6 +113,7 @@ func (n *Node) openRoutes(context.Context) error {
 		Config: n.cfg.HTTP, Directory: n.store, Ingress: n.ingress, Router: n.router, Memory: n.memory.Requests, Clock: n.clk, Logger: n.log, Registry: n.reg,
 		RequireFormat: n.RequireFormat, Format: n.Format, FormatHeldBack: n.formatHeldBack,
 	})
+	n.sqs.Begin(sqsapi.Backends{Admin: n.admin, Queue: dataPlane, Directory: n.store, Current: n.current})
 	n.api.Begin(httpapi.Backends{Auth: n.auth, Admin: n.admin, Queue: dataPlane, Health: n, Current: n.current})
 	n.servePeers()
 	registerBoot(n.reg, n.clk.Now().Sub(n.began), n.Ready)

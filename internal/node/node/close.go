@@ -19,6 +19,7 @@ func (n *Node) Close() error {
 	c := closing{log: n.log}
 	if n.api != nil {
 		n.api.Stop() // load balancers stop sending requests from here on
+		n.sqs.Stop()
 	}
 	if n.recovered.Load() { // otherwise it was never ready, and no load balancer sends it requests
 		n.delayShutdown()

@@ -10,7 +10,6 @@ import (
 	"net/http/pprof"
 	"time"
 
-	"github.com/narad-mq/narad/internal/api/httpapi"
 	"github.com/narad-mq/narad/internal/api/httpserver"
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/config"
@@ -32,7 +31,7 @@ const bindTries = 16
 
 // open binds every listener and serves on it. listenRPC binds the node RPC port at the API's address. After a
 // failure, close closes whatever was bound.
-func (l *listeners) open(api *httpapi.API, cfg config.HTTP, listenRPC func(addr string) error) error {
+func (l *listeners) open(api apiPort, cfg config.HTTP, listenRPC func(addr string) error) error {
 	if cfg.MetricsAddr != "" {
 		mux := http.NewServeMux()
 		mux.Handle("/", api.OpsHandler())

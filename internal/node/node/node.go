@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/narad-mq/narad/internal/api/httpapi"
+	"github.com/narad-mq/narad/internal/api/sqsapi"
 	"github.com/narad-mq/narad/internal/base/access"
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/config"
@@ -65,6 +66,7 @@ type Node struct {
 	self membership.Self
 
 	api       *httpapi.API
+	sqs       *sqsapi.API
 	admin     *admin.Service
 	listeners *listeners
 	rpcServer *noderpc.Server

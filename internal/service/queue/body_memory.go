@@ -85,6 +85,10 @@ type BodyMemory struct {
 	budget  int64      // of Service.batchBytes
 }
 
+// BodyMemory is for a request that must be read before its topic is known. Such requests count as those
+// of one topic. The front end calls Release after the response.
+func (s *Service) BodyMemory() BodyMemory { return BodyMemory{s: s} }
+
 // cost estimates the memory of a produce whose decoded body has size bytes.
 func (m *BodyMemory) cost(size int64) int64 {
 	cost := bodyCopies * size
@@ -131,7 +135,7 @@ func (m *BodyMemory) Grow(size int64) error {
 	}
 	if cost, pool := m.cost(size), m.s.opts.Memory; cost > max(m.held, bodyFree) {
 		if others := pool.Used() - m.held; others > 0 && others+cost-pool.Size() > pool.Size()/2 {
-			m.release()
+			m.Release()
 			return errNoBodyMemory
 		}
 		pool.Force(cost - m.held)
@@ -163,7 +167,8 @@ func (m *BodyMemory) Done() {
 	}
 }
 
-func (m *BodyMemory) release() {
+// Release returns all that is held. Producer.Close calls it.
+func (m *BodyMemory) Release() {
 	m.Done()
 	m.s.opts.Memory.Release(m.held)
 	if m.ofTopic != nil {

@@ -73,7 +73,7 @@ func (s *Service) AdmitProduce(by request.Caller, topic string, batch bool) (Pro
 
 // Close returns the request's memory and its share of the cap.
 func (p *Producer) Close() {
-	p.Body.release()
+	p.Body.Release()
 	p.share.release()
 }
 

@@ -90,6 +90,25 @@ func InMessage(i int, r *model.Refusal) *model.Refusal {
 	return &out
 }
 
+// ClosesConnection reports whether the response with an error closes the client's connection. It does
+// if the error is a state of this node, so that another node may serve the request: behind a balancer
+// that picks a node for each connection, a client has no other way to leave (SRV-5). Overload is not
+// such a state, because reconnecting adds to it.
+func ClosesConnection(r *model.Refusal) bool {
+	if r.Status == ErrClientGone.Status {
+		return true
+	}
+	if _, remote := errors.AsType[*peer.StatusError](r); remote || r.Relayed != "" {
+		return false
+	}
+	switch r.Code {
+	case CodeNotReady, CodeInternal, "shutting_down", "node_draining", "disk_reserve", "authentication_unavailable",
+		"control_plane_unavailable": // also returned by a node that is cut off from the Raft leader
+		return true
+	}
+	return false
+}
+
 // Content types of responses.
 const (
 	TypeJSON = "application/json"

@@ -15,6 +15,7 @@ var packageVars = map[string]string{
 	"internal/api/httpapi.openAPI":          "an embedded file",
 	"internal/api/httpapi.routes":           "the table of routes, never written; a request points to its row",
 	"internal/api/httpapi.unmatched":        "the row of requests without a route, never written",
+	"internal/api/sqsapi.actions":           "the dispatch table, written only while the package is initialized",
 	"internal/cluster/peer.ErrUnreached":    "the transport's sentinel by the name floors above know it by",
 	"internal/cluster/peer.ErrNotAccepting": "the same",
 	"internal/testing/testutil.buildOnce":   "one build of the binary per test process, however many tests use it",

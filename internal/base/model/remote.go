@@ -31,7 +31,6 @@ const (
 	RemoteRetentionMin int64 = 86_400_000 // milliseconds, of a parent with remote children; 0 = forever
 	RemoteSkipsMax           = 4000       // kept per parent partition
 	RemoteLanesMax           = 8
-	RemoteSaltBytes          = 32
 )
 
 var remoteName = regexp.MustCompile(`^[a-z][a-z0-9-]{0,62}$`)
@@ -61,6 +60,9 @@ type Remote struct {
 	CreatedAtMS       int64        `json:"created_at_ms"`
 	CreatedBy         string       `json:"created_by"`
 }
+
+// SaltBytes is the length of the salt from which the key of a Sealed is derived.
+const SaltBytes = 32
 
 // Sealed is an encrypted credential.
 type Sealed struct {

@@ -30,11 +30,12 @@ type User struct {
 	UpdatedAtMS int64   `json:"updated_at_ms"` // Unix milliseconds
 }
 
-// Account is the replicated record of a user, including the password hash. It never leaves the cluster; the API
-// returns only its User.
+// Account is the replicated record of a user, including the password hash and the access keys. It leaves the cluster
+// only in a backup; the API returns its User.
 type Account struct {
 	User
-	PasswordHash string `json:"password_hash"` // bcrypt
+	PasswordHash string      `json:"password_hash"`         // bcrypt
+	AccessKeys   []AccessKey `json:"access_keys,omitempty"` // oldest first; data format 3
 }
 
 // RootUsername is the name of the root admin (ROOT-1).

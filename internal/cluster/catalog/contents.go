@@ -91,12 +91,15 @@ func (t *TopicContents) Check() error {
 	return nil
 }
 
-// Check rejects users with an invalid name, links that only one side records, and chains of links.
+// Check rejects users with an invalid name or access key, links that only one side records, and chains of links.
 func (c *Contents) Check() error {
 	for _, u := range c.Users {
 		if err := checkID("username", u.Username); err != nil {
 			return err
 		}
+	}
+	if err := checkAccessKeys(c.Users); err != nil {
+		return err
 	}
 	parents := map[string]string{}
 	for _, t := range c.Topics {

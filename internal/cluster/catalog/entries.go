@@ -135,6 +135,7 @@ var registry = [...]entryInfo{
 	44: formatEntry(model.DataFormat3),
 	45: settingsEntry[AlterSettings]("change topic settings"),
 	46: entry[ChangeRedrive]("redrive change"),
+	47: entry[ChangeAccessKey]("access key change"),
 }
 
 // NewestType is the highest type this build applies.

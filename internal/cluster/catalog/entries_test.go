@@ -75,6 +75,7 @@ func allCommands() map[EntryType]Command {
 		AlterSettings{Name: "t", ID: "00112233aabbccdd", Settings: model.TopicSettings{RetentionMS: new(int64(0)), MaxInFlight: &caps}},
 		RecoverCluster{Recovery: Recovery{Cluster: model.ID{1}, Former: model.ID{2}, Node: "a", By: "ops", At: 17, Index: 9, Lost: []string{"b"}}},
 		RaiseFormat{model.DataFormat3},
+		ChangeAccessKey{Username: "u", Add: accessKey("key")},
 	} {
 		out[TypeOf(c)] = c
 	}
@@ -127,6 +128,7 @@ func TestEntryGoldenVectors(t *testing.T) {
 		{"\x2d" + `{"name":"t","id":"00112233aabbccdd","settings":{"retention_ms":0,"max_in_flight_per_partition":7}}`, "change topic settings"},
 		{"\x20" + `{"username":"u"}`, "user delete that releases its topics"},
 		{"\x2c{}", "data format 3"},
+		{"\x2f" + `{"username":"u","add":{"id":"key","salt":"AQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQEBAQE=","sealed":{"v":1,"kv":"k1","n":"bg==","c":"Yy1rMQ=="},"created_at_ms":5,"created_by":"admin"}}`, "access key change"},
 		{"\x2e" + `{"name":"t","id":"00112233aabbccdd","step":{"task":"01000000000000000000000000000000","partition":2,"progress":{"steps":1,"next":6,"end":9,"passed":[4],"left":4,"claim":{"offsets":[5],"since_ms":16,"partitions":{"ff":3}}},"moved":3},"now_ms":17}`, "redrive change"},
 		{"\x04" + `{"topic":"t","version":1,"schema":{"type":"object"}}`, "put schema version"},
 	} {

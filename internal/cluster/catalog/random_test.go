@@ -70,6 +70,10 @@ func stories(r *rand.Rand) [][]Command {
 				Leader: n, Replicas: []string{n}, InSync: []model.Volume{{Node: n, Instance: model.ID{2}}},
 			}}}},
 		},
+		{
+			DeleteUser{Username: m}, CreateUser{Username: m}, ChangeAccessKey{Username: m, Add: accessKey("key" + t)},
+			ChangeAccessKey{Username: m, Reseal: resealed("key"+t, 1, 2)}, ChangeAccessKey{Username: m, Remove: "key" + t},
+		},
 		{RegisterMember{ID: m, Cluster: model.ID{1}}, RecoverCluster{Recovery{Cluster: model.ID{2}, Node: m}, &PauseMark{At: 1}}, RegisterMember{ID: m, Cluster: model.ID{1}}},
 	}
 }

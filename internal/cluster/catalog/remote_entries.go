@@ -37,8 +37,8 @@ func (c CreateRemote) apply(t *txn) error {
 	switch {
 	case err != nil:
 		return err
-	case keys.Salt == nil && len(c.Salt) != model.RemoteSaltBytes:
-		return rejectf(model.ErrInvalid, "salt of %d bytes, want %d", len(c.Salt), model.RemoteSaltBytes)
+	case keys.Salt == nil && len(c.Salt) != model.SaltBytes:
+		return rejectf(model.ErrInvalid, "salt of %d bytes, want %d", len(c.Salt), model.SaltBytes)
 	case keys.Salt == nil:
 		keys.Salt = c.Salt
 	case len(c.Salt) > 0 && !bytes.Equal(c.Salt, keys.Salt):

@@ -13,7 +13,7 @@ import (
 
 const remoteID = "00000000000000ee"
 
-func salt(b byte) []byte { return bytes.Repeat([]byte{b}, model.RemoteSaltBytes) }
+func salt(b byte) []byte { return bytes.Repeat([]byte{b}, model.SaltBytes) }
 
 func sealedBy(key string) model.Sealed {
 	return model.Sealed{Version: 1, KeyVersion: key, Nonce: []byte("n"), Ciphertext: []byte("c-" + key)}

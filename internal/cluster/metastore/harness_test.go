@@ -142,7 +142,7 @@ func linked(name string, id model.Incarnation, schema []byte, parent *catalog.Pa
 	return catalog.CreateLinkedTopic{Topic: rec, Owners: []string{"a", "b", ""}, Schema: schema, Parent: parent}
 }
 
-func salt(b byte) []byte { return bytes.Repeat([]byte{b}, model.RemoteSaltBytes) }
+func salt(b byte) []byte { return bytes.Repeat([]byte{b}, model.SaltBytes) }
 
 func remoteNamed(name string) model.Remote {
 	return model.Remote{

@@ -60,6 +60,7 @@ func (n *Node) openAccess(context.Context) error {
 	if !n.cfg.Security.Enabled {
 		return nil
 	}
+	n.accessKeys = access.NewKeys(n.store, n.keySealer(), n.clk, n.log)
 	n.seeder = admin.NewSeeder(admin.SeederOptions{
 		Store: n.store, Hash: n.auth.Hash, FS: disk.OS{}, DataDir: n.dataDir(),
 		Node: n.cfg.Cluster.NodeID, Password: n.secrets.AdminPassword, Clock: n.clk, Logger: n.log,

@@ -73,15 +73,16 @@ type Node struct {
 	rpcClient *noderpc.Client
 	peers     *peer.Client
 
-	store    *metastore.Store
-	replica  rpcReplica // the same store, for callers that exist before it does
-	members  *membership.Membership
-	owners   *router.Table
-	auth     *access.Authenticator
-	remotes  *remote.Registry
-	security security
-	seeder   *admin.Seeder // nil with security off
-	lastLogs lastLogs      // of membership and metastore
+	store      *metastore.Store
+	replica    rpcReplica // the same store, for callers that exist before it does
+	members    *membership.Membership
+	owners     *router.Table
+	auth       *access.Authenticator
+	accessKeys *access.Keys // nil with security off
+	remotes    *remote.Registry
+	security   security
+	seeder     *admin.Seeder // nil with security off
+	lastLogs   lastLogs      // of membership and metastore
 
 	copies      *replica.Node // replicates the partitions that this node leads
 	broker      *broker.Broker

@@ -9,9 +9,8 @@
 //
 // # Sealed password
 //
-// The key is derived from the cluster secret and a salt in the metastore by HKDF-SHA-512, and never stored. A
-// password is sealed with AES-256-GCM under a random nonce. The associated data is the label "narad-remote-aad-v1"
-// followed by the name, id, URL, username and trust anchor of the remote, each prefixed with its length in 4 bytes,
-// big-endian. The trust anchor is the SHA-512 of the CA bundle in hex, or "system-roots". So someone who can change
-// a record cannot redirect its password.
+// Package seal encrypts it, with a key derived from the cluster secret and one salt in the metastore. The associated
+// data is the label "narad-remote-aad-v1" and the name, id, URL, username and trust anchor of the remote. The trust
+// anchor is the SHA-512 of the CA bundle in hex, or "system-roots". So someone who can change a record cannot redirect
+// its password.
 package remote

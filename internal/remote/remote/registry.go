@@ -18,6 +18,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/config"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/seal"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/cluster/metastore"
 	"github.com/narad-mq/narad/internal/cluster/peer"
@@ -182,8 +183,8 @@ func (r *Registry) build(version uint64, old *cache) (*cache, error) {
 		return nil, err
 	}
 	c := &cache{version: version, entries: map[string]*entry{}}
-	if k, err := deriveKey(r.opts.Secret, keys.Salt); err == nil {
-		c.keyVersion = k.version
+	if k, err := seal.RemotePassword.Derive(r.opts.Secret, keys.Salt); err == nil {
+		c.keyVersion = k.Version
 	}
 	for _, rec := range records {
 		e := old.entries[rec.Name]
@@ -231,7 +232,7 @@ func (r *Registry) newEntry(rec model.Remote, salt []byte) *entry {
 // beginUse runs before this process decrypts its first password.
 func (r *Registry) beginUse() {
 	log := r.opts.Logger
-	if err := forbidDumps(); err != nil {
+	if err := seal.ForbidDumps(); err != nil {
 		log.Warn("this node holds remotes and cannot turn core dumps off", "err", err)
 	}
 	if r.plaintextRaft() {
@@ -240,7 +241,7 @@ func (r *Registry) beginUse() {
 	if r.guard.blind() {
 		log.Warn("this node holds remotes and remotes.allowed_hosts is empty")
 	}
-	if !strong(r.opts.Secret) {
+	if !seal.Strong(r.opts.Secret) {
 		log.Error("this node holds remotes and its cluster secret fails the strength rule")
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/access"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/seal"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 )
 
@@ -46,7 +47,7 @@ func TestREM3Bounds(t *testing.T) {
 func TestREM6SealedGolden(t *testing.T) {
 	ciphertext, err := hex.DecodeString("511523755fe11ed7bb5e957dd7015879d58626138a7d198641fe2aeada7699390d8fa2c01fddc4318f38d4")
 	must(t, err)
-	salt := make([]byte, model.RemoteSaltBytes)
+	salt := make([]byte, model.SaltBytes)
 	golden := model.Remote{
 		Name: "west", ID: targetID, URL: "https://a", Username: "east",
 		Sealed: model.Sealed{Version: 1, KeyVersion: "9e031f632b5a56e2", Nonce: []byte("twelve bytes"), Ciphertext: ciphertext},
@@ -67,7 +68,7 @@ func TestREM6SealedGolden(t *testing.T) {
 		r := golden
 		tamper(&r)
 		_, err := unseal(&r, salt, secret)
-		wantErr(t, err, errOpenFailed)
+		wantErr(t, err, seal.ErrOpenFailed)
 	}
 }
 
@@ -77,7 +78,7 @@ func TestREM7Sealing(t *testing.T) {
 		secret: true, base64: true, "": false, secret[2:]: false, base64[4:]: false, base64 + "\n": false,
 		strings.Repeat("a", 64): false, strings.Repeat("CorrectHorse", 4): false,
 	} {
-		if strong(s) != want {
+		if seal.Strong(s) != want {
 			t.Errorf("%q is strong: %v", s, !want)
 		}
 	}

@@ -3,7 +3,6 @@ package remote
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/narad-mq/narad/internal/base/access"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/seal"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 )
 
@@ -132,28 +132,26 @@ func (r *Registry) fill(ctx context.Context, rec *model.Remote, f Fields) (salt 
 	}
 	password := []byte(*f.Password)
 	defer clear(password)
-	k.seal(rec, password)
+	sealPassword(k, rec, password)
 	return salt, nil
 }
 
 // sealingKey is the key of the cluster secret, and its salt: a new one before the first remote.
-func (r *Registry) sealingKey() (*key, []byte, error) {
+func (r *Registry) sealingKey() (*seal.Key, []byte, error) {
 	if r.insecure() {
 		return nil, nil, fmt.Errorf("%w: %s", model.ErrPrecondition, NodeInsecure.Advice())
 	}
-	if !strong(r.opts.Secret) {
-		return nil, nil, fmt.Errorf("%w: passwords of remotes are encrypted with NARAD_CLUSTER_SECRET, which must be at least %d random bytes "+
-			"in hex or base64; make one with: openssl rand -hex %[2]d", model.ErrPrecondition, secretBytesMin)
+	if err := seal.CheckSecret(r.opts.Secret, "passwords of remotes"); err != nil {
+		return nil, nil, err
 	}
 	keys, err := r.opts.Store.RemoteKeys()
 	if err != nil {
 		return nil, nil, err
 	}
 	if keys.Salt == nil {
-		keys.Salt = make([]byte, model.RemoteSaltBytes)
-		rand.Read(keys.Salt)
+		keys.Salt = seal.NewSalt()
 	}
-	k, err := deriveKey(r.opts.Secret, keys.Salt)
+	k, err := seal.RemotePassword.Derive(r.opts.Secret, keys.Salt)
 	return k, keys.Salt, err
 }
 
@@ -188,7 +186,7 @@ func (r *Registry) Reencrypt(ctx context.Context, by *access.Caller) (Reencrypte
 		return out, err
 	}
 	for _, rec := range records {
-		if out.KeyVersion = k.version; rec.Sealed.KeyVersion == k.version {
+		if out.KeyVersion = k.Version; rec.Sealed.KeyVersion == k.Version {
 			out.AlreadyCurrent = append(out.AlreadyCurrent, rec.Name)
 			continue
 		}
@@ -197,7 +195,7 @@ func (r *Registry) Reencrypt(ctx context.Context, by *access.Caller) (Reencrypte
 			out.Failed = append(out.Failed, NotReencrypted{rec.Name, err.Error()})
 			continue
 		}
-		k.seal(&rec, password)
+		sealPassword(k, &rec, password)
 		clear(password)
 		ch := &catalog.ChangeRemote{Name: rec.Name, ID: rec.ID, Reencrypt: true, CredentialVersion: rec.CredentialVersion, Credential: r.credential(&rec, by)}
 		if _, err := r.atLeader(ctx, by, Write{Change: ch}); err != nil {

@@ -83,6 +83,7 @@ var floors = map[string]floor{
 	"internal/base/clock":     {level: 1},
 	"internal/base/workers":   {level: 1},
 	"internal/base/userfile":  {level: 1},
+	"internal/base/seal":      {level: 1, also: []string{"internal/base/model"}},
 	"internal/base/config":    {level: 1, also: []string{"internal/base/model", "internal/base/userfile"}},
 	"internal/base/telemetry": {level: 1, also: []string{"internal/base/clock"}},
 }

@@ -1,6 +1,0 @@
-package remote
-
-import "golang.org/x/sys/unix"
-
-// forbidDumps keeps this process's memory out of core files and away from unprivileged debuggers.
-func forbidDumps() error { return unix.Prctl(unix.PR_SET_DUMPABLE, 0, 0, 0, 0) }

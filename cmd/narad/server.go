@@ -115,7 +115,7 @@ func serverCommand(r *app) *cobra.Command {
 				if err := devConfig(&cfg, port, dataDir, getenv); err != nil {
 					return err
 				}
-				devBanner(io.out, cfg.HTTP.Addr)
+				devBanner(io.out, &cfg)
 			} else if cmd.Flags().Changed("port") {
 				cfg.HTTP.Addr = ":" + strconv.Itoa(port)
 			}
@@ -152,12 +152,20 @@ func devConfig(cfg *config.Config, port int, dataDir string, getenv func(string)
 	return nil
 }
 
-func devBanner(w io.Writer, addr string) {
+func devBanner(w io.Writer, cfg *config.Config) {
+	url := "http://" + cfg.HTTP.Addr
 	fmt.Fprintf(w, `narad  dev mode: auth OFF, bound to loopback only
 
   curl -X POST %[1]s/v1/topics -H 'Content-Type: application/json' -d '{"name":"orders"}'
   curl -X POST %[1]s/v1/topics/orders/produce -H 'Content-Type: application/json' -d '{"hello":"world"}'
   curl '%[1]s/v1/topics/orders/consume?wait=5s'
 
-`, "http://"+addr)
+`, url)
+	if cfg.SQS.Enabled {
+		fmt.Fprintf(w, `The same port serves the Amazon SQS API, with any access key and region:
+
+  aws --endpoint-url %s sqs create-queue --queue-name jobs
+
+`, url)
+	}
 }

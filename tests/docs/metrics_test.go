@@ -131,6 +131,11 @@ func TestMetricsDocument(t *testing.T) {
 	if _, err := c.Redrive(ctx, "orders", client.RedriveOptions{}); err != nil { // moves nothing, because no message is a dead letter
 		t.Fatal(err)
 	}
+	resp, err := http.Get(node.URL + "/?Action=ListQueues")
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp.Body.Close()
 	want := documented(t)
 	for _, name := range rare {
 		if want[name] == "" {

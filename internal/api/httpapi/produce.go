@@ -3,10 +3,10 @@ package httpapi
 import (
 	"errors"
 	"io"
-	"net/http"
 	"slices"
 	"strconv"
 
+	"github.com/narad-mq/narad/internal/api/httpserver"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/queue/ingress"
 	"github.com/narad-mq/narad/internal/service/queue"
@@ -193,10 +193,8 @@ func (a *API) readProduce(c *call, held *queue.BodyMemory, limit int, over *apiE
 	}
 	defer held.Done()
 	waited, err := held.Reserve(c.req.Context(), expectedSize(c.req.ContentLength, enc, int64(limit)))
-	if waited { // that was not the client's fault, so its time to send the body starts again
-		if s, ok := c.req.Context().Value(http.ServerContextKey).(*http.Server); ok && s.ReadTimeout > 0 {
-			_ = http.NewResponseController(c.resp).SetReadDeadline(a.clock.Now().Add(s.ReadTimeout))
-		}
+	if waited {
+		httpserver.RestartReadTimeout(c.resp, c.req, a.clock.Now())
 	}
 	switch {
 	case err != nil:

@@ -4,6 +4,7 @@ import (
 	"net"
 	"net/http"
 	"strings"
+	"time"
 )
 
 // Target is the request target as sent, split at the query.
@@ -21,4 +22,12 @@ func RemoteHost(addr string) string {
 		return host
 	}
 	return addr
+}
+
+// RestartReadTimeout gives the client its whole time to send the body again, after a wait that was
+// not its fault.
+func RestartReadTimeout(w http.ResponseWriter, r *http.Request, now time.Time) {
+	if s, ok := r.Context().Value(http.ServerContextKey).(*http.Server); ok && s.ReadTimeout > 0 {
+		_ = http.NewResponseController(w).SetReadDeadline(now.Add(s.ReadTimeout))
+	}
 }

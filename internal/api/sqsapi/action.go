@@ -65,20 +65,27 @@ func (c *call) actionName() string {
 // checkForm rejects a request whose method and headers show that it names no action. Such a request
 // needs no signature, and its response reveals nothing.
 func (c *call) checkForm() error {
-	method := c.req.Method
-	if c.json {
-		if method != http.MethodPost {
-			return invalidAction.errorf("a request with X-Amz-Target must be a POST")
-		}
-		if name, ok := strings.CutPrefix(c.req.Header.Get(targetHeader), targetPrefix); ok {
-			c.action = actions[name] // known early, so that the metrics say which action was refused
-		}
+	switch {
+	case NamesNoAction(c.req):
+		return errNoAction
+	case !c.json:
 		return nil
+	case c.req.Method != http.MethodPost:
+		return invalidAction.errorf("a request with X-Amz-Target must be a POST")
 	}
-	if method == http.MethodPost || method == http.MethodGet && hasAction(c.query) {
-		return nil
+	if name, ok := strings.CutPrefix(c.req.Header.Get(targetHeader), targetPrefix); ok {
+		c.action = actions[name] // known early, so that the metrics say which action was refused
 	}
-	return errNoAction
+	return nil
+}
+
+// NamesNoAction reports whether a request is no call of an action, whatever its body: a browser's
+// GET /, for example. No SQS client misses such a request if another front end takes it.
+func NamesNoAction(r *http.Request) bool {
+	if r.Header[targetHeader] != nil || r.Method == http.MethodPost {
+		return false
+	}
+	return r.Method != http.MethodGet || !hasAction(r.URL.RawQuery)
 }
 
 // decode finds the action and returns its input.

@@ -96,7 +96,7 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	c := a.calls.Get().(*call)
 	*c = call{api: a, be: a.serving.Load(), req: r, resp: w, start: a.clock.Now(), id: newRequestID(), out: c.out}
 	c.path, c.query = httpserver.Target(r)
-	_, c.json = r.Header[targetHeader]
+	c.json = r.Header[targetHeader] != nil
 	a.metrics.inFlight.Inc()
 	defer a.finish(c)
 	if err := c.serve(); err != nil {
@@ -173,6 +173,7 @@ func (a *API) finish(c *call) {
 		a.log.Debug("sqs request", slog.String("action", c.actionName()), slog.String("code", c.outcome),
 			slog.String("request_id", c.id), slog.Duration("took", took))
 	}
+	c.discardBody()
 	out := c.out[:0]
 	if cap(out) > bufferKeepMax {
 		out = nil

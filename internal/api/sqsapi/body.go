@@ -5,6 +5,7 @@ import (
 	"io"
 	"net"
 
+	"github.com/narad-mq/narad/internal/api/httpserver"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/service/queue"
 	"github.com/narad-mq/narad/internal/service/request"
@@ -12,6 +13,9 @@ import (
 
 // bodyBytesMax bounds a request body. Escaping makes a message of 1 MiB up to six times as long (SQS-7).
 const bodyBytesMax = 8 << 20
+
+// discardBytesMax bounds what is read of a body after its request was rejected.
+const discardBytesMax = 4 * bodyBytesMax
 
 var (
 	errBodyTooLarge   = &apiError{kind: invalidParameterValue, message: "the request body is larger than 8 MiB; a message or a batch may have 1 MiB"}
@@ -21,7 +25,7 @@ var (
 
 // readBody waits for the memory of the body, and reads it. The memory is held until the request ends,
 // because messages share it (LIM-16).
-func (c *call) readBody() (err error) {
+func (c *call) readBody() error {
 	size := c.req.ContentLength
 	switch {
 	case size > bodyBytesMax:
@@ -33,14 +37,19 @@ func (c *call) readBody() (err error) {
 	if size < 0 {
 		size = queue.FirstReadBytes
 	}
-	if _, err := c.memory.Reserve(c.ctx(), size); err != nil {
+	waited, err := c.memory.Reserve(c.ctx(), size)
+	if waited {
+		httpserver.RestartReadTimeout(c.resp, c.req, c.api.clock.Now())
+	}
+	if err != nil {
 		return err
 	}
-	c.body, err = c.memory.Read(c.req.Body, c.req.ContentLength, bodyBytesMax, errBodyTooLarge)
+	body, err := c.memory.Read(c.req.Body, c.req.ContentLength, bodyBytesMax, errBodyTooLarge)
 	c.memory.Done()
 	if err != nil {
 		return c.bodyError(err)
 	}
+	c.body = body
 	return c.checkCurrent() // the client may have held the body back (AUTH-15)
 }
 
@@ -48,6 +57,17 @@ func (c *call) releaseBody() {
 	if c.reserved {
 		c.memory.Release()
 	}
+}
+
+// discardBody follows the response to a request whose body was not read. Without it, a client that is
+// still sending would see a broken connection instead of the error. The read timeout bounds it, and
+// the connection may be evicted meanwhile.
+func (c *call) discardBody() {
+	if c.body != nil || c.req.ContentLength == 0 || c.req.Header["Expect"] != nil { // such a client has waited for the response
+		return
+	}
+	httpserver.Stranger(c.ctx())
+	_, _ = io.CopyN(io.Discard, c.req.Body, discardBytesMax)
 }
 
 // bodyError classifies a failed read.

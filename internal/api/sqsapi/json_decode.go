@@ -18,7 +18,7 @@ func decodeJSON(body []byte, s *shape, input reflect.Value) error {
 	if len(body) == 0 {
 		return nil
 	}
-	d := jsonDecoder{rawjson.NewScanner(body)}
+	d := jsonDecoder{Scanner: rawjson.NewScanner(body)}
 	err := d.value("body", s, input)
 	if err == nil {
 		err = d.End()
@@ -29,10 +29,16 @@ func decodeJSON(body []byte, s *shape, input reflect.Value) error {
 	return err
 }
 
-type jsonDecoder struct{ *rawjson.Scanner }
+type jsonDecoder struct {
+	*rawjson.Scanner
+	values int // decoded so far
+}
 
 // value decodes one value into v. name is that of its member, for errors.
-func (d jsonDecoder) value(name string, s *shape, v reflect.Value) error {
+func (d *jsonDecoder) value(name string, s *shape, v reflect.Value) error {
+	if d.values++; d.values > valuesMax {
+		return errTooManyValues
+	}
 	switch s.kind {
 	case structShape:
 		return d.object(name, s, v)
@@ -58,7 +64,7 @@ func (d jsonDecoder) value(name string, s *shape, v reflect.Value) error {
 	return setScalar(name, s, v, raw)
 }
 
-func (d jsonDecoder) object(name string, s *shape, v reflect.Value) error {
+func (d *jsonDecoder) object(name string, s *shape, v reflect.Value) error {
 	return d.members(name, func(key []byte) error {
 		for i := range s.members {
 			if m := &s.members[i]; m.name == string(key) {
@@ -70,7 +76,7 @@ func (d jsonDecoder) object(name string, s *shape, v reflect.Value) error {
 	})
 }
 
-func (d jsonDecoder) dictionary(name string, s *shape, v reflect.Value) error {
+func (d *jsonDecoder) dictionary(name string, s *shape, v reflect.Value) error {
 	s.makeEmpty(v)
 	count := 0
 	return d.members(name, func(key []byte) error {
@@ -85,7 +91,7 @@ func (d jsonDecoder) dictionary(name string, s *shape, v reflect.Value) error {
 }
 
 // members calls take for each member of an object that is not null.
-func (d jsonDecoder) members(name string, take func(key []byte) error) error {
+func (d *jsonDecoder) members(name string, take func(key []byte) error) error {
 	return d.RawObject(name, func(key []byte) error {
 		if null, err := d.Null(); null {
 			return err
@@ -94,7 +100,7 @@ func (d jsonDecoder) members(name string, take func(key []byte) error) error {
 	})
 }
 
-func (d jsonDecoder) list(name string, s *shape, v reflect.Value) error {
+func (d *jsonDecoder) list(name string, s *shape, v reflect.Value) error {
 	s.makeEmpty(v)
 	return d.Array(name, func() error {
 		if null, err := d.Null(); null {

@@ -8,9 +8,6 @@ import (
 	"strconv"
 )
 
-// paramsMax bounds the parameters of a Query request. The largest valid batch has about 400.
-const paramsMax = 4096
-
 // param is a parameter of a Query request, unescaped. While a request is decoded, name is the part of
 // the name that is left, and index is the number of the element that the parameter belongs to.
 type param struct {
@@ -25,8 +22,8 @@ func parseForm(params []param, form []byte) ([]param, error) {
 		if pair, form, _ = bytes.Cut(form, []byte("&")); len(pair) == 0 {
 			continue
 		}
-		if len(params) == paramsMax {
-			return nil, invalidParameterValue.errorf("the request has more than %d parameters", paramsMax)
+		if len(params) == valuesMax {
+			return nil, errTooManyValues
 		}
 		name, value, _ := bytes.Cut(pair, []byte("="))
 		name, nameOK := unescapeForm(name)

@@ -7,8 +7,13 @@ import (
 	"strings"
 )
 
-// elementsMax bounds a list or a map in a request. No action takes as many.
-const elementsMax = 1000
+// Bounds of a request, which keep the memory of a decoded one near the size of its body.
+const (
+	elementsMax = 1000 // of a list or a map; no action takes as many
+	valuesMax   = 4096 // parameters, or JSON values of known members; the largest valid batch has about 400
+)
+
+var errTooManyValues = &apiError{kind: invalidParameterValue, message: "the request has more than 4096 values"}
 
 // text is a string that is kept as bytes, so that a message body needs no copy. nil means absent.
 type text []byte

@@ -22,7 +22,7 @@ var (
 func (c *Config) validateSQS(p *problems) {
 	s := &c.SQS
 	p.check(sqsRegion.MatchString(s.Region), "sqs.region %q: want 1 to 64 of a-z, 0-9 and -, such as us-east-1", s.Region)
-	p.check(sqsAccountID.MatchString(s.AccountID), "sqs.account_id %q: want 12 digits; in a file, put them in quotes", s.AccountID)
+	p.check(sqsAccountID.MatchString(s.AccountID), "sqs.account_id %q: want 12 digits", s.AccountID)
 	// The value is not quoted, because a wrong one may hold a password.
 	p.check(s.PublicURL == "" || isOrigin(s.PublicURL),
 		"sqs.public_url must be http:// or https:// and a host, with a port or not, and nothing else, such as https://sqs.example.com")

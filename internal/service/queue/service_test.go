@@ -65,7 +65,7 @@ func TestLIM16BodiesOfUnknownLengthOverdrawThePoolByHalf(t *testing.T) {
 	if err := first.Grow(BatchBytesMax); err != nil {
 		t.Fatalf("a body larger than the pool, alone: %v", err)
 	}
-	if first.release(); pool.Used() != 0 {
+	if first.Release(); pool.Used() != 0 {
 		t.Errorf("%d bytes still held", pool.Used())
 	}
 }

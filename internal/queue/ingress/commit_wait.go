@@ -2,6 +2,7 @@ package ingress
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -159,6 +160,16 @@ var (
 	errTooLate = fmt.Errorf("%w: no response within %v", model.ErrCommitUnknown, commitWaitMax)
 )
 
+// ErrAccepted matches the model.ErrCommitUnknown of a produce that got as far as Accept does: its messages are
+// durable in the WAL, have their ids, and will be committed. It never matches for a replicated topic, whose
+// messages must not depend on one node's disk.
+var ErrAccepted = errors.New("accepted, but not committed yet")
+
+// acceptedError is an error that also matches ErrAccepted. Its text does not change.
+type acceptedError struct{ error }
+
+func (e acceptedError) Unwrap() []error { return []error{e.error, ErrAccepted} }
+
 // Commit is like Accept, but returns only when consumers can get the message, and reports its position.
 //
 // Nothing was stored after the rejections that Accept lists, model.ErrNotEnoughReplicas or
@@ -245,6 +256,9 @@ func (in *Ingress) commit(ctx context.Context, view *model.TopicView, ms []Messa
 		return nil, err
 	}
 	late, err := in.await(ctx, w)
+	if errors.Is(err, model.ErrCommitUnknown) && view.Copies() == 1 {
+		return nil, acceptedError{err}
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -525,3 +525,25 @@ func TestCrashBetweenWALAndCommit(t *testing.T) {
 		}
 	})
 }
+
+// A commit that is late leaves its messages in the WAL, which is enough for a topic with one replica only.
+func TestSQS107ALateCommitSaysThatItWasAccepted(t *testing.T) {
+	w := newWorld()
+	w.create("single", idA, 1)
+	w.create("replicated", idB, 1).Replicas = 3
+	run(t, w, func(t *testing.T, in *Ingress) {
+		for topic, want := range map[string]bool{"single": true, "replicated": false} {
+			w.setUnowned(topic, 0, true)
+			var id model.MessageID
+			o := commitLater(bg, in, topic, Message{Content: model.Content{Payload: text("m")}, ID: &id})
+			after(commitWaitMax)
+			o.is(t, model.ErrCommitUnknown, commitWaitMax)
+			if errors.Is(o.err, ErrAccepted) != want || id.IsZero() || o.err.Error() != errTooLate.Error() {
+				t.Errorf("%s: id %v and %v; want accepted: %v", topic, id, o.err, want)
+			}
+			w.setUnowned(topic, 0, false)
+			after(time.Minute)
+			foundAt(t, w, topic, []Message{{Content: model.Content{Payload: text("m")}}}, []Position{{}})
+		}
+	})
+}

@@ -39,10 +39,10 @@ func Remote(peers *peer.Client, addr string) Leader {
 	}
 }
 
-// storedIDs is a local broker. A record that was appended again, as a scheduled one is, stores the id that
-// its producer was told, because its offset no longer gives it.
+// storedIDs is a local broker. A record that was appended again, as a scheduled one is, stores the id and the
+// offset that its producer was told. A duplicate is told the same.
 type storedIDs interface {
-	StoredID(topic string, partition int, offset int64) model.MessageID
+	StoredID(topic string, partition int, offset int64) (id model.MessageID, first int64)
 }
 
 // node is the broker of another node.
@@ -105,7 +105,7 @@ func search(ctx context.Context, to peer.Committer, b model.Batch, results []mod
 		if offsets[0] >= 0 {
 			results[i] = model.Result{Outcome: model.Duplicate, Offset: offsets[0]}
 			if ids, ok := to.(storedIDs); ok && hasKeys(b) {
-				results[i].FirstID = ids.StoredID(b.Topic, b.Partition, offsets[0])
+				results[i].FirstID, results[i].Offset = ids.StoredID(b.Topic, b.Partition, offsets[0])
 			}
 		} else if offsets[0] == model.KeyConflict {
 			results[i].Outcome = model.Conflict

@@ -2,8 +2,12 @@ package partition
 
 import "github.com/narad-mq/narad/internal/base/model"
 
-// StoredID returns the model.TagID of a committed record, or the zero id if it has none.
-func (p *Partition) StoredID(offset int64) (model.MessageID, error) {
+// StoredID returns the model.TagID of a committed record, or the zero id if it has none, and the offset that its
+// producer was told.
+func (p *Partition) StoredID(offset int64) (id model.MessageID, first int64, err error) {
 	r, err := p.log.Read(offset)
-	return r.Attrs.ID(), err
+	if first = r.Attrs.Mark().First; first < 0 {
+		first = offset
+	}
+	return r.Attrs.ID(), first, err
 }

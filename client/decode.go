@@ -186,6 +186,8 @@ func decodeMessage(p []byte, topic string) (Delivery, error) {
 			headers = value
 		case "header_encodings":
 			headerEncs = value
+		case "header_types":
+			d.HeaderTypes, err = decodeHeaders(value, nil)
 		case "receipt_handle":
 			d.Handle, err = text(value)
 		case "delivery_count":

@@ -75,6 +75,9 @@ type Delivery struct {
 	ID string
 	// Headers are the producer's headers and trace context, and for a dead letter those that begin with "narad-".
 	Headers map[string]string
+	// HeaderTypes has the types of the headers that were sent as SQS message attributes of a type other than
+	// String, such as "Number" or "Binary.png". Their values in Headers are the bytes that were sent.
+	HeaderTypes map[string]string
 
 	// Raw is the payload as the response carried it: a JSON value.
 	//

@@ -99,6 +99,9 @@ func jsonMessage(d client.Delivery) map[string]any {
 		m["id"] = d.ID
 	}
 	addHeaders(m, d.Headers)
+	if len(d.HeaderTypes) > 0 {
+		m["header_types"] = d.HeaderTypes
+	}
 	if d.Handle != "" {
 		m["receipt_handle"], m["delivery_count"] = d.Handle, d.DeliveryCount
 	}

@@ -132,7 +132,7 @@ func shownHeaders(a model.Attributes) (hs []model.Header) {
 	for _, tag := range [...]model.Tag{model.TagHeaders, model.TagTrace} {
 		earlier := hs
 		for h := range a.Headers(tag).All() {
-			if !slices.ContainsFunc(earlier, func(e model.Header) bool { return bytes.Equal(e.Name, h.Name) }) {
+			if !model.IsAWSTrace(tag, h) && !slices.ContainsFunc(earlier, func(e model.Header) bool { return bytes.Equal(e.Name, h.Name) }) {
 				hs = append(hs, h)
 			}
 		}
@@ -140,26 +140,33 @@ func shownHeaders(a model.Attributes) (hs []model.Header) {
 	return hs
 }
 
-// appendHeaders appends the fields headers and header_encodings of a message object, where it has them.
+// appendHeaders appends the fields headers, header_encodings and header_types of a message object, where it has them.
 func appendHeaders(dst []byte, a model.Attributes) []byte {
 	hs := shownHeaders(a)
-	dst = appendHeaderObject(dst, `,"headers":{`, hs, func(dst, value []byte) []byte {
-		if utf8.Valid(value) {
-			return rawjson.AppendString(dst, value)
+	dst = appendHeaderObject(dst, `,"headers":{`, hs, func(model.Header) bool { return true }, func(dst []byte, h model.Header) []byte {
+		if utf8.Valid(h.Value) {
+			return rawjson.AppendString(dst, h.Value)
 		}
-		return rawjson.AppendBase64(dst, value)
+		return rawjson.AppendBase64(dst, h.Value)
 	})
-	binary := slices.DeleteFunc(hs, func(h model.Header) bool { return utf8.Valid(h.Value) })
-	return appendHeaderObject(dst, `,"header_encodings":{`, binary, func(dst, _ []byte) []byte { return append(dst, `"base64"`...) })
+	dst = appendHeaderObject(dst, `,"header_encodings":{`, hs, func(h model.Header) bool { return !utf8.Valid(h.Value) },
+		func(dst []byte, _ model.Header) []byte { return append(dst, `"base64"`...) })
+	return appendHeaderObject(dst, `,"header_types":{`, hs, hasType, func(dst []byte, h model.Header) []byte { return rawjson.AppendString(dst, h.Type) })
 }
 
-func appendHeaderObject(dst []byte, open string, hs []model.Header, value func(dst, value []byte) []byte) []byte {
-	if len(hs) == 0 {
+// hasType reports whether a header has a type other than String, which is the same as none (SQS-105).
+func hasType(h model.Header) bool { return len(h.Type) > 0 && string(h.Type) != "String" }
+
+// appendHeaderObject appends an object with a member for each header that is wanted, or nothing if none is.
+func appendHeaderObject(dst []byte, open string, hs []model.Header, wanted func(model.Header) bool, value func([]byte, model.Header) []byte) []byte {
+	if !slices.ContainsFunc(hs, wanted) {
 		return dst
 	}
 	dst = append(dst, open...)
 	for _, h := range hs {
-		dst = append(value(append(rawjson.AppendString(dst, h.Name), ':'), h.Value), ',')
+		if wanted(h) {
+			dst = append(value(append(rawjson.AppendString(dst, h.Name), ':'), h), ',')
+		}
 	}
 	dst[len(dst)-1] = '}'
 	return dst

@@ -3676,6 +3676,11 @@ components:
           additionalProperties:
             type: string
             enum: [base64]
+        header_types:
+          description: The types of the headers that were sent as SQS message attributes of a type other than String, such as Number or Binary.png.
+          type: object
+          additionalProperties:
+            type: string
         receipt_handle:
           type: string
           description: Identifies the lease for ack, nack and extend. Omitted when read by offset.

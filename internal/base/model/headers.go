@@ -22,6 +22,12 @@ type Header struct {
 	Value []byte // any bytes
 }
 
+// AWSTraceHeader is the name under TagTrace of the trace header of SQS (SQS-54).
+const AWSTraceHeader = "AWSTraceHeader"
+
+// IsAWSTrace reports whether a header under a tag is that trace header, which no API shows among the producer's.
+func IsAWSTrace(tag Tag, h Header) bool { return tag == TagTrace && string(h.Name) == AWSTraceHeader }
+
 // Headers is the value of TagHeaders, TagTrace or TagSystem. It holds name, type and value of each
 // header, each after its uvarint length, in byte order of the names.
 type Headers []byte

@@ -159,6 +159,9 @@ func (s *Schema) Validate(payload []byte) error {
 	return &payloadError{reason: reasonInvalid, text: e.rep.render(fmt.Sprintf("narad://schema/%s/%d#", s.topic, s.version))}
 }
 
+// ErrPayload matches the errors of Validate, and tells them from the other errors that match model.ErrInvalid.
+var ErrPayload = errors.New("the schema rejects the payload")
+
 // payloadError says why a payload is rejected. It matches model.ErrInvalid, and its text starts with that error's.
 type payloadError struct {
 	reason string // label of narad_schema_rejections_total
@@ -174,8 +177,8 @@ func (e *payloadError) Error() string {
 	return text
 }
 
-// Is makes the error match model.ErrInvalid.
-func (e *payloadError) Is(target error) bool { return target == model.ErrInvalid }
+// Is makes the error match model.ErrInvalid and ErrPayload.
+func (e *payloadError) Is(target error) bool { return target == model.ErrInvalid || target == ErrPayload }
 
 func (e *payloadError) Unwrap() error { return e.cause }
 

@@ -39,8 +39,16 @@ type Settlement struct {
 	// ByOffset ignores the handle's nonce and applies an ack or a timed extend to the
 	// message in whatever state it is. The front end must have authenticated the handle.
 	ByOffset bool
-	After    time.Duration
-	Reason   string // why the message is nacked
+	// Idempotent makes an ack succeed if the message is settled already. The front end must have
+	// authenticated the handle.
+	Idempotent bool
+	// Renews makes an extend by offset apply only to the delivery with this count. If its lease has
+	// expired, the handle becomes valid again. 0 = any delivery.
+	Renews int32
+	After  time.Duration
+	Reason string // why the message is nacked
+	// TopicID keeps a settlement without a nonce from reaching a later topic of the same name. "" = any.
+	TopicID Incarnation
 }
 
 // Settlements returns a settlement with the same op for each handle.
@@ -54,6 +62,10 @@ func Settlements(op SettleOp, handles []Handle) []Settlement {
 
 // Plain reports whether s has only a handle and an op, which every release understands.
 func (s Settlement) Plain() bool { return s == Settlement{Handle: s.Handle, Op: s.Op} }
+
+// NeedsPosition reports whether s is also about a message without a lease, so that a closed partition
+// must be opened for it.
+func (s Settlement) NeedsPosition() bool { return s.ByOffset || s.Idempotent }
 
 // Check returns ErrInvalid if the fields of s are out of bounds or do not fit its op.
 func (s Settlement) Check() error {
@@ -69,6 +81,8 @@ func (s Settlement) Check() error {
 		problem = "both dead and retry_after: a dead letter is not retried"
 	case s.ByOffset && s.Op != Ack && (s.Op != Extend || !s.Timed):
 		problem = "no nonce"
+	case s.Idempotent && s.Op != Ack, s.Renews < 0, s.Renews > 0 && (!s.ByOffset || s.Op != Extend):
+		problem = "the fields of another operation"
 	default:
 		return nil
 	}

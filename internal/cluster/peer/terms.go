@@ -51,14 +51,16 @@ const (
 	detailTimed = 1 << iota
 	detailDead
 	detailByOffset
-	detailsKnown = detailTimed | detailDead | detailByOffset
+	detailIdempotent
+	detailTarget // the topic's id and Renews follow the reason
+	detailsKnown = detailTimed | detailDead | detailByOffset | detailIdempotent | detailTarget
 )
 
 func (s settlement) detailed() bool { return !s.Plain() }
 
 func (s *settlement) appendDetails(e *noderpc.Encoder) {
 	var flags uint8
-	for bit, set := range [...]bool{s.Timed, s.Dead, s.ByOffset} {
+	for bit, set := range [...]bool{s.Timed, s.Dead, s.ByOffset, s.Idempotent, s.TopicID != "" || s.Renews != 0} {
 		if set {
 			flags |= 1 << bit
 		}
@@ -66,15 +68,22 @@ func (s *settlement) appendDetails(e *noderpc.Encoder) {
 	e.AppendU8(flags)
 	appendMillis(e, s.After)
 	e.AppendStr(s.Reason)
+	if flags&detailTarget != 0 {
+		e.AppendStr(string(s.TopicID))
+		e.AppendI32(s.Renews)
+	}
 }
 
 func (e *entry) decodeDetails(d *noderpc.Decoder) {
 	flags := d.U8()
 	e.Timed, e.Dead, e.ByOffset = flags&detailTimed != 0, flags&detailDead != 0, flags&detailByOffset != 0
-	e.After, e.Reason = decodeMillis(d), d.Str()
+	e.Idempotent, e.After, e.Reason = flags&detailIdempotent != 0, decodeMillis(d), d.Str()
+	if flags&detailTarget != 0 {
+		e.TopicID, e.Renews = model.Incarnation(d.Str()), d.I32()
+	}
 	switch {
 	case e.err != nil:
-	case flags&^detailsKnown != 0:
+	case flags&^detailsKnown != 0, flags&detailTarget != 0 && e.TopicID == "" && e.Renews == 0:
 		e.err = fmt.Errorf("%w: settlement with flags %#x", model.ErrInvalid, flags)
 	default:
 		e.err = e.Check()

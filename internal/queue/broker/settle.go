@@ -30,7 +30,10 @@ func (b *Broker) Settle(ctx context.Context, name string, s model.Settlement) er
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	pt, err := b.partitionOfHandle(name, s.Handle, s.ByOffset)
+	pt, err := b.partitionOfHandle(name, s.Handle, s.NeedsPosition())
+	if err == nil && s.TopicID.Differs(pt.Incarnation()) {
+		err = model.ErrNoLease
+	}
 	if err == nil {
 		err = pt.Settle(ctx, s)
 	}

@@ -44,11 +44,17 @@ func (t *Table) settleOffset(now int64, s model.Settlement) (Event, bool) {
 		return Event{}, false
 	}
 	l, leased := t.leases[offset]
+	if s.Renews > 0 && (t.entry(offset).Count != int(s.Renews) || leased && l.nonce != s.Handle.Nonce) {
+		return Event{}, false
+	}
 	if !leased {
 		t.reach(offset + 1)
 		t.detach(offset)
 		e := t.entry(offset)
 		l = lease{nonce: t.nonce(), count: e.Count, firstAt: e.FirstAt, marks: e.Marks}
+		if s.Renews > 0 {
+			l.nonce = s.Handle.Nonce
+		}
 		t.changed(offset)
 	}
 	t.start(now, offset, l, s.After)

@@ -26,6 +26,9 @@ func (t *Table) Settle(now int64, s model.Settlement) (Event, bool) {
 	offset := s.Handle.Offset
 	was := t.blocked()
 	expired := t.expire(now)
+	if s.Idempotent && offset < t.hwm && !t.unsettled(offset) {
+		return Event{Wake: expired}, true
+	}
 	if s.ByOffset {
 		ev, ok := t.settleOffset(now, s)
 		ev.Wake = ev.Wake || expired

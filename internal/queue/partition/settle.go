@@ -17,7 +17,7 @@ func (p *Partition) Settle(ctx context.Context, req model.Settlement) error {
 		return err
 	}
 	s := p.queue.Load()
-	if s == nil && req.ByOffset {
+	if s == nil && req.NeedsPosition() {
 		return fmt.Errorf("%w: the consumer position of %s is still being read", model.ErrUnavailable, p.key)
 	}
 	if s == nil {
@@ -27,7 +27,7 @@ func (p *Partition) Settle(ctx context.Context, req model.Settlement) error {
 		return err
 	}
 	switch {
-	case s.gone && req.ByOffset:
+	case s.gone && req.NeedsPosition():
 		s.mu.Unlock()
 		return fmt.Errorf("%w: %s was just closed", model.ErrUnavailable, p.key)
 	case req.Dead && !s.table.DeadLetters():
@@ -53,7 +53,7 @@ func (p *Partition) Settle(ctx context.Context, req model.Settlement) error {
 	p.schedule(at)
 	p.applyEvent(s, ev) // a rejected settlement may also have expired leases
 	if !ok {
-		if req.ByOffset && req.Handle.Offset >= p.log.HighWatermark() {
+		if req.NeedsPosition() && req.Handle.Offset >= p.log.HighWatermark() {
 			return cmp.Or(p.checkEnd(req.Handle.Offset), model.ErrNoLease)
 		}
 		return model.ErrNoLease

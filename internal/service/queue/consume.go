@@ -35,10 +35,16 @@ func (c *Consumer) Close() { c.share.release() }
 // Take leases messages of the admitted topic, whatever req.Topic says, and waits at most MaxWait. It
 // returns no more than fit in the caller's cap, and at least one if there is any (LIM-8).
 func (c *Consumer) Take(ctx context.Context, req model.ConsumeRequest) ([]model.Delivery, error) {
+	req.Wait = min(req.Wait, c.s.MaxWait())
+	return c.Poll(ctx, req)
+}
+
+// Poll is Take without the limit of MaxWait, for a front end whose protocol bounds the wait (SQS-111).
+func (c *Consumer) Poll(ctx context.Context, req model.ConsumeRequest) ([]model.Delivery, error) {
 	if c.replay {
 		return nil, access.DeniedConsume
 	}
-	req.Topic, req.Wait = c.topic, min(req.Wait, c.s.MaxWait())
+	req.Topic = c.topic
 	if req.Terms != (model.LeaseTerms{}) {
 		if err := c.s.allowTerms(ctx, &req); err != nil {
 			return nil, err

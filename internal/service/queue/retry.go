@@ -47,7 +47,7 @@ func (st *Settler) prepare(ctx context.Context, s model.Settlement) (model.Settl
 	case s.Op == model.Nack && s.After == 0 && len(view.RetryBackoffMS) == 0:
 		s.Timed = false // it asks for what a plain nack does
 	}
-	if s.Timed || s.Dead || s.ByOffset {
+	if s.Timed || s.Dead || s.NeedsPosition() {
 		err = st.s.requireFormat3(ctx)
 	}
 	return s, err

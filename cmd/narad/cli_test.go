@@ -299,7 +299,7 @@ func TestServeRefusesBeforeItTouchesData(t *testing.T) {
 			`security is enabled and the raft transport has no TLS, but cluster.addr :7943 is not a loopback address`},
 		{"no address for peers", nil, map[string]string{"NARAD_SECURITY_ENABLED": "", "NARAD_SECURITY_ALLOW_PLAINTEXT_RAFT": "true", "NARAD_CLUSTER_ADDR": "0.0.0.0:7943"},
 			`local bind address is not advertisable`},
-		{"bad key", nil, map[string]string{"NARAD_HTTP_MAX_CONSUME_WAIT": "20s"}, `http.max_consume_wait (20s) must be <= http.shutdown_grace (10s)`},
+		{"bad key", nil, map[string]string{"NARAD_HTTP_MAX_CONSUME_WAIT": "40s"}, `http.max_consume_wait (40s) must be < http.write_timeout (30s)`},
 		{"bad address", []string{"--addr", "nonsense"}, nil, `http.addr "nonsense" is not host:port`},
 		{"missing config", []string{"--config", "/nonexistent/narad.json"}, nil, `config: /nonexistent/narad.json: no such file`},
 	} {

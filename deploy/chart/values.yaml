@@ -53,8 +53,8 @@ narad:
   defaultVisibilityTimeoutMs: 30000
   defaultMaxInFlightPerPartition: 131072
   defaultMaxAckedAheadPerPartition: 131072
-  # Above 10s, set NARAD_HTTP_SHUTDOWN_GRACE in extraEnv to as much.
-  maxConsumeWait: 10s
+  # From 30s on, set NARAD_HTTP_WRITE_TIMEOUT in extraEnv to more.
+  maxConsumeWait: 20s
   # How long a pod keeps serving after SIGTERM, while Services and proxies stop sending it requests.
   shutdownDelay: 5s
   # The configuration file, for settings that have no value here. An edit restarts no pod.

@@ -372,7 +372,7 @@ func corrupt(show func(p *probe, s *server, topic string)) check {
 
 // clamped: a wait over the cap is one of the cap, and the answer says so.
 func clamped(p *probe) {
-	s, longest := p.server(), 10*time.Second
+	s, longest := p.server(), 20*time.Second
 	if !p.suite.cluster {
 		s, longest = p.tight(), tightWait
 	}

@@ -27,7 +27,7 @@ import (
 )
 
 // answerTimeout bounds one request; the longest wait a check asks for is below it.
-const answerTimeout = 20 * time.Second
+const answerTimeout = 30 * time.Second
 
 // server is a node and whom the check speaks as.
 type server struct {

@@ -46,6 +46,13 @@ type HTTP struct {
 // TLS reports whether the API port speaks TLS.
 func (h *HTTP) TLS() bool { return h.TLSCertFile != "" }
 
+const (
+	consumeWaitDefault = 20 * time.Second
+	// consumeWaitShort replaces the default if the write timeout leaves no room for it, so that a
+	// configuration that sets only the write timeout need not set the wait too.
+	consumeWaitShort = 10 * time.Second
+)
+
 // LongestWait is the longest that a consume may wait, whether it is direct or forwarded (SRV-4).
 func (h *HTTP) LongestWait() time.Duration {
 	if h.MaxConsumeWait == 0 {
@@ -154,7 +161,7 @@ func Default() Config {
 	return Config{
 		HTTP: HTTP{
 			Addr: ":7942", ReadTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second,
-			IdleTimeout: 2 * time.Minute, ShutdownGrace: 10 * time.Second, MaxConsumeWait: 10 * time.Second,
+			IdleTimeout: 2 * time.Minute, ShutdownGrace: 10 * time.Second, MaxConsumeWait: consumeWaitDefault,
 			MaxHeaderBytes: 64 << 10, MaxConnections: 4096, MaxConsumeInFlightPerID: 1024,
 			MaxBatchBodyBytesInFlight: 256 << 20,
 		},

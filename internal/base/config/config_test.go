@@ -202,7 +202,8 @@ func TestValidateReportsEveryProblemWithBothValues(t *testing.T) {
 		change func(*Config)
 		want   string
 	}{
-		{"wait over grace", func(c *Config) { c.HTTP.MaxConsumeWait = 20 * time.Second }, "http.max_consume_wait (20s) must be <= http.shutdown_grace (10s)"},
+		{"negative grace", func(c *Config) { c.HTTP.ShutdownGrace = -time.Second }, "http.shutdown_grace (-1s) must be >= 0"},
+		{"wait over write timeout", func(c *Config) { c.HTTP.MaxConsumeWait = 40 * time.Second }, "http.max_consume_wait (40s) must be < http.write_timeout (30s)"},
 		{"wait at write timeout", func(c *Config) { c.HTTP.WriteTimeout = 10 * time.Second }, "http.max_consume_wait (10s) must be < http.write_timeout (10s)"},
 		{"same address", func(c *Config) { c.Cluster.Addr = c.HTTP.Addr }, "cluster.addr (:7942) must differ from http.addr (:7942)"},
 		{"address without port", func(c *Config) { c.HTTP.Addr = "localhost" }, `http.addr "localhost" is not host:port`},
@@ -259,4 +260,16 @@ func FuzzLoadFile(f *testing.F) {
 			_ = c.Validate()
 		}
 	})
+}
+
+func TestSQS111DefaultWaitFitsTheWriteTimeout(t *testing.T) {
+	for timeout, want := range map[string]time.Duration{"": 20 * time.Second, "21s": 20 * time.Second, "20s": 10 * time.Second, "11s": 10 * time.Second} {
+		c, err := Load(nil, func(name string) string { return map[string]string{"NARAD_HTTP_WRITE_TIMEOUT": timeout}[name] })
+		if err == nil {
+			err = c.Validate()
+		}
+		if err != nil || c.HTTP.LongestWait() != want {
+			t.Errorf("write timeout %q: longest wait %v, want %v: %v", timeout, c.HTTP.LongestWait(), want, err)
+		}
+	}
 }

@@ -33,7 +33,8 @@ func (p *problems) check(ok bool, format string, args ...any) {
 }
 
 // Validate checks the merged settings and reports every problem, one per line, each naming its key and both values.
-// It also fills in derived values: the API port of peers that have none, and the Raft host of a single node.
+// It also fills in derived values: the API port of peers that have none, the Raft host of a single node, and the
+// longest wait under a short write timeout.
 func (c *Config) Validate() error {
 	var p problems
 	c.validateHTTP(&p)
@@ -71,8 +72,10 @@ func (c *Config) validateHTTP(p *problems) {
 	p.check(h.IdleTimeout > 0, "http.idle_timeout (%v) must be > 0", h.IdleTimeout)
 	p.check(h.ShutdownDelay >= 0, "http.shutdown_delay (%v) must be >= 0", h.ShutdownDelay)
 	p.check(h.MaxConsumeWait >= 0, "http.max_consume_wait (%v) must be >= 0", h.MaxConsumeWait)
-	p.check(h.MaxConsumeWait <= h.ShutdownGrace,
-		"http.max_consume_wait (%v) must be <= http.shutdown_grace (%v)", h.MaxConsumeWait, h.ShutdownGrace)
+	p.check(h.ShutdownGrace >= 0, "http.shutdown_grace (%v) must be >= 0", h.ShutdownGrace)
+	if h.MaxConsumeWait == consumeWaitDefault && h.WriteTimeout <= consumeWaitDefault {
+		h.MaxConsumeWait = consumeWaitShort
+	}
 	p.check(h.MaxConsumeWait < h.WriteTimeout,
 		"http.max_consume_wait (%v) must be < http.write_timeout (%v)", h.MaxConsumeWait, h.WriteTimeout)
 	p.check(h.MaxHeaderBytes >= headerBytesMin, "http.max_header_bytes (%d) must be >= %d", h.MaxHeaderBytes, headerBytesMin)

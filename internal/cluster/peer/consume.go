@@ -21,6 +21,8 @@ type ConsumeRequest struct {
 
 	Claim   bool   // follows a token notification, and ends the hold that the notification placed
 	Claimer string // member id of the claiming node, set by Client; "" from an older release
+
+	awaitDead bool // leases nothing; see Client.AwaitDeadLetters
 }
 
 // MaxWait is the longest wait a request can carry.
@@ -29,8 +31,11 @@ const MaxWait = math.MaxUint32 * time.Millisecond
 // Queue is this node's part of the queues; it never calls another node. Consume returns no records
 // and no error if none arrived within the wait. Release returns records that reached no consumer to
 // the queue. Backlogged returns how many of this node's partitions of a topic have a backlog.
+// Deaths changes whenever a message starts dying, and AwaitDeadLetters waits until such messages are moved.
 type Queue interface {
 	Backlogged(topic string) int
+	Deaths(topic string) uint64
+	AwaitDeadLetters(ctx context.Context, topic string)
 	Consume(ctx context.Context, req ConsumeRequest) ([]model.Delivery, error)
 	Read(ctx context.Context, topic string, partition int, offset int64) (model.Message, bool, error)
 	Settle(ctx context.Context, topic string, s model.Settlement) error
@@ -60,6 +65,7 @@ func (m *consumeMessage) encode(e *noderpc.Encoder) ([]shape, error) {
 		e.AppendI32(int32(m.Max))
 		e.AppendStr(m.Claimer)
 		appendTerms(e, m.Terms)
+		appendIfSet(e, m.awaitDead)
 		return []shape{{featureTerms, len(*e)}}, nil
 	}
 	if !m.Claim && m.Max <= 1 {
@@ -90,6 +96,7 @@ func decodeConsume(d *noderpc.Decoder, level model.ReleaseLevel) (m consumeMessa
 	}
 	if supports(level, featureTerms) && d.More() {
 		m.Terms = decodeTerms(d)
+		m.awaitDead = m.diesLate() && d.More() && d.Bool()
 	}
 	if !m.Claim {
 		m.Claimer = ""
@@ -130,16 +137,25 @@ func consumeGate(body []byte) noderpc.Gate {
 // available again when their visibility timeout expires, or immediately if the leader noticed the
 // failure. The caller owns the returned records.
 func (c *Client) Consume(ctx context.Context, addr string, r ConsumeRequest) ([]model.Delivery, error) {
-	got, _, err := c.Take(ctx, addr, r)
-	return got, err
+	taken, err := c.Take(ctx, addr, r)
+	return taken.Deliveries, err
 }
 
 // BacklogUnknown is returned if a response has no backlog count: the response has no records, is
 // for a single partition, or comes from an older release.
 const BacklogUnknown = -1
 
-// Take is Consume, and also returns how many of the leader's partitions of the topic have a backlog.
-func (c *Client) Take(ctx context.Context, addr string, r ConsumeRequest) (got []model.Delivery, backlogged int, err error) {
+// Taken is a leader's response to a consume.
+type Taken struct {
+	Deliveries []model.Delivery
+	Backlogged int  // how many of the leader's partitions of the topic have a backlog, or BacklogUnknown
+	Deaths     bool // messages started dying during a consume with the mark model.DiesLate
+}
+
+var nothingTaken = Taken{Backlogged: BacklogUnknown}
+
+// Take is Consume with the whole response.
+func (c *Client) Take(ctx context.Context, addr string, r ConsumeRequest) (Taken, error) {
 	budget := probeBudget
 	if r.Wait > 0 {
 		budget = r.Wait + pollMargin
@@ -147,11 +163,11 @@ func (c *Client) Take(ctx context.Context, addr string, r ConsumeRequest) (got [
 	if r.Claim {
 		r.Claimer = c.self
 	}
-	got, backlogged, err = c.consume(ctx, addr, budget, consumeMessage{r, queueOffset})
-	if err == nil && len(got) > r.Max {
-		return nil, BacklogUnknown, fmt.Errorf("%s at %s: %d messages returned, %d requested", noderpc.OpConsume, addr, len(got), r.Max)
+	taken, err := c.consume(ctx, addr, budget, consumeMessage{r, queueOffset})
+	if n := len(taken.Deliveries); n > r.Max {
+		return nothingTaken, fmt.Errorf("%s at %s: %d messages returned, %d requested", noderpc.OpConsume, addr, n, r.Max)
 	}
-	return got, backlogged, err
+	return taken, err
 }
 
 // Read replays the message at an offset, or the next one if that record is hidden. It returns false at the log end.
@@ -160,7 +176,8 @@ func (c *Client) Read(ctx context.Context, addr, topic string, partition int, of
 		return model.Message{}, false, fmt.Errorf("%w: offset %d", model.ErrInvalid, offset)
 	}
 	m := consumeMessage{ConsumeRequest{ConsumeRequest: model.ConsumeRequest{Topic: topic, Partition: partition, Max: 1}}, offset}
-	out, _, err := c.consume(ctx, addr, replayBudget, m)
+	taken, err := c.consume(ctx, addr, replayBudget, m)
+	out := taken.Deliveries
 	if err != nil || len(out) == 0 {
 		return model.Message{}, false, err
 	}
@@ -172,33 +189,34 @@ func (c *Client) Read(ctx context.Context, addr, topic string, partition int, of
 	return got, true, nil
 }
 
-func (c *Client) consume(ctx context.Context, addr string, budget time.Duration, m consumeMessage) ([]model.Delivery, int, error) {
+func (c *Client) consume(ctx context.Context, addr string, budget time.Duration, m consumeMessage) (Taken, error) {
 	if err := m.check(); err != nil {
-		return nil, BacklogUnknown, err
+		return nothingTaken, err
 	}
 	e := c.encoder()
 	defer c.recycle(e)
 	shapes, err := m.encode(e)
 	if err != nil {
-		return nil, BacklogUnknown, err
+		return nothingTaken, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, budget)
 	defer cancel()
 	res, err := accepted(c.sendCompatible(ctx, addr, noderpc.OpConsume, *e, shapes))
 	if err != nil || res.Status == http.StatusNoContent {
-		return nil, BacklogUnknown, err
+		return nothingTaken, err
 	}
 	d := noderpc.NewDecoder(res.Body)
 	out, err := decodeDeliveries(d, m.Topic)
 	if err != nil {
-		return nil, BacklogUnknown, fmt.Errorf("%s at %s: response: %w", noderpc.OpConsume, addr, err)
+		return nothingTaken, fmt.Errorf("%s at %s: response: %w", noderpc.OpConsume, addr, err)
 	}
-	backlogged := decodeBacklogged(d)
+	taken := Taken{Deliveries: out, Backlogged: decodeBacklogged(d)}
 	decodeMessageIDs(d, len(out), func(i int) *model.MessageID { return &out[i].ID })
 	if m.hasTerms() {
 		decodeFirstDeliveries(d, out)
+		taken.Deaths = d.More() && d.Bool()
 	}
-	return out, backlogged, nil
+	return taken, nil
 }
 
 // deliveryBytesMin is the encoded size of a delivery without key and payload: partition, offset,
@@ -295,6 +313,10 @@ func (s Server) ServeQueue(q Queue) {
 		if m.offset != queueOffset {
 			return serveRead(ctx, q, m)
 		}
+		if m.awaitDead {
+			q.AwaitDeadLetters(ctx, m.Topic)
+			return empty(), nil
+		}
 		return serveConsume(ctx, q, m.ConsumeRequest)
 	})
 	s.serveSettles(q)
@@ -312,6 +334,7 @@ func serveRead(ctx context.Context, q Queue, m consumeMessage) (noderpc.Response
 }
 
 func serveConsume(ctx context.Context, q Queue, r ConsumeRequest) (noderpc.Response, error) {
+	deathsBefore := r.deaths(q)
 	got, err := q.Consume(ctx, r)
 	if err == nil {
 		err = ctx.Err()
@@ -320,7 +343,8 @@ func serveConsume(ctx context.Context, q Queue, r ConsumeRequest) (noderpc.Respo
 		q.Release(r.Topic, handles(got))
 		return noderpc.Response{}, err
 	}
-	if len(got) == 0 {
+	died := r.deaths(q) != deathsBefore
+	if len(got) == 0 && !died {
 		return empty(), nil
 	}
 	res, n := deliver(got)
@@ -330,6 +354,7 @@ func serveConsume(ctx context.Context, q Queue, r ConsumeRequest) (noderpc.Respo
 	}
 	if r.hasTerms() {
 		appendFirstDeliveries((*noderpc.Encoder)(&res.Body), backlogged, got[:n])
+		appendIfSet((*noderpc.Encoder)(&res.Body), died)
 	} else {
 		appendAfterDeliveries(&res.Body, backlogged, got[:n])
 	}

@@ -23,6 +23,8 @@ type queue struct {
 	read    func(topic string, p int, offset int64) (model.Message, bool, error)
 	settle  func(topic string, h model.Handle, op model.SettleOp) error
 
+	deaths, awaits atomic.Uint64
+
 	mu       sync.Mutex
 	released []model.Handle
 }
@@ -32,6 +34,10 @@ func (q *queue) Consume(ctx context.Context, r ConsumeRequest) ([]model.Delivery
 }
 
 func (q *queue) Backlogged(string) int { return 3 }
+
+func (q *queue) Deaths(string) uint64 { return q.deaths.Load() }
+
+func (q *queue) AwaitDeadLetters(context.Context, string) { q.awaits.Add(1) }
 
 func (q *queue) Read(_ context.Context, topic string, p int, offset int64) (model.Message, bool, error) {
 	return q.read(topic, p, offset)

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -12,6 +13,31 @@ import (
 // when they are used. An older release rejects them as trailing data, and applies nothing.
 
 func (r *ConsumeRequest) hasTerms() bool { return r.Terms != model.LeaseTerms{} }
+
+func (r *ConsumeRequest) diesLate() bool { return r.Terms.Marks&model.DiesLate != 0 }
+
+// deaths returns Queue.Deaths if the response to r reports them.
+func (r *ConsumeRequest) deaths(q Queue) uint64 {
+	if !r.diesLate() {
+		return 0
+	}
+	return q.Deaths(r.Topic)
+}
+
+// AwaitDeadLetters waits until a leader that reported Taken.Deaths has moved those messages, or has given up
+// on them after wait. It is a request of its own, because a consume that does not wait has a short timeout.
+func (c *Client) AwaitDeadLetters(ctx context.Context, addr, topic string, wait time.Duration) error {
+	r := model.ConsumeRequest{Topic: topic, Partition: AnyPartition, Max: 1, Wait: wait, Terms: model.LeaseTerms{Marks: model.DiesLate}}
+	_, err := c.Take(ctx, addr, ConsumeRequest{ConsumeRequest: r, awaitDead: true})
+	return err
+}
+
+// appendIfSet appends a last field that is false when it is missing.
+func appendIfSet(e *noderpc.Encoder, set bool) {
+	if set {
+		e.AppendBool(true)
+	}
+}
 
 // appendMillis rounds up, so that nothing ends early. d is at most model.LeaseMax.
 func appendMillis(e *noderpc.Encoder, d time.Duration) {
@@ -30,7 +56,7 @@ func decodeTerms(d *noderpc.Decoder) model.LeaseTerms {
 	return model.LeaseTerms{Chosen: d.Bool(), Length: decodeMillis(d), Marks: model.LeaseMarks(d.U8())}
 }
 
-// appendFirstDeliveries appends all optional fields of a response, of which these times are the last.
+// appendFirstDeliveries appends all optional fields of a response, up to these times.
 func appendFirstDeliveries(e *noderpc.Encoder, backlogged int, ds []model.Delivery) {
 	e.AppendI32(int32(backlogged))
 	appendMessageIDs(e, len(ds), func(i int) *model.MessageID { return &ds[i].ID })

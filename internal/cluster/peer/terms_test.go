@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"context"
 	"encoding/hex"
 	"errors"
 	"testing"
@@ -47,5 +48,47 @@ func TestFMT26AnOlderLeaderAppliesNothingWithoutItsDetails(t *testing.T) {
 	errs, err := c.SettleMany(t.Context(), n.Addr(), "t", []model.Settlement{{Handle: handleOf(0), Op: model.Nack, Reason: "why"}, {Handle: handleOf(1)}})
 	if err != nil || !errors.Is(errs[0], model.ErrHeldBack) || errs[1] != nil || len(applied) != 1 || <-applied != model.Ack {
 		t.Errorf("%v, %v", errs, err)
+	}
+}
+
+func TestSQS108TargetOfASettlementOnTheWire(t *testing.T) {
+	h := model.Handle{Partition: 1, Offset: 2, Nonce: 3}
+	for want, s := range map[string]model.Settlement{
+		"08" + "00000000" + "00000000": {Handle: h, Op: model.Ack, Idempotent: true},
+		"15" + "000003e8" + "00000000" + "000000026162" + "00000007": {
+			Handle: h, Op: model.Extend, ByOffset: true, Timed: true, After: time.Second, Renews: 7, TopicID: "ab",
+		},
+	} {
+		var e noderpc.Encoder
+		appendSettlements(&e, []settlement{{s, "t"}})
+		if got := hex.EncodeToString(e[len(e)-len(want)/2:]); got != want {
+			t.Errorf("encoded %s, want %s", got, want)
+		}
+		if list, err := decodeSettlements(noderpc.NewDecoder(e), model.LevelNewest); err != nil || list[0] != (entry{settlement: settlement{s, "t"}}) {
+			t.Errorf("decoded %+v, %v", list, err)
+		}
+	}
+}
+
+func TestSQS77LeaderReportsDeathsAndAwaitsTheLetters(t *testing.T) {
+	q := new(queue)
+	q.consume = func(_ context.Context, r ConsumeRequest) ([]model.Delivery, error) {
+		q.deaths.Add(uint64(r.Max % 2))
+		return leased("t", r.Max/2, 1), nil
+	}
+	n, c := newNode(t), newCaller(t, model.LevelNewest)
+	Server{RPC: n}.ServeQueue(q)
+	for _, marks := range []model.LeaseMarks{model.DiesLate, model.Independent} {
+		for most := 1; most <= 3; most++ {
+			r := model.ConsumeRequest{Topic: "t", Partition: AnyPartition, Max: most, Terms: model.LeaseTerms{Marks: marks}}
+			got, err := c.Take(t.Context(), n.Addr(), ConsumeRequest{ConsumeRequest: r})
+			if err != nil || len(got.Deliveries) != most/2 || got.Deaths != (marks == model.DiesLate && most%2 == 1) {
+				t.Errorf("marks %d, max %d: %+v, %v", marks, most, got, err)
+			}
+		}
+	}
+	before := q.deaths.Load()
+	if err := c.AwaitDeadLetters(t.Context(), n.Addr(), "t", time.Second); err != nil || q.awaits.Load() != 1 || q.deaths.Load() != before {
+		t.Errorf("%d waits and %d consumes, want 1 and 0: %v", q.awaits.Load(), q.deaths.Load()-before, err)
 	}
 }

@@ -34,6 +34,7 @@ type topic struct {
 	waiters waiters
 	seq     atomic.Uint64 // the wake sequence; see the package comment
 	queued  atomic.Bool   // in the pump's queue
+	deaths  atomic.Uint64 // see Broker.Deaths
 	rotate  rotation
 	waits   *waitMetrics
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"sync"
 
 	"github.com/narad-mq/narad/internal/base/clock"
@@ -200,10 +201,17 @@ func (w *worker) record(l *letter) model.Record {
 	if e.Cause == model.DiedExpired {
 		reason = e.Cause.String()
 	}
-	c := l.message.Carried()
+	c, deliveries := l.message.Carried(), e.Count
+	if e.Marks&model.DiesLate != 0 { // its last consumer used the SQS API (SQS-77)
+		earlier, _ := c.Attrs.DeadLetter()
+		deliveries = min(deliveries, math.MaxInt32-earlier.Deliveries) + earlier.Deliveries
+		if w.target.Ordered() {
+			c.Attrs = c.Attrs.WithSentAt(e.DiedAt)
+		}
+	}
 	c.Attrs = c.Attrs.WithDeadLetter(model.DeadLetter{
 		Topic: l.message.Topic, Incarnation: source, Partition: l.message.Partition, Offset: e.Offset,
-		Deliveries: e.Count, DiedAt: e.DiedAt, Reason: reason,
+		Deliveries: deliveries, DiedAt: e.DiedAt, Reason: reason,
 	})
 	return model.Record{Content: c, Incarnation: w.target.ID, DedupID: dedupID(source, l.message.Partition, e)}
 }

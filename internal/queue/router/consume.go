@@ -47,7 +47,11 @@ func (r *Router) consume(ctx context.Context, req model.ConsumeRequest) (got []m
 	if !to.local && !to.alive() {
 		return nil, false, nil
 	}
-	got, err = r.consumeAny(ctx, to, req)
+	if req.Terms.Marks&model.DiesLate != 0 && view.DeadLetterTopic != "" {
+		got, err = r.consumeAndAwaitDeadLetters(ctx, to, req)
+	} else {
+		got, err = r.consumeAny(ctx, to, req)
+	}
 	return got, true, err
 }
 
@@ -189,14 +193,14 @@ func (r *Router) askInTurn(ctx context.Context, to *route, i int, req model.Cons
 	return got
 }
 
-// ask sends one consume that does not wait; see peer.Client.Take for backlogged. A leader that does not
+// ask sends one consume that does not wait; see peer.Taken for backlogged. A leader that does not
 // respond counts as failed and is skipped for a while. If the client left meanwhile, the records are
 // released.
 func (r *Router) ask(ctx context.Context, o Target, q peer.ConsumeRequest) (got []model.Delivery, backlogged int, failed bool) {
 	q.Wait = 0
-	got, backlogged, err := r.Peers.Take(ctx, o.Addr, q)
+	taken, err := r.Peers.Take(ctx, o.Addr, q)
 	if ctx.Err() != nil {
-		r.Release(ctx, q.Topic, got)
+		r.Release(ctx, q.Topic, taken.Deliveries)
 		return nil, 0, false
 	}
 	if err != nil {
@@ -206,7 +210,10 @@ func (r *Router) ask(ctx context.Context, o Target, q peer.ConsumeRequest) (got 
 		r.warn.Warn(r.Logger, o.ID, "consume failed at the partition leader", "owner", o.ID, "topic", q.Topic, "err", err)
 		return nil, 0, failed
 	}
-	return got, backlogged, false
+	if taken.Deaths {
+		r.noteDeaths(q.Topic, o)
+	}
+	return taken.Deliveries, taken.Backlogged, false
 }
 
 func (r *Router) isUnreachable(o Target) bool {

@@ -39,6 +39,14 @@ func (in Inbound) Consume(ctx context.Context, q peer.ConsumeRequest) ([]model.D
 // Backlogged is how many of this node's partitions of a topic have a backlog.
 func (in Inbound) Backlogged(topic string) int { return in.r.Local.Backlogged(topic) }
 
+// Deaths is broker.Broker.Deaths.
+func (in Inbound) Deaths(topic string) uint64 { return in.r.Local.Deaths(topic) }
+
+// AwaitDeadLetters is broker.Broker.AwaitDeadLetters.
+func (in Inbound) AwaitDeadLetters(ctx context.Context, topic string) {
+	in.r.Local.AwaitDeadLetters(ctx, topic)
+}
+
 // Read is a replay read of a partition this node owns.
 func (in Inbound) Read(ctx context.Context, topic string, partition int, offset int64) (model.Message, bool, error) {
 	return in.r.Local.Read(ctx, topic, partition, offset)

@@ -61,6 +61,7 @@ type route struct {
 
 	turns   *rotation    // which leader a consume asks next; nil without others
 	fillDue atomic.Int64 // on Router.now: before this time, other leaders are not asked to fill a batch that has messages
+	deaths  sync.Map     // Target -> the last Router.now at which that leader reported dying messages
 }
 
 // NewTable returns a table for the member whose id is node.

@@ -38,6 +38,8 @@ import (
 // when something is broken. Its zero value knows topic "t" with 3 partitions.
 type fake struct {
 	queue.Router // nil: the fake has no peek, purge or seek
+	admin.Topics // nil: nor SQS queues
+	admin.Stats  // nil: nor their counts
 
 	stats    []model.PartitionStats          // of whatever is described
 	degraded []string                        // of Health

@@ -53,6 +53,8 @@ type Topic struct {
 	Remote *RemoteChild `json:"remote,omitempty"`
 	// Redrives are the latest tasks that move this topic's messages, newest first. Responses omit them.
 	Redrives []Redrive `json:"redrives,omitempty"`
+	// Labels hold the tags of an SQS queue, and its attributes that are no setting. Responses omit them.
+	Labels Labels `json:"labels,omitempty"`
 }
 
 // TopicSettings is a subset of a topic's settings, in a create or alter request or in a Raft entry.

@@ -145,7 +145,7 @@ func (t *Topic) CheckRelated(topics TopicLookup) error {
 	return nil
 }
 
-// CheckStored checks the settings of a topic from a backup. Those that predate data format 3 may be
+// CheckStored checks the settings and labels of a topic from a backup. Settings that predate data format 3 may be
 // below today's minimum.
 func (t *Topic) CheckStored() error {
 	for _, r := range topicSettings {
@@ -155,13 +155,13 @@ func (t *Topic) CheckStored() error {
 			}
 		}
 	}
-	return nil
+	return t.Labels.Check()
 }
 
 // Format returns the oldest data format that can hold the topic's settings.
 func (t *Topic) Format() DataFormat {
 	format := DataFormat2
-	if len(t.Redrives) > 0 {
+	if len(t.Redrives) > 0 || len(t.Labels) > 0 {
 		format = DataFormat3
 	}
 	for _, r := range topicSettings {
@@ -174,7 +174,7 @@ func (t *Topic) Format() DataFormat {
 
 // Shown returns the topic as responses show it.
 func (t Topic) Shown() Topic {
-	t.Role, t.Remote, t.Redrives = t.LinkRole(), t.Remote.Anonymous(), nil
+	t.Role, t.Remote, t.Redrives, t.Labels = t.LinkRole(), t.Remote.Anonymous(), nil, nil
 	for _, r := range topicSettings {
 		if r.show != nil {
 			r.show(&t)

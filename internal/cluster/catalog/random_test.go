@@ -61,7 +61,7 @@ func stories(r *rand.Rand) [][]Command {
 			DeleteTopic{Name: t}, ReadmitMember{ID: m}, RegisterMember{ID: m, Instance: model.ID{1}}, ReadmitMember{ID: n}, RegisterMember{ID: n, Instance: model.ID{2}},
 			replicated(t, idA, []string{m, n}, []string{n, m}), AlterVisibility{Name: t, ID: idA, TimeoutMS: 5},
 			RaiseFormat{Format: model.DataFormat3},
-			AlterSettings{Name: t, ID: idA, Settings: model.TopicSettings{MaxInFlight: new(3), MinInSync: new(1)}},
+			AlterSettings{Name: t, ID: idA, Settings: model.TopicSettings{MaxInFlight: new(3), MinInSync: new(1)}, Labels: model.LabelChange{"a": new("b"), "c": nil}},
 			ChangeRedrive{Name: t, ID: idA, Start: &model.Redrive{RedriveStatus: model.RedriveStatus{ID: model.ID{7}}, Partitions: []model.RedriveProgress{{End: 2}}}},
 			ChangeRedrive{Name: t, ID: idA, Step: &model.RedriveStep{Task: model.ID{7}, Progress: model.RedriveProgress{Next: 1, End: 2}}},
 			ChangeRedrive{Name: t, ID: idA, Cancel: model.ID{7}},

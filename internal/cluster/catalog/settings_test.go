@@ -19,14 +19,14 @@ func TestAlterSettingsChangesAllOrNone(t *testing.T) {
 	}{
 		{"no such topic", AlterSettings{Name: "x", ID: id}, model.ErrTopicNotFound},
 		{"another incarnation", AlterSettings{Name: "t", ID: "ffffffffffffffff"}, model.ErrTopicChanged},
-		{"out of range", AlterSettings{"t", id, model.TopicSettings{MaxInFlight: new(5), Replicas: new(6)}}, model.ErrInvalid},
-		{"too short for the child", AlterSettings{"t", id, model.TopicSettings{MaxInFlight: new(5), RetentionMS: new(model.RetentionMSMin)}}, model.ErrConflict},
+		{"out of range", AlterSettings{Name: "t", ID: id, Settings: model.TopicSettings{MaxInFlight: new(5), Replicas: new(6)}}, model.ErrInvalid},
+		{"too short for the child", AlterSettings{Name: "t", ID: id, Settings: model.TopicSettings{MaxInFlight: new(5), RetentionMS: new(model.RetentionMSMin)}}, model.ErrConflict},
 	} {
 		if err := m.do(c.do); !errors.Is(err, c.want) || m.hash() != before {
 			t.Errorf("%s: %v, want %v and no change", c.name, err, c.want)
 		}
 	}
-	m.ok(AlterSettings{"t", id, model.TopicSettings{MaxInFlight: new(5), RetentionMS: new(model.RetentionMSMin + 1), Replicas: new(3)}})
+	m.ok(AlterSettings{Name: "t", ID: id, Settings: model.TopicSettings{MaxInFlight: new(5), RetentionMS: new(model.RetentionMSMin + 1), Replicas: new(3)}})
 	v, _ := m.Topic("t")
 	if v.MaxInFlight != 5 || v.RetentionMS != model.RetentionMSMin+1 || v.Replicas != 3 || v.MaxAckedAhead != parent.Topic.MaxAckedAhead || len(v.Children) != 1 {
 		t.Errorf("%+v", v.Topic)

@@ -1,6 +1,7 @@
 package catalog
 
 import (
+	"cmp"
 	"encoding/json"
 
 	"github.com/narad-mq/narad/internal/base/model"
@@ -180,7 +181,7 @@ func (c AlterVisibility) apply(t *txn) error {
 	return t.putTopic(rec)
 }
 
-// AlterSettings (type 45) changes any of a topic's settings, all or none. The proposer has replaced
+// AlterSettings (type 45) changes any of a topic's settings and labels, all or none. The proposer has replaced
 // zeros with its defaults. It is rejected with ErrTopicNotFound, ErrTopicChanged, ErrInvalid or
 // ErrConflict. A new setting needs no new entry type: the proposer first raises the cluster's format
 // to the one that the setting needs, as it does before a create.
@@ -188,6 +189,7 @@ type AlterSettings struct {
 	Name     string              `json:"name"`
 	ID       model.Incarnation   `json:"id"`
 	Settings model.TopicSettings `json:"settings"`
+	Labels   model.LabelChange   `json:"labels,omitempty"`
 }
 
 func (c AlterSettings) apply(t *txn) error {
@@ -200,7 +202,8 @@ func (c AlterSettings) apply(t *txn) error {
 	}
 	if err := t.checkWithTopics(func(topics model.TopicLookup) (err error) {
 		rec, err = rec.Altered(c.Settings, topics)
-		return err
+		rec.Labels = rec.Labels.With(c.Labels)
+		return cmp.Or(err, rec.Labels.Check())
 	}); err != nil {
 		return err
 	}

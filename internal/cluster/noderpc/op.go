@@ -64,10 +64,11 @@ const (
 	OpCommitOnce          Op = 63
 	OpRedrive             Op = 64
 	OpCancel              Op = 65
+	OpChangeQueue         Op = 66
 )
 
 // opCount is one past the highest operation.
-const opCount = 66
+const opCount = 67
 
 // opNames are the metric labels, by operation.
 var opNames = [opCount]string{
@@ -87,7 +88,7 @@ var opNames = [opCount]string{
 	OpRelease: "release", OpCopy: "copy", OpChangeReplicas: "change_replicas",
 	OpRebalance: "rebalance", OpDecommission: "decommission", OpFind: "find", OpAcceptForwarded: "take_on",
 	OpChangePartition: "change_partition", OpUnreachable: "unreachable", OpPending: "pending", OpRaiseFormat: "raise_format",
-	OpRedrive:     "redrive",
+	OpRedrive: "redrive", OpChangeQueue: "change_queue",
 	OpReadBacklog: "read_backlog", OpReadExtent: "read_extent", OpReadFrames: "read_frames", OpReadCopy: "read_copy",
 }
 

@@ -69,6 +69,7 @@ var changeOps = [...]struct {
 	{noderpc.OpDecommission, hasTopic | hasJSON},
 	{noderpc.OpChangePartition, hasTopic | hasJSON},
 	{noderpc.OpRedrive, hasTopic | hasJSON},
+	{noderpc.OpChangeQueue, hasTopic | hasJSON},
 }
 
 func fieldsOf(op noderpc.Op) (fields, error) {

@@ -51,6 +51,11 @@ func (r *Router) Describe(ctx context.Context, topic string, partition int) (Det
 	return d, err
 }
 
+// Count is Describe for all partitions without the pending messages, so it asks only the topic's leaders.
+func (r *Router) Count(ctx context.Context, view *model.TopicView) (Details, error) {
+	return r.describeView(ctx, view, -1, new(sync.Map))
+}
+
 // DescribeAll is Describe for a page of topics, without Stats. Once a leader has failed to respond, it is
 // skipped for the remaining topics.
 func (r *Router) DescribeAll(ctx context.Context, views []*model.TopicView) ([]Details, error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
 	"github.com/narad-mq/narad/internal/queue/router"
 	"github.com/narad-mq/narad/internal/service/request"
+	"github.com/narad-mq/narad/internal/service/sqsqueue"
 	"github.com/narad-mq/narad/internal/service/topics"
 )
 
@@ -42,12 +43,15 @@ type Topics interface {
 	Create(ctx context.Context, req topics.CreateRequest) (*model.TopicView, error)
 	Alter(ctx context.Context, name string, req topics.AlterRequest) (*model.TopicView, error)
 	Delete(ctx context.Context, name string, caller access.Identity) error
+	CreateQueue(ctx context.Context, name string, caller access.Identity, c sqsqueue.Change) (created bool, err error)
+	ChangeQueue(ctx context.Context, name string, caller access.Identity, c sqsqueue.Change) error
 }
 
 // Stats asks partition leaders for the state of their partitions: package router.
 type Stats interface {
 	Describe(ctx context.Context, topic string, partition int) (router.Details, error)
 	DescribeAll(ctx context.Context, views []*model.TopicView) ([]router.Details, error)
+	Count(ctx context.Context, view *model.TopicView) (router.Details, error)
 }
 
 // CreateTopicRequest asks for a topic. The service fills in its Caller.

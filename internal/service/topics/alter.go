@@ -1,6 +1,7 @@
 package topics
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -84,7 +85,7 @@ func (m *Manager) Alter(ctx context.Context, name string, r AlterRequest) (*mode
 			case step.Schema != nil:
 				return m.alterSchema(ctx, v, step)
 			}
-			return m.alterWithDeadLetters(ctx, v, step)
+			return m.alterWithDeadLetters(ctx, v, step, nil)
 		})
 		if err != nil {
 			return nil, err
@@ -97,11 +98,12 @@ func (m *Manager) Alter(ctx context.Context, name string, r AlterRequest) (*mode
 	return v, err
 }
 
-// alterSettings checks all the settings before it changes any. From data format 3 on, one entry
+// alterSettings checks all the settings and labels before it changes any. From data format 3 on, one entry
 // changes them. In format 2 that entry would end the chance to roll back, so the older ones are used.
-func (m *Manager) alterSettings(ctx context.Context, v *model.TopicView, s model.TopicSettings) error {
+func (m *Manager) alterSettings(ctx context.Context, v *model.TopicView, s model.TopicSettings, labels model.LabelChange) error {
 	after, err := v.Altered(s, m.lookup)
-	if err != nil {
+	after.Labels = v.Labels.With(labels)
+	if err := cmp.Or(err, after.Labels.Check()); err != nil {
 		return err
 	}
 	if after.Copies() > v.Copies() {
@@ -116,7 +118,7 @@ func (m *Manager) alterSettings(ctx context.Context, v *model.TopicView, s model
 		return err
 	}
 	if m.Store.Format() > model.DataFormat2 {
-		err := m.Store.Propose(ctx, catalog.AlterSettings{Name: v.Name, ID: v.ID, Settings: s})
+		err := m.Store.Propose(ctx, catalog.AlterSettings{Name: v.Name, ID: v.ID, Settings: s, Labels: labels})
 		// A joiner that has not reported its release holds the entry's first use back. The older entries pass.
 		if !errors.Is(err, model.ErrHeldBack) || max(v.Format(), after.Format()) > model.DataFormat2 {
 			return err

@@ -92,7 +92,7 @@ func (m *Manager) withNewDeadLetterTopic(ctx context.Context, by *access.Caller,
 
 // alterWithDeadLetters is alterSettings, with the dead-letter topic checked if the request sets one, or sets a
 // limit while there is none.
-func (m *Manager) alterWithDeadLetters(ctx context.Context, v *model.TopicView, r AlterRequest) error {
+func (m *Manager) alterWithDeadLetters(ctx context.Context, v *model.TopicView, r AlterRequest, labels model.LabelChange) error {
 	s := r.WithDefaults(m.defaults())
 	after, err := v.Altered(s, m.lookup)
 	switch {
@@ -101,14 +101,14 @@ func (m *Manager) alterWithDeadLetters(ctx context.Context, v *model.TopicView, 
 	case after.MaxDeliveries == 0 && (s.DeadLetterTopic == nil || after.DeadLetterTopic == ""),
 		s.MaxDeliveries == nil && s.DeadLetterTopic == nil,
 		after.DeadLetterTopic == v.DeadLetterTopic && m.lookup(v.DeadLetterTopic) != nil:
-		return m.alterSettings(ctx, v, s)
+		return m.alterSettings(ctx, v, s, labels)
 	}
 	by, err := m.authenticate(r.Caller)
 	if err != nil {
 		return err
 	}
 	s.DeadLetterTopic = &after.DeadLetterTopic
-	return m.withDeadLetterTopic(ctx, by, &after, "", r.AllowCycle, func() error { return m.alterSettings(ctx, v, s) })
+	return m.withDeadLetterTopic(ctx, by, &after, "", r.AllowCycle, func() error { return m.alterSettings(ctx, v, s, labels) })
 }
 
 // messagePath returns the shortest chain of topics by which a message of from, as a dead letter or a fan-out

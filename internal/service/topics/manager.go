@@ -100,6 +100,11 @@ func (m *Manager) Create(ctx context.Context, r CreateRequest) (*model.TopicView
 		return nil, err
 	}
 	defer unlock()
+	return m.createLocked(ctx, r, rec)
+}
+
+// createLocked creates rec, which newTopic made of r. The caller holds the locks of the name and the parent.
+func (m *Manager) createLocked(ctx context.Context, r CreateRequest, rec model.Topic) (*model.TopicView, error) {
 	for try := 0; ; try++ {
 		view, err := m.tryCreate(ctx, r, rec)
 		if try == 0 && (errors.Is(err, model.ErrMemberRemoved) || errors.Is(err, model.ErrTopicChanged)) {

@@ -26,6 +26,7 @@ type Backends struct {
 	Admin     *admin.Service
 	Queue     *queue.Service
 	Directory queue.Directory
+	Keys      AccessKeys // not used with security off
 	// Current returns nil once this node may act on its metadata. A nil Current allows all.
 	Current func(context.Context) error
 }
@@ -100,7 +101,7 @@ func (a *API) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	a.metrics.inFlight.Inc()
 	defer a.finish(c)
 	if err := c.serve(); err != nil {
-		c.reject(err)
+		c.reject(c.explainRefusal(err))
 	}
 }
 
@@ -141,13 +142,7 @@ func (c *call) admit() error {
 		return c.readBody()
 	}
 	httpserver.Stranger(c.ctx())
-	if err := c.checkCredentials(); err != nil {
-		return err
-	}
-	if err := c.readBody(); err != nil {
-		return err
-	}
-	if err := c.verifySignature(); err != nil {
+	if err := c.authenticate(); err != nil {
 		return err
 	}
 	httpserver.Authenticated(c.ctx())

@@ -36,6 +36,7 @@ type conn struct {
 	addr   string // for the log
 	source netip.Addr
 	proved atomic.Pointer[verified] // the credential that it last authenticated with
+	signed atomic.Bool              // it has carried a correct signature
 }
 
 type connKey struct{}

@@ -114,7 +114,7 @@ func (n *Node) openRoutes(context.Context) error {
 		Config: n.cfg.HTTP, Directory: n.store, Ingress: n.ingress, Router: n.router, Memory: n.memory.Requests, Clock: n.clk, Logger: n.log, Registry: n.reg,
 		RequireFormat: n.RequireFormat, Format: n.Format, FormatHeldBack: n.formatHeldBack,
 	})
-	n.sqs.Begin(sqsapi.Backends{Admin: n.admin, Queue: dataPlane, Directory: n.store, Current: n.current})
+	n.sqs.Begin(sqsapi.Backends{Admin: n.admin, Queue: dataPlane, Directory: n.store, Keys: n.accessKeys, Current: n.current})
 	n.api.Begin(httpapi.Backends{Auth: n.auth, Admin: n.admin, Queue: dataPlane, Health: n, Current: n.current})
 	n.servePeers()
 	registerBoot(n.reg, n.clk.Now().Sub(n.began), n.Ready)

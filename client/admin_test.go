@@ -201,6 +201,10 @@ func TestSchemaAndUserCalls(t *testing.T) {
 		{func() (any, error) { return c.SetGrants(bg, "ann") }, 200, annJSON, `PUT /v1/users/ann/grants {"grants":[]}`, ann},
 		{func() (any, error) { return nil, c.SetPassword(bg, "ann", "", "new") }, 204, "", `PUT /v1/users/ann/password {"new_password":"new"}`, nil},
 		{func() (any, error) { return nil, c.SetPassword(bg, "ann", "old", "new") }, 204, "", `PUT /v1/users/ann/password {"new_password":"new","current_password":"old"}`, nil},
+		{func() (any, error) { return c.CreateAccessKey(bg, "ann") }, 201, `{"access_key_id":"K1","secret_access_key":"s"}`, "POST /v1/users/ann/access-keys {}", client.AccessKey{ID: "K1", Secret: "s"}},
+		{func() (any, error) { return c.ImportAccessKey(bg, "ann", "K1", "") }, 201, `{"access_key_id":"K1"}`, `POST /v1/users/ann/access-keys {"access_key_id":"K1","secret_access_key":""}`, client.AccessKey{ID: "K1"}},
+		{func() (any, error) { return c.AccessKeys(bg, "ann") }, 200, `{"access_keys":[{"access_key_id":"K1"}]}`, "GET /v1/users/ann/access-keys ", []client.AccessKey{{ID: "K1"}}},
+		{func() (any, error) { return nil, c.DeleteAccessKey(bg, "ann", "a/b") }, 204, "", "DELETE /v1/users/ann/access-keys/a%2Fb ", nil},
 	} {
 		answer, status = tc.answer, tc.status
 		result, err := tc.call()
@@ -211,6 +215,10 @@ func TestSchemaAndUserCalls(t *testing.T) {
 	answer, status = `{"error":"user already exists","code":"user_exists"}`, 409
 	if _, err := c.CreateUser(bg, "ann", "pw"); !errors.Is(err, client.ErrExists) {
 		t.Errorf("second user: %v", err)
+	}
+	answer = `{"error":"an access key with this id already exists","code":"access_key_exists"}`
+	if _, err := c.ImportAccessKey(bg, "ann", "K1", "s"); !errors.Is(err, client.ErrExists) {
+		t.Errorf("second key: %v", err)
 	}
 }
 

@@ -91,7 +91,7 @@ func (e *Error) Is(target error) bool {
 
 func conflicts(code string, target error) bool {
 	switch code {
-	case "topic_exists", "user_exists", "remote_exists":
+	case "topic_exists", "user_exists", "remote_exists", "access_key_exists":
 		return target == ErrExists
 	case "topic_name_taken":
 		return target == ErrNameTaken || target == ErrExists

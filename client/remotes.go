@@ -101,6 +101,7 @@ type Reencrypted struct {
 		Name   string `json:"name"`
 		Reason string `json:"reason"`
 	} `json:"failed"`
+	AccessKeys *ReencryptedKeys `json:"access_keys,omitempty"` // nil if the cluster has none
 }
 
 // CreateRemote adds a remote without contacting it. It returns [ErrExists] if the name is in use.
@@ -144,7 +145,8 @@ func (c *Client) TestRemote(ctx context.Context, name, topic, source string) (Re
 	return fetch[RemoteVerdict](ctx, c, &request{op: opRead, method: http.MethodPost, path: remotePath(name, "/test"), want: http.StatusOK, wait: remoteTestWait}, in)
 }
 
-// ReencryptRemotes re-encrypts the remotes' passwords with the current cluster secret. It is idempotent.
+// ReencryptRemotes re-encrypts the remotes' passwords and the users' access keys with the current cluster secret.
+// It is idempotent.
 func (c *Client) ReencryptRemotes(ctx context.Context) (Reencrypted, error) {
 	return fetch[Reencrypted](ctx, c, &request{op: opChange, method: http.MethodPost, path: "/v1/cluster/reencrypt-remotes", want: http.StatusOK}, nil)
 }

@@ -55,7 +55,7 @@ func (c *Client) DescribeUser(ctx context.Context, username string) (User, error
 	return fetch[User](ctx, c, getRequest(userPath(username, ""), nil), nil)
 }
 
-// DeleteUser deletes an account. Its topics are left without an owner.
+// DeleteUser deletes an account and its access keys. Its topics are left without an owner.
 func (c *Client) DeleteUser(ctx context.Context, username string) error {
 	return c.doJSON(ctx, &request{op: opChange, method: http.MethodDelete, path: userPath(username, ""), want: http.StatusNoContent}, nil, nil)
 }

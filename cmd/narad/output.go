@@ -51,6 +51,10 @@ func (r *app) print(result any) error {
 		return showAs(r, a, printUser)
 	case []client.User:
 		return showAs(r, a, printUsers)
+	case client.AccessKey:
+		return showAs(r, a, printAccessKey)
+	case []client.AccessKey:
+		return showAs(r, a, printAccessKeys)
 	case []client.Move:
 		return showAs(r, a, printMoves)
 	case []client.Placement:

@@ -215,15 +215,24 @@ func remoteRemove(r *app) *cobra.Command {
 
 func remoteReencrypt(r *app) *cobra.Command {
 	return &cobra.Command{
-		Use: "reencrypt", Short: "Re-encrypt the remotes' passwords after changing the cluster secret", Args: cobra.NoArgs,
+		Use: "reencrypt", Short: "Re-encrypt the remotes' passwords and the access keys after changing the cluster secret", Args: cobra.NoArgs,
 		RunE: r.ask("re-encrypt remotes", func(ctx context.Context, cl *client.Client, _ []string) (any, error) {
 			done, err := cl.ReencryptRemotes(ctx)
 			if err != nil {
 				return nil, err
 			}
-			err = r.say(done, "%d re-encrypted, %d already current, %d failed", len(done.Reencrypted), len(done.AlreadyCurrent), len(done.Failed))
+			const counts = "%d re-encrypted, %d already current, %d failed\n"
+			err = r.show(done, func(w io.Writer) {
+				fmt.Fprintf(w, counts, len(done.Reencrypted), len(done.AlreadyCurrent), len(done.Failed))
+				if keys := done.AccessKeys; keys != nil {
+					fmt.Fprintf(w, "access keys: "+counts, len(keys.Reencrypted), len(keys.AlreadyCurrent), len(keys.Failed))
+				}
+			})
 			for _, f := range done.Failed {
 				err = errors.Join(err, fmt.Errorf("%s: %s; set NARAD_CLUSTER_SECRET_PREVIOUS on the nodes, or run: narad remote rotate %[1]s", f.Name, f.Reason))
+			}
+			for _, f := range cmp.Or(done.AccessKeys, &client.ReencryptedKeys{}).Failed {
+				err = errors.Join(err, fmt.Errorf("access key %s: %s; set NARAD_CLUSTER_SECRET_PREVIOUS on the nodes, or run: narad user key rm %s %[1]s", f.ID, f.Reason, f.Username))
 			}
 			return nil, err
 		}),

@@ -72,12 +72,18 @@ func TestRemoteCommands(t *testing.T) {
 	if !east.Logged("audit", "remote.get", "fingerprint") || !east.Logged("audit", "remote.delete", "rejected") {
 		t.Error("a read or a refusal was not audited")
 	}
-	err := filepath.WalkDir(east.Dir, func(path string, d fs.DirEntry, err error) error {
+	eachFile(t, east.Dir, hides)
+}
+
+// eachFile calls f with the path and the content of every file under root, which may be a file itself.
+func eachFile(t *testing.T, root string, f func(path, content string)) {
+	t.Helper()
+	err := filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
 		content, err := os.ReadFile(path)
-		hides(path, string(content))
+		f(path, string(content))
 		return err
 	})
 	if err != nil {

@@ -13,8 +13,8 @@ import (
 )
 
 func userCommand(r *app) *cobra.Command {
-	return group("user", "Manage users and their grants (admin only)",
-		userAdd(r), userGrant(r), userPassword(r), userList(r), userRemove(r))
+	return group("user", "Manage users, their grants and their access keys",
+		userAdd(r), userGrant(r), userPassword(r), userList(r), userRemove(r), userKeyCommand(r))
 }
 
 // parseGrants reads --grant action:pattern[,pattern] texts; admin takes no patterns.

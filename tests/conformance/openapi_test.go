@@ -379,7 +379,7 @@ var notHere = []unshown{
 	{`^(POST /v1/topics|PATCH /v1/topics/[^/]+) 412$`, "needs a member of an older release"},
 	{`/pause 409$`, "needs a change under the request"},
 	{`^Status\.degraded`, "needs expired Raft TLS"},
-	{`^(PATCH|DELETE) /v1/remotes/\S+ (409|412)$|/reencrypt-remotes 409$|^Reencrypted\.failed\[`, "needs a change under the request, or of the nodes' secrets"},
+	{`^(PATCH|DELETE) /v1/remotes/\S+ (409|412)$|/reencrypt-remotes 409$|^Reencrypted(Keys)?\.failed\[`, "needs a change under the request, or of the nodes' secrets"},
 	{`^RemoteList\.(lingering|not_answering)`, "needs a member that is cut off"},
 	{`^(Topic\.|Children\.parent_)restore_id$`, "needs a cluster that was restored"},
 	{`\.server_cert_not_after$`, "needs a remote with TLS"},
@@ -536,6 +536,7 @@ func TestOpenAPIAgainstTheCode(t *testing.T) {
 	for _, body := range []any{
 		admin.CreateTopicRequest{}, topics.AlterRequest{}, admin.AttachRequest{}, topics.Pause{}, topics.Resume{}, topics.Skip{},
 		admin.CreateUserRequest{}, admin.GrantsRequest{}, admin.PasswordRequest{}, admin.CreateRemoteRequest{}, admin.TestRemoteRequest{}, admin.RedriveRequest{},
+		admin.AccessKeyRequest{},
 	} {
 		for _, f := range reflect.VisibleFields(reflect.TypeOf(body)) {
 			if name, _, _ := strings.Cut(f.Tag.Get("json"), ","); name != "" && name != "-" {

@@ -55,7 +55,7 @@ func checks() map[string]check {
 	for _, part := range []map[string]check{
 		messageChecks, pipelineChecks, commonChecks, limitChecks, healthChecks, topicChecks, produceChecks,
 		batchProduceChecks, consumeChecks, batchConsumeChecks, replayChecks, ackChecks, backlogChecks,
-		remoteChecks, accessChecks, userChecks, schemaChecks, compatibilityChecks, linkChecks,
+		remoteChecks, accessChecks, accessKeyChecks, userChecks, schemaChecks, compatibilityChecks, linkChecks,
 		deadLetterChecks,
 		remoteChildChecks,
 		keyChecks,

@@ -24,6 +24,16 @@ func jsonInput[T any](a *API, c *call) admin.Input[T] {
 	return func(into *T) error { return a.readJSON(c, errUserBody, into) }
 }
 
+// optionalInput is a body that may be absent; over is the error for one that is too long.
+func optionalInput[T any](a *API, c *call, over *apiError) admin.Input[T] {
+	return func(into *T) error {
+		if c.req.ContentLength == 0 {
+			return nil
+		}
+		return a.readJSON(c, over, into)
+	}
+}
+
 // withoutBOM drops the byte order mark of a JSON body that was saved on Windows.
 func withoutBOM(body []byte) []byte { return bytes.TrimPrefix(body, []byte("\ufeff")) }
 

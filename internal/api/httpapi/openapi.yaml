@@ -1494,6 +1494,100 @@ paths:
           $ref: "#/components/responses/Failed"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /v1/users/{username}/access-keys:
+    parameters:
+      - $ref: "#/components/parameters/username"
+    get:
+      operationId: listAccessKeys
+      summary: List a user's access keys, oldest first and without their secrets
+      responses:
+        "200":
+          description: The keys.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/AccessKeyList"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    post:
+      operationId: createAccessKey
+      summary: Give a user an access key for the SQS API
+      parameters:
+        - $ref: "#/components/parameters/client"
+      requestBody:
+        required: false
+        content:
+          application/json:
+            schema:
+              $ref: "#/components/schemas/CreateAccessKey"
+      responses:
+        "201":
+          description: The key. A generated secret is in this response only.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/AccessKey"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "409":
+          $ref: "#/components/responses/Conflict"
+        "412":
+          $ref: "#/components/responses/Precondition"
+        "415":
+          $ref: "#/components/responses/MediaType"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /v1/users/{username}/access-keys/{id}:
+    parameters:
+      - $ref: "#/components/parameters/username"
+      - name: id
+        in: path
+        required: true
+        description: The id of the access key.
+        schema:
+          type: string
+    delete:
+      operationId: deleteAccessKey
+      summary: Revoke an access key
+      responses:
+        "204":
+          description: Deleted. The key is rejected from the next request on.
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
   /v1/remotes:
     get:
       operationId: listRemotes
@@ -1698,12 +1792,12 @@ paths:
   /v1/cluster/reencrypt-remotes:
     post:
       operationId: reencryptRemotes
-      summary: Re-encrypt the remotes' passwords with the current cluster secret
+      summary: Re-encrypt the remotes' passwords and the access keys with the current cluster secret
       parameters:
         - $ref: "#/components/parameters/client"
       responses:
         "200":
-          description: The outcome for each remote.
+          description: The outcome for each remote and each access key.
           content:
             application/json:
               schema:
@@ -2654,6 +2748,8 @@ components:
             - user_exists
             - redrive_running
             - redrive_not_found
+            - access_key_not_found
+            - access_key_exists
             - remote_not_found
             - remote_exists
             - remote_changed
@@ -4015,6 +4111,73 @@ components:
               reason:
                 type: string
                 enum: [key_unknown, open_failed]
+        access_keys:
+          $ref: "#/components/schemas/ReencryptedKeys"
+    ReencryptedKeys:
+      type: object
+      description: The ids of the access keys, by outcome. Absent if the cluster has none.
+      required: [reencrypted, already_current, failed]
+      properties:
+        reencrypted:
+          type: array
+          items:
+            type: string
+        already_current:
+          type: array
+          items:
+            type: string
+        failed:
+          type: array
+          items:
+            type: object
+            required: [access_key_id, username, reason]
+            properties:
+              access_key_id:
+                type: string
+              username:
+                type: string
+              reason:
+                type: string
+                enum: [key_unknown, open_failed]
+    CreateAccessKey:
+      type: object
+      description: Without fields, the id and the secret are generated. An admin may give both.
+      additionalProperties: false
+      properties:
+        access_key_id:
+          type: string
+          pattern: "^[A-Za-z0-9]{3,128}$"
+        secret_access_key:
+          type: string
+          pattern: "^[A-Za-z0-9]{16,128}$"
+    AccessKey:
+      type: object
+      required: [access_key_id, username, created_at_ms, created_by, encryption]
+      properties:
+        access_key_id:
+          type: string
+        secret_access_key:
+          type: string
+          description: Only in the response to the request that generated it.
+        username:
+          type: string
+        created_at_ms:
+          type: integer
+          format: int64
+        created_by:
+          type: string
+        encryption:
+          type: string
+          description: Which cluster secret decrypts the key on the node that responded. An unreadable key does not work there.
+          enum: [current, previous, unreadable]
+    AccessKeyList:
+      type: object
+      required: [access_keys]
+      properties:
+        access_keys:
+          type: array
+          items:
+            $ref: "#/components/schemas/AccessKey"
     User:
       type: object
       required: [username, created_at_ms, updated_at_ms]

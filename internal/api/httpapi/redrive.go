@@ -8,12 +8,7 @@ import (
 
 // startRedrive serves POST /v1/topics/{topic}/redrive, whose body is optional.
 func (a *API) startRedrive(c *call, be *Backends) error {
-	task, err := be.Admin.StartRedrive(c.req.Context(), c.by(), c.topic, func(req *admin.RedriveRequest) error {
-		if c.req.ContentLength == 0 {
-			return nil
-		}
-		return a.readJSON(c, errBodyTooLarge, req)
-	})
+	task, err := be.Admin.StartRedrive(c.req.Context(), c.by(), c.topic, optionalInput[admin.RedriveRequest](a, c, errBodyTooLarge))
 	return c.sendJSON(202, task, err)
 }
 

@@ -44,5 +44,5 @@ func (a *API) testRemote(c *call, be *Backends) error {
 }
 
 func (a *API) reencryptRemotes(c *call, be *Backends) error {
-	return c.ok(be.Admin.ReencryptRemotes(c.req.Context(), c.by()))
+	return c.ok(be.Admin.Reencrypt(c.req.Context(), c.by()))
 }

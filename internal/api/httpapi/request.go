@@ -26,7 +26,7 @@ type call struct {
 	route    *route
 	name     string // the first name in the path, percent-decoded: a topic, user, remote or member
 	topic    string // the same, under /v1/topics only
-	child    string // the second name: a child topic or a partition
+	child    string // the second name: a child topic, a partition or an access key
 	status   int    // of the response; 0 = none yet
 	sent     int    // body bytes
 

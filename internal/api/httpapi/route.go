@@ -60,6 +60,9 @@ var routes = [...]route{
 	{method: "DELETE", path: "/v1/users/{username}", op: "delete user", handle: (*API).deleteUser},
 	{method: "PUT", path: "/v1/users/{username}/grants", op: "set grants", handle: (*API).setGrants, body: jsonBody},
 	{method: "PUT", path: "/v1/users/{username}/password", op: "set password", handle: (*API).setPassword, body: jsonBody},
+	{method: "POST", path: "/v1/users/{username}/access-keys", op: "create access key", handle: (*API).createAccessKey, body: jsonBody},
+	{method: "GET", path: "/v1/users/{username}/access-keys", op: "list access keys", handle: (*API).listAccessKeys},
+	{method: "DELETE", path: "/v1/users/{username}/access-keys/{id}", op: "delete access key", handle: (*API).deleteAccessKey},
 
 	{method: "POST", path: "/v1/remotes", op: "create remote", handle: (*API).createRemote, body: jsonBody},
 	{method: "GET", path: "/v1/remotes", op: "list remotes", handle: (*API).listRemotes, params: []string{"nodes"}},

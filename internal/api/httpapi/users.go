@@ -23,3 +23,15 @@ func (a *API) setGrants(c *call, be *Backends) error {
 func (a *API) setPassword(c *call, be *Backends) error {
 	return c.done(be.Admin.SetPassword(c.req.Context(), c.by(), c.name, jsonInput[admin.PasswordRequest](a, c)))
 }
+
+func (a *API) createAccessKey(c *call, be *Backends) error {
+	return c.created(be.Admin.CreateAccessKey(c.req.Context(), c.by(), c.name, optionalInput[admin.AccessKeyRequest](a, c, errUserBody)))
+}
+
+func (a *API) listAccessKeys(c *call, be *Backends) error {
+	return c.ok(be.Admin.ListAccessKeys(c.by(), c.name))
+}
+
+func (a *API) deleteAccessKey(c *call, be *Backends) error {
+	return c.done(be.Admin.DeleteAccessKey(c.req.Context(), c.by(), c.name, c.child))
+}

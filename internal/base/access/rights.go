@@ -12,16 +12,18 @@ const (
 	DeniedConsume      model.Forbidden = "consume not allowed on this topic"
 	DeniedPeek         model.Forbidden = "read not allowed on this topic"
 	DeniedCreate       model.Forbidden = "create not allowed for this topic name"
-	DeniedRead         model.Forbidden = "no grant on this topic"                                 // AZ-1
-	DeniedManage       model.Forbidden = "only the topic owner or an admin may modify this topic" // AZ-2
-	DeniedAdmin        model.Forbidden = "admin privileges required"                              // AZ-10, AZ-11, ESC-7
-	DeniedEscalation   model.Forbidden = "cannot grant permissions you do not hold"               // ESC-1
-	DeniedOwnGrants    model.Forbidden = "cannot modify your own grants"                          // ESC-2
-	DeniedRootGrants   model.Forbidden = "cannot modify the root admin's grants"                  // ESC-3
-	DeniedRootDelete   model.Forbidden = "cannot delete the root admin"                           // ESC-4
-	DeniedOwnDelete    model.Forbidden = "cannot delete your own account"                         // ESC-5
-	DeniedRootPassword model.Forbidden = "only the root admin may change its password"            // ESC-6
-	DeniedPassword     model.Forbidden = "current password is incorrect"                          // ESC-7
+	DeniedRead         model.Forbidden = "no grant on this topic"                                      // AZ-1
+	DeniedManage       model.Forbidden = "only the topic owner or an admin may modify this topic"      // AZ-2
+	DeniedAdmin        model.Forbidden = "admin privileges required"                                   // AZ-10, AZ-11, ESC-7
+	DeniedEscalation   model.Forbidden = "cannot grant permissions you do not hold"                    // ESC-1
+	DeniedOwnGrants    model.Forbidden = "cannot modify your own grants"                               // ESC-2
+	DeniedRootGrants   model.Forbidden = "cannot modify the root admin's grants"                       // ESC-3
+	DeniedRootDelete   model.Forbidden = "cannot delete the root admin"                                // ESC-4
+	DeniedOwnDelete    model.Forbidden = "cannot delete your own account"                              // ESC-5
+	DeniedRootPassword model.Forbidden = "only the root admin may change its password"                 // ESC-6
+	DeniedPassword     model.Forbidden = "current password is incorrect"                               // ESC-7
+	DeniedRootKey      model.Forbidden = "only the root admin may add its access keys"                 // KEY-1
+	DeniedChosenKey    model.Forbidden = "only an admin may choose the id and secret of an access key" // KEY-3
 )
 
 // deny returns nil if the permission is there.
@@ -152,4 +154,15 @@ func (c *Caller) MayReplacePassword(target *model.User) error {
 		return err
 	}
 	return deny(c.Root() || !target.Root, DeniedRootPassword)
+}
+
+// MayAddAccessKey is KEY-1 and KEY-3, on a user that exists. chosen means that the caller gave the id and the secret.
+func (c *Caller) MayAddAccessKey(target *model.User, chosen bool) error {
+	if err := c.MayAdministerOrBe(target.Username); err != nil {
+		return err
+	}
+	if chosen && !c.Admin() {
+		return DeniedChosenKey
+	}
+	return deny(c.Root() || !target.Root, DeniedRootKey)
 }

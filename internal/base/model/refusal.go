@@ -56,6 +56,8 @@ var refusals = [...]refusalRow{
 	{is: ErrTopicNotFound, status: 404, code: "topic_not_found"},
 	{is: ErrUserNotFound, status: 404, code: "user_not_found"},
 	{is: ErrUserExists, status: 409, code: "user_exists"},
+	{is: ErrAccessKeyNotFound, status: 404, code: "access_key_not_found"},
+	{is: ErrAccessKeyExists, status: 409, code: "access_key_exists"},
 	{is: ErrRemoteNotFound, status: 404, code: "remote_not_found"},
 	{is: ErrRemoteExists, status: 409, code: "remote_exists"},
 	{is: ErrRemoteChanged, status: 409, code: "remote_changed"},

@@ -65,10 +65,11 @@ const (
 	OpRedrive             Op = 64
 	OpCancel              Op = 65
 	OpChangeQueue         Op = 66
+	OpAccessKey           Op = 67
 )
 
 // opCount is one past the highest operation.
-const opCount = 67
+const opCount = 68
 
 // opNames are the metric labels, by operation.
 var opNames = [opCount]string{
@@ -77,7 +78,7 @@ var opNames = [opCount]string{
 	OpPurgeTopic: "purge_topic", OpTopicPartitionStats: "topic_partition_stats",
 	OpRegisterMember: "register_member", OpCommitProduce: "commit_produce",
 	OpCommitProduceBatch: "commit_produce_batch", OpCommitOnce: "commit_once",
-	OpCreateUser: "create_user", OpUpdateUser: "update_user", OpDeleteUser: "delete_user",
+	OpCreateUser: "create_user", OpUpdateUser: "update_user", OpDeleteUser: "delete_user", OpAccessKey: "access_key",
 	OpAttachChild: "attach_child", OpDetachChild: "detach_child", OpFanoutCursors: "fanout_cursors",
 	OpPauseChild: "pause_child", OpResumeChild: "resume_child", OpSkipRecord: "skip_record", OpCountBacklog: "count_backlog",
 	OpExtendAck: "extend_ack", OpNack: "nack", OpGetTopic: "get_topic", OpJoinCluster: "join_cluster",

@@ -70,6 +70,7 @@ var changeOps = [...]struct {
 	{noderpc.OpChangePartition, hasTopic | hasJSON},
 	{noderpc.OpRedrive, hasTopic | hasJSON},
 	{noderpc.OpChangeQueue, hasTopic | hasJSON},
+	{noderpc.OpAccessKey, hasJSON},
 }
 
 func fieldsOf(op noderpc.Op) (fields, error) {

@@ -106,6 +106,7 @@ func (n *Node) openRoutes(context.Context) error {
 		Users: n.store, Passwords: n.auth, Remotes: n.remotes,
 		Members: roster{n.store}, Nodes: n, Duties: duties{n.members, n.controller}, Leader: n.members,
 		FormatHeldBack: n.formatHeldBack,
+		AccessKeys:     admin.AccessKeys{Sealer: n.keySealer(), Holders: n.store.AccessKeyHolders, RequireFormat: n.RequireFormat},
 		Redrives:       admin.Redrives{Store: n.store, Users: n.callers(), Offsets: n.router.Offsets, RequireFormat: n.RequireFormat},
 		Secured:        n.cfg.Security.Enabled, Timeout: n.cfg.HTTP.ChangeTimeout(), Clock: n.clk, Logger: n.log,
 	})

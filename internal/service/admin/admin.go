@@ -40,6 +40,8 @@ type Options struct {
 	Leader    Leader
 	Redrives  Redrives
 
+	AccessKeys AccessKeys
+
 	// FormatHeldBack returns a model.HeldBackError while a member is too old for a data format; nil = none is.
 	FormatHeldBack func(model.DataFormat) error
 

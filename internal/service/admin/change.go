@@ -57,7 +57,7 @@ func changes() []server {
 		createTopic(), alterTopic(), deleteTopic(), attach(), checkRemoteChild(), attachRemoteChild(), detach(),
 		pauseChild(), resumeChild(), skipRecord(), writeRemote(), createUser(), setPassword(), setGrants(), deleteUser(),
 		decommission(), changePartition(), rebalance(), startRedrive(), cancelRedrive(), stepRedrive(),
-		createQueue(), changeQueue(),
+		createQueue(), changeQueue(), changeAccessKey(),
 	}
 }
 

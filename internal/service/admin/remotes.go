@@ -47,15 +47,6 @@ func (s *Service) DeleteRemote(ctx context.Context, by request.Caller, name stri
 	return err
 }
 
-// ReencryptRemotes seals the passwords of all remotes under the current cluster secret.
-func (s *Service) ReencryptRemotes(ctx context.Context, by request.Caller) (remote.Reencrypted, error) {
-	defer s.Leader.WaitUntilShown(ctx)
-	return remoteOp(ctx, s, by, "remote.reencrypt", new(""), 200, func(*none) error { return nil },
-		func(ctx context.Context, by *access.Caller, _ none) (remote.Reencrypted, error) {
-			return s.Remotes.Reencrypt(ctx, by)
-		})
-}
-
 // ListRemotes returns all remotes; with nodes, also their state on every member.
 func (s *Service) ListRemotes(ctx context.Context, by request.Caller, nodes Input[bool]) (remote.List, error) {
 	return remoteOp(ctx, s, by, "remote.list", new(""), 200, nodes, func(ctx context.Context, _ *access.Caller, nodes bool) (remote.List, error) {

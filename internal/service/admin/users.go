@@ -36,11 +36,16 @@ func (s *Service) User(by request.Caller, username string) (model.User, error) {
 }
 
 func (s *Service) user(username string) (model.User, error) {
+	acct, err := s.account(username)
+	return acct.User, err
+}
+
+func (s *Service) account(username string) (model.Account, error) {
 	acct, ok, err := s.Users.User(username)
 	if err == nil && !ok {
 		err = model.ErrUserNotFound
 	}
-	return acct.User, err
+	return acct, err
 }
 
 // CreateUserRequest asks for a user.

@@ -38,6 +38,9 @@ type Options struct {
 	Clock    clock.Clock
 	Logger   *slog.Logger
 	Registry prometheus.Registerer // nil = metrics are kept but not exported
+
+	// ClusterSecret signs receipt handles while security is on. Those signed with PreviousSecret stay valid.
+	ClusterSecret, PreviousSecret string
 }
 
 // API is the SQS interface of a node. Until Begin every action fails with ServiceUnavailable. After
@@ -56,6 +59,9 @@ type API struct {
 	stopping context.Context          // done from Stop on
 	stop     context.CancelFunc
 
+	receiptKeys receiptKeys
+	attempts    attempts
+
 	calls sync.Pool // *call
 }
 
@@ -69,8 +75,9 @@ func New(o Options) *API {
 		limiter: telemetry.NewLimiter(o.Clock, errorLogPeriod),
 		metrics: newMetrics(o.Registry),
 	}
+	a.receiptKeys = newReceiptKeys(o.ClusterSecret, o.PreviousSecret)
 	if !a.secured {
-		a.everybody = access.SecurityOff()
+		a.everybody, a.receiptKeys = access.SecurityOff(), newReceiptKeys("", "")
 	}
 	a.stopping, a.stop = context.WithCancel(context.Background())
 	a.calls.New = func() any { return new(call) }

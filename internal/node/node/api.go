@@ -24,7 +24,10 @@ func (n *Node) listen(context.Context) error {
 		Config: n.cfg.HTTP, Secured: n.cfg.Security.Enabled, Clock: n.clk, Logger: n.log, Registry: n.reg,
 		Metrics: telemetry.NewBudget(n.reg, n.cfg.Metrics.MaxBytes), Starting: n.starting,
 	})
-	n.sqs = sqsapi.New(sqsapi.Options{Config: n.cfg.SQS, Secured: n.cfg.Security.Enabled, Clock: n.clk, Logger: n.log, Registry: n.reg})
+	n.sqs = sqsapi.New(sqsapi.Options{
+		Config: n.cfg.SQS, Secured: n.cfg.Security.Enabled, Clock: n.clk, Logger: n.log, Registry: n.reg,
+		ClusterSecret: n.secrets.Cluster, PreviousSecret: n.secrets.PreviousCluster,
+	})
 	if err := n.setClusterSecret(); err != nil {
 		return err
 	}

@@ -43,7 +43,7 @@ type Secrets struct {
 	Cluster       string // authenticates nodes to each other; "" = not set
 	AdminPassword string // root's initial password; "" = generate one
 
-	PreviousCluster string // the previous Cluster; only decrypts the passwords of remotes
+	PreviousCluster string // the previous Cluster; only decrypts and verifies
 	generated       bool   // Cluster was generated for this process
 }
 

@@ -1,12 +1,14 @@
 package sqsapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"sync/atomic"
 	"time"
 
+	"github.com/narad-mq/narad/internal/api/httpserver"
 	"github.com/narad-mq/narad/internal/api/sigv4"
 	"github.com/narad-mq/narad/internal/base/access"
 	"github.com/narad-mq/narad/internal/base/memory"
@@ -21,7 +23,7 @@ const (
 	// unverifiedMax is how many bytes of larger bodies are read at a time for one access key, over
 	// connections that have not carried a correct signature yet.
 	unverifiedMax = bodyBytesMax
-	// unverifiedWaitMax is how long a request waits for its turn. The wait uses up http.read_timeout.
+	// unverifiedWaitMax is how long a request waits for its turn.
 	unverifiedWaitMax = 2 * time.Second
 )
 
@@ -114,15 +116,17 @@ func (c *call) unverifiedSize() int64 {
 
 // awaitTurn takes size bytes of a key's pool for unverified bodies.
 func (c *call) awaitTurn(pool *memory.Pool, size int64) error {
-	limit, cancel := context.WithTimeout(c.ctx(), unverifiedWaitMax)
-	defer cancel()
-	if pool.Acquire(limit, size) == nil {
+	if pool.TryAcquire(size) {
 		return nil
 	}
-	if err := c.ctx().Err(); err != nil {
-		return err
+	limit, cancel := context.WithTimeout(c.ctx(), unverifiedWaitMax)
+	defer cancel()
+	err := pool.Acquire(limit, size)
+	httpserver.RestartReadTimeout(c.resp, c.req, c.api.clock.Now())
+	if err != nil {
+		return cmp.Or[error](c.ctx().Err(), errUnverifiedBodies)
 	}
-	return errUnverifiedBodies
+	return nil
 }
 
 // Reauthenticate implements request.Credentials. It does not check the date again: a long poll may

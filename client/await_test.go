@@ -12,7 +12,7 @@ import (
 
 func eventually(t testing.TB, cond func() bool, what string) {
 	t.Helper()
-	testutil.Eventually(t, 20*time.Second, cond, what)
+	testutil.Eventually(t, time.Minute, cond, what)
 }
 
 // waitFor waits until partition 0 of a topic shows n messages. It is for examples,

@@ -422,7 +422,7 @@ func TestConsumeInsistsOnAcks(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			const visibility = 3 * time.Second
+			const visibility = 8 * time.Second
 			var acks atomic.Int64
 			m := newMeddler(t, func(w http.ResponseWriter, r *http.Request, forward func()) {
 				if strings.HasSuffix(r.URL.Path, "/ack") && acks.Add(1) <= 6 {

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
@@ -472,11 +473,16 @@ var accessChecks = map[string]check{
 // lockOut fails a user's logins until one is refused unseen, and returns that refusal.
 func (p *probe) lockOut(user *server) *answer {
 	p.Helper()
-	wrong := user.as(user.user, "wrong")
+	wrong, began := user.as(user.user, "wrong"), time.Now()
 	for range 5 {
 		p.ask(wrong, "GET /v1/topics", "").is(401, textCredentials)
 	}
-	return p.ask(wrong, "GET /v1/topics", "").is(429, textThrottled)
+	for extra := 1; ; extra++ { // the budget refills meanwhile, by one attempt every 12 s
+		a := p.ask(wrong, "GET /v1/topics", "")
+		if a.status != 401 || extra > int(time.Since(began)/(12*time.Second)) {
+			return a.is(429, textThrottled)
+		}
+	}
 }
 
 // listAll pages through the topics, and counts the pages.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -16,15 +15,8 @@ import (
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
-// Every node of a cluster has an address of its own, so all use the same ports.
-const (
-	clusterAPIPort  = "7942"
-	clusterRaftPort = "7943"
-	clusterSecret   = "a secret of the conformance suite only"
-)
-
 // clusterPatience is what one step of a cluster gets on a busy machine.
-const clusterPatience = 60 * time.Second
+const clusterPatience = testutil.ClusterPatience
 
 // crews counts the clusters of this process.
 var crews atomic.Int32
@@ -41,31 +33,10 @@ func (p *probe) newCrew(size int, tb testing.TB, env ...string) *crew {
 	return &crew{p: p, nodes: clusterNodes(size, tb, env...)}
 }
 
-func clusterNodes(size int, tb testing.TB, env ...string) (nodes []*testutil.Node) {
+func clusterNodes(size int, tb testing.TB, env ...string) []*testutil.Node {
 	number := crews.Add(1)
 	addr := func(i int) string { return fmt.Sprintf("127.%d.%d.%d", 192+os.Getpid()%60, number, i+1) }
-	var peers []string
-	for i := range size {
-		peers = append(peers, fmt.Sprintf("n%d@%s:%s/%s", i+1, addr(i), clusterRaftPort, clusterAPIPort))
-	}
-	dir := tb.TempDir()
-	for i := range size {
-		n := testutil.NewNode(tb, filepath.Join(dir, fmt.Sprint("n", i+1)))
-		n.ID, n.Addr = fmt.Sprint("n", i+1), addr(i)+":"+clusterAPIPort
-		n.URL = "http://" + n.Addr
-		n.Env = append([]string{
-			"NARAD_CLUSTER_ADDR=" + addr(i) + ":" + clusterRaftPort,
-			"NARAD_CLUSTER_ADVERTISE_ADDR=" + addr(i) + ":" + clusterRaftPort,
-			"NARAD_CLUSTER_PEERS=" + strings.Join(peers, ","),
-			"NARAD_CLUSTER_SECRET=" + clusterSecret,
-			"NARAD_CLUSTER_ZONE=zone-" + n.ID,
-			"NARAD_CLUSTER_AUTO_REBALANCE=false", // checks rely on who owns what, and ballast would be shared out
-			"NARAD_SECURITY_ALLOW_INSECURE_CLUSTER=true",
-			"NARAD_SECURITY_ALLOW_PLAINTEXT_RAFT=true",
-		}, env...)
-		nodes = append(nodes, n)
-	}
-	return nodes
+	return testutil.ClusterNodes(tb, size, addr, env...)
 }
 
 // launch starts nodes; they may not be ready yet.
@@ -81,10 +52,7 @@ func (c *crew) launch(nodes ...*testutil.Node) {
 // start starts nodes and waits until they are ready.
 func (c *crew) start(nodes ...*testutil.Node) {
 	c.p.Helper()
-	c.launch(nodes...)
-	for _, n := range nodes {
-		testutil.Eventually(c.p, clusterPatience, n.Ready, n.ID+" to become ready")
-	}
+	testutil.StartNodes(c.p, nodes...)
 }
 
 // member is an entry of GET /v1/cluster/members.
@@ -112,57 +80,17 @@ func (p *probe) listed(s *server, ids ...string) {
 	}, fmt.Sprint(ids, " to be members"))
 }
 
-// Ballast: partitions that the bystander of formBystander owns before any check runs, so
-// many that no later topic is placed on it.
-const (
-	ballastTopics     = 16
-	ballastPartitions = 108
-)
-
 // formBystander is a node that owns no partition of the checks' topics and does not lead:
-// everything it answers, it has from others. It is the second of four members; the first was
-// a node without peers, began again with them, and leads. What a parent's only owner is
-// kept off goes to the other member, which gives the bystander its ballast. A topic of more
-// than three partitions has one on every member, the bystander too.
-func (p *probe) formBystander(tb testing.TB, env ...string) *server {
+// everything it answers, it has from others.
+func (p *probe) formBystander(tb testing.TB, env ...string) (s *server) {
 	p.Helper()
-	c := p.newCrew(4, tb, env...)
-	leader, bystander := c.nodes[0], c.nodes[1]
-	as := func(n *testutil.Node) *server {
-		if slices.Contains(env, secure()[0]) {
-			return p.asRoot(n, rootPassword)
-		}
-		return reach(n)
+	nodes := clusterNodes(4, tb, env...)
+	if slices.Contains(env, secure()[0]) {
+		s = p.asRoot(testutil.FormBystander(p, nodes, rootPassword), rootPassword)
+	} else {
+		s = reach(testutil.FormBystander(p, nodes, ""))
 	}
-	with := leader.Env
-	leader.Env = append(slices.Clip(with), "NARAD_CLUSTER_PEERS=")
-	c.start(leader)
-	leader.Stop()
-	leader.Env = with
-	c.start(leader)
-	l := as(leader)
-	create := func(name, rest string) {
-		p.ask(l, "POST /v1/topics", fmt.Sprintf(`{"name":%q,"partitions":%d%s}`, name, ballastPartitions, rest)).is(201, "")
-	}
-	create("ballast", "")
-	c.start(bystander)
-	p.listed(l, bystander.ID)
-	for i := range ballastTopics {
-		create(fmt.Sprint("ballast-", i), `,"parent":"ballast"`)
-	}
-	p.ask(l, "DELETE /v1/topics/ballast", "").is(204, "")
-	c.start(c.nodes[2:]...)
-	s := as(bystander)
-	p.listed(s, "n1", "n2", "n3", "n4")
-	p.listed(l, "n1", "n2", "n3", "n4")
-	p.ask(l, "POST /v1/topics", `{"name":"ballast-for-all","partitions":4}`).is(201, "")
-	for _, from := range []*server{l, s} { // each reaches each, after whatever failed while they started
-		testutil.Eventually(p, clusterPatience, func() bool {
-			a := p.ask(from, "GET /v1/topics/ballast-for-all", "")
-			return a.status == 200 && !strings.Contains(a.body, `"partial"`)
-		}, "all members to be reached")
-	}
-	s.mates = c.nodes
+	s.mates = nodes
 	return s
 }
 

@@ -76,6 +76,8 @@ type Redrive struct {
 	User  string      `json:"user,omitempty"`   // whose grants apply; "" = started with security off
 	AsNew bool        `json:"as_new,omitempty"` // moved messages get new ids
 
+	DestinationGone bool `json:"destination_gone,omitempty"` // the task, or a message, failed because its destination was deleted
+
 	NextTurn   int64             `json:"next_turn_us,omitempty"` // when MaxPerSecond allows the next claim to be sent, in Unix µs
 	Partitions []RedriveProgress `json:"partitions,omitempty"`   // nil once the task has ended
 }
@@ -131,6 +133,8 @@ type RedriveStep struct {
 	Failed    int64           `json:"failed,omitempty"`
 	Failure   string          `json:"failure,omitempty"` // of the last failed message
 	Error     string          `json:"error,omitempty"`   // makes the task fail
+
+	DestinationGone bool `json:"destination_gone,omitempty"` // Error or a failure is due to a deleted destination
 }
 
 // ActiveRedrive returns the topic's active task, or nil.
@@ -215,6 +219,7 @@ func (r *Redrive) Apply(s RedriveStep, now int64) error {
 	p.Steps++
 	r.Moved, r.Failed = r.Moved+s.Moved, r.Failed+s.Failed
 	r.LastFailure, r.Error = cmp.Or(s.Failure, r.LastFailure), cmp.Or(r.Error, s.Error)
+	r.DestinationGone = r.DestinationGone || s.DestinationGone
 	r.NextTurn = max(r.NextTurn, now*1000) + r.turn(claimed).Microseconds()
 	r.update()
 	return nil

@@ -20,6 +20,11 @@ const commitsAtOnce = 16
 // rejected is the reason why a message cannot be moved. Other errors are retried.
 type rejected struct{ error }
 
+func (r rejected) Unwrap() error { return r.error }
+
+// errDeleted follows the name of a destination that no longer exists.
+var errDeleted = errors.New("was deleted")
+
 // routes decides which messages a step may claim.
 type routes struct {
 	*step
@@ -86,9 +91,9 @@ func (s *step) lookup(name string, id model.Incarnation) (*model.TopicView, erro
 	v, ok := s.Directory.Topic(name)
 	switch {
 	case !ok:
-		return nil, rejected{fmt.Errorf("topic %q was deleted", name)}
+		return nil, rejected{fmt.Errorf("topic %q %w", name, errDeleted)}
 	case v.ID != id:
-		return nil, rejected{fmt.Errorf("topic %q was deleted; the one that has its name now is another topic", name)}
+		return nil, rejected{fmt.Errorf("topic %q %w; the one that has its name now is another topic", name, errDeleted)}
 	}
 	return v, nil
 }

@@ -66,7 +66,7 @@ func (s *step) work(ctx context.Context, pt *partition.Partition) error {
 		return err
 	}
 	if err := routes.check(); err != nil {
-		s.report.Error = text(err)
+		s.report.Error = s.noteCause(err)
 		return nil
 	}
 	room := s.task.Room(s.report.Partition, s.report.Moved)
@@ -183,11 +183,13 @@ func (s *step) move(ctx context.Context, pt *partition.Partition, claim *model.R
 // fail reports a message that stays where it is.
 func (s *step) fail(offset int64, why error) {
 	s.report.Failed++
-	s.report.Failure = text(fmt.Errorf("partition %d, offset %d: %w", s.report.Partition, offset, why))
+	s.report.Failure = s.noteCause(fmt.Errorf("partition %d, offset %d: %w", s.report.Partition, offset, why))
 }
 
-// text returns the text of an error as the metastore takes it.
-func text(err error) string {
-	s := err.Error()
-	return strings.ToValidUTF8(s[:min(len(s), model.RedriveTextBytesMax)], "")
+// noteCause notes in the report if a failure is due to a deleted destination. It returns the failure's text as the
+// metastore takes it.
+func (s *step) noteCause(err error) string {
+	s.report.DestinationGone = s.report.DestinationGone || errors.Is(err, errDeleted)
+	text := err.Error()
+	return strings.ToValidUTF8(text[:min(len(text), model.RedriveTextBytesMax)], "")
 }

@@ -32,6 +32,9 @@ type Redrives struct {
 type RedriveRequest struct {
 	model.RedriveOptions
 	AsNew bool `json:"-"` // give the moved messages new ids
+
+	// DeadLettersOnly requires the topic to be a dead-letter topic, and To to have the same ordering (SQS-79).
+	DeadLettersOnly bool `json:"-"`
 }
 
 // StartRedrive starts a task that moves the messages that a topic has now (Q-8).
@@ -39,6 +42,9 @@ func (s *Service) StartRedrive(ctx context.Context, by request.Caller, topic str
 	req, err := in.read(by.MayConsume(topic))
 	if err == nil {
 		_, _, err = s.checkRedrive(by.Caller, topic, req.RedriveOptions)
+	}
+	if err == nil && req.DeadLettersOnly {
+		err = s.checkDeadLetterRedrive(topic, req.To)
 	}
 	if err == nil {
 		err = s.Redrives.RequireFormat(ctx, model.DataFormat3)
@@ -60,9 +66,8 @@ func (s *Service) checkRedrive(by *access.Caller, topic string, o model.RedriveO
 		return nil, "", err
 	}
 	if o.To == "" { // a dead letter may also name a topic that no longer points here; package redrive checks those
-		all, _ := s.Directory.ListTopics("", math.MaxInt32)
-		for _, v := range all {
-			if v.DeadLetterTopic == topic && by.MayProduce(v.Name) != nil {
+		for _, v := range s.deadLetterSources(topic) {
+			if by.MayProduce(v.Name) != nil {
 				return nil, "", model.Forbidden("produce not allowed on every topic whose dead letters this topic holds")
 			}
 		}
@@ -80,6 +85,17 @@ func (s *Service) checkRedrive(by *access.Caller, topic string, o model.RedriveO
 		return nil, "", model.ErrDelayedChild
 	}
 	return source, dest.ID, dest.CheckLocal()
+}
+
+func (s *Service) checkDeadLetterRedrive(topic, to string) error {
+	if len(s.deadLetterSources(topic)) == 0 {
+		return request.Invalid(fmt.Sprintf("%q is not the dead-letter queue of any queue; check the RedrivePolicy of its sources", topic))
+	}
+	source, _ := s.Directory.Topic(topic)
+	if dest, ok := s.Directory.Topic(to); ok && source != nil && dest.Ordered() != source.Ordered() {
+		return request.Invalid(fmt.Sprintf("%q and the destination %q must both be FIFO queues, or both standard queues", topic, to))
+	}
+	return nil
 }
 
 // redriveChange is the request of the three changes that share OpRedrive.
@@ -234,19 +250,52 @@ type RedriveHistory struct {
 	Earlier []model.RedriveStatus `json:"earlier,omitempty"`
 }
 
-// RedriveHistory returns the tasks that are kept for a topic. It needs the right to read the topic's
-// messages, because a failure's text may quote one.
-func (s *Service) RedriveHistory(by request.Caller, topic string) (h RedriveHistory, err error) {
+// RedriveTasks returns the tasks that are kept for a topic, newest first; the caller must not change them.
+// It needs the right to read the topic's messages, because a failure's text may quote one.
+func (s *Service) RedriveTasks(by request.Caller, topic string) ([]model.Redrive, error) {
 	view, ok := s.Directory.Topic(topic)
-	switch err := by.MayPeek(topic); {
-	case err != nil || !ok:
-		return h, cmp.Or(err, model.ErrTopicNotFound)
-	case len(view.Redrives) == 0:
+	if err := by.MayPeek(topic); err != nil || !ok {
+		return nil, cmp.Or(err, model.ErrTopicNotFound)
+	}
+	return view.Redrives, nil
+}
+
+// RedriveHistory returns the status of each of RedriveTasks, of which there must be one.
+func (s *Service) RedriveHistory(by request.Caller, topic string) (h RedriveHistory, err error) {
+	tasks, err := s.RedriveTasks(by, topic)
+	switch {
+	case err != nil:
+		return h, err
+	case len(tasks) == 0:
 		return h, fmt.Errorf("%w: this topic has never been redriven", model.ErrRedriveNotFound)
 	}
-	h.RedriveStatus = view.Redrives[0].RedriveStatus
-	for _, task := range view.Redrives[1:] {
+	h.RedriveStatus = tasks[0].RedriveStatus
+	for _, task := range tasks[1:] {
 		h.Earlier = append(h.Earlier, task.RedriveStatus)
 	}
 	return h, nil
+}
+
+// DeadLetterSources returns the sorted names of the topics that have topic as their dead-letter topic, and
+// that the caller may describe.
+func (s *Service) DeadLetterSources(by request.Caller, topic string) (names []string, err error) {
+	if _, err := s.readable(by, topic); err != nil {
+		return nil, err
+	}
+	for _, v := range s.deadLetterSources(topic) {
+		if by.CanRead(&v.Topic) {
+			names = append(names, v.Name)
+		}
+	}
+	return names, nil
+}
+
+func (s *Service) deadLetterSources(topic string) (sources []*model.TopicView) {
+	all, _ := s.Directory.ListTopics("", math.MaxInt32)
+	for _, v := range all {
+		if v.DeadLetterTopic == topic {
+			sources = append(sources, v)
+		}
+	}
+	return sources
 }

@@ -159,17 +159,15 @@ func (o outliving) TempDir() string {
 	return dir
 }
 
-// logServerErrors shows the latest errors and warnings of the nodes if the check failed.
+// logServerErrors shows the latest errors of the nodes if the check failed.
 func (c *conn) logServerErrors() {
 	if !c.Failed() {
 		return
 	}
 	for _, n := range c.server.nodes {
-		for _, level := range []string{`"level":"WARN"`, `"level":"ERROR"`} {
-			lines := n.LogLines(level)
-			for _, line := range lines[max(0, len(lines)-3):] {
-				c.Log(n.ID, line)
-			}
+		lines := n.LogLines(`"level":"ERROR"`)
+		for _, line := range lines[max(0, len(lines)-3):] {
+			c.Log(n.ID, line)
 		}
 	}
 }

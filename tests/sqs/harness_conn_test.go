@@ -185,10 +185,16 @@ func (q *queue) send(body string, extra ...obj) obj {
 	return q.call("SendMessage", objMerged(obj{"MessageBody": body}, extra...)).ok()
 }
 
-// receive returns the messages of one ReceiveMessage.
+// receive returns the messages of one ReceiveMessage. A node skips a partition leader for a second after it
+// was slow, so on a machine that busy an empty short poll is repeated as a long one.
 func (q *queue) receive(extra ...obj) []obj {
 	q.c.Helper()
-	return q.call("ReceiveMessage", objMerged(obj{}, extra...)).ok().list("Messages")
+	in := objMerged(obj{}, extra...)
+	messages := q.call("ReceiveMessage", in).ok().list("Messages")
+	if len(messages) == 0 && !in.has("WaitTimeSeconds") && q.c.server.hadSlowLeader() {
+		return q.receive(in, obj{"WaitTimeSeconds": 2})
+	}
+	return messages
 }
 
 // receiveOne polls until it gets a message.

@@ -46,7 +46,10 @@ type request struct {
 var harnessClient = &http.Client{Timeout: patience, Transport: &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: 5 * time.Second}}
 
 // metadataActions need the Raft leader. Calling one again is harmless.
-var metadataActions = []string{"CreateQueue", "DeleteQueue", "SetQueueAttributes", "TagQueue", "UntagQueue", "AddPermission", "RemovePermission"}
+var metadataActions = []string{
+	"CreateQueue", "DeleteQueue", "SetQueueAttributes", "TagQueue", "UntagQueue", "AddPermission", "RemovePermission",
+	"StartMessageMoveTask", "CancelMessageMoveTask",
+}
 
 // call calls an action. in has the members by their JSON names, for either protocol.
 func (c *conn) call(action string, in obj, edits ...func(*request)) (r *response) {

@@ -177,3 +177,8 @@ func (c *conn) logServerErrors() {
 func (s *server) hadElection() bool {
 	return s.cluster && slices.ContainsFunc(s.nodes, func(n *testutil.Node) bool { return n.Logged("starting election") })
 }
+
+// hadSlowLeader reports whether a partition leader has failed to respond in time to the node's consume.
+func (s *server) hadSlowLeader() bool {
+	return s.cluster && s.node.Logged("consume failed at the partition leader", "deadline exceeded")
+}

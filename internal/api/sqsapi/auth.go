@@ -1,38 +1,21 @@
 package sqsapi
 
 import (
-	"cmp"
-	"context"
 	"errors"
 	"fmt"
-	"sync/atomic"
-	"time"
 
 	"github.com/narad-mq/narad/internal/api/httpserver"
 	"github.com/narad-mq/narad/internal/api/sigv4"
 	"github.com/narad-mq/narad/internal/base/access"
-	"github.com/narad-mq/narad/internal/base/memory"
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// A signature covers the body, so a client that knows only a key's id, which is no secret, can make the
-// node read one. These bounds keep such clients from taking the memory that others need (SQS-16).
-const (
-	// unverifiedFree is the size of a body that is not counted. http.max_connections bounds the sum.
-	unverifiedFree = 16 << 10
-	// unverifiedMax is how many bytes of larger bodies are read at a time for one access key, over
-	// connections that have not carried a correct signature yet.
-	unverifiedMax = bodyBytesMax
-	// unverifiedWaitMax is how long a request waits for its turn.
-	unverifiedWaitMax = 2 * time.Second
-)
+// unverifiedFree is the size of a body that is read before its signature is checked without waiting for a
+// turn (SQS-16). http.max_connections bounds the sum.
+const unverifiedFree = 16 << 10
 
-var (
-	errUnknownKey = &apiError{kind: invalidClientTokenID, message: "no user has this access key; check the access key id, " +
-		"and that neither the key nor its user was deleted (narad user key ls)"}
-	errUnverifiedBodies = &apiError{kind: requestThrottled, message: "too many large requests with this access key are arriving on new connections; " +
-		"retry, and check that clients keep their connections open"}
-)
+var errUnknownKey = &apiError{kind: invalidClientTokenID, message: "no user has this access key; check the access key id, " +
+	"and that neither the key nor its user was deleted (narad user key ls)"}
 
 // AccessKeys finds access keys: package access.
 type AccessKeys interface {
@@ -44,19 +27,6 @@ type AccessKeys interface {
 type credentials struct {
 	signature sigv4.Signature
 	key       *access.Key // nil until the signature is verified
-}
-
-// keyState is what this API keeps for an access key. It lives in access.Key.Derived, so it ends with the key.
-type keyState struct {
-	signingKeys atomic.Value // sigv4's cache
-	unverified  *memory.Pool
-}
-
-func stateOf(key *access.Key) *keyState {
-	if key.Derived.Load() == nil {
-		key.Derived.CompareAndSwap(nil, &keyState{unverified: memory.NewPool("unverified", unverifiedMax)})
-	}
-	return key.Derived.Load().(*keyState)
 }
 
 // authenticate reads the body of a signed request and sets the caller. It checks the signature's form,
@@ -71,11 +41,14 @@ func (c *call) authenticate() (err error) {
 		return err
 	}
 	if size := c.unverifiedSize(); size > 0 {
-		pool := stateOf(key).unverified
-		if err := c.awaitTurn(pool, size); err != nil {
+		release, waited, err := c.be.Queue.AdmitUnverified(c.ctx(), key.ID, size)
+		if waited {
+			httpserver.RestartReadTimeout(c.resp, c.req, c.api.clock.Now())
+		}
+		if err != nil {
 			return err
 		}
-		defer pool.Release(size)
+		defer release()
 	}
 	if err = c.readBody(); err == nil {
 		err = c.verify()
@@ -95,7 +68,7 @@ func (c *call) verify() error {
 	if err != nil {
 		return err
 	}
-	if err := signature.Verify(c.req, c.body, key.Secret, &stateOf(key).signingKeys); err != nil {
+	if err := signature.Verify(c.req, c.body, key.Secret, &key.Derived); err != nil {
 		return signatureError(err)
 	}
 	access.MarkSigned(c.ctx())
@@ -103,7 +76,7 @@ func (c *call) verify() error {
 	return nil
 }
 
-// unverifiedSize returns how much of unverifiedMax the request's body needs.
+// unverifiedSize returns the size that the request's body needs a turn for, or 0.
 func (c *call) unverifiedSize() int64 {
 	switch size := c.req.ContentLength; {
 	case size >= 0 && size <= unverifiedFree, size > bodyBytesMax, access.HasSigned(c.ctx()): // a body over the limit is never read
@@ -112,21 +85,6 @@ func (c *call) unverifiedSize() int64 {
 		return size
 	}
 	return bodyBytesMax // the length is unknown
-}
-
-// awaitTurn takes size bytes of a key's pool for unverified bodies.
-func (c *call) awaitTurn(pool *memory.Pool, size int64) error {
-	if pool.TryAcquire(size) {
-		return nil
-	}
-	limit, cancel := context.WithTimeout(c.ctx(), unverifiedWaitMax)
-	defer cancel()
-	err := pool.Acquire(limit, size)
-	httpserver.RestartReadTimeout(c.resp, c.req, c.api.clock.Now())
-	if err != nil {
-		return cmp.Or[error](c.ctx().Err(), errUnverifiedBodies)
-	}
-	return nil
 }
 
 // Reauthenticate implements request.Credentials. It does not check the date again: a long poll may

@@ -12,6 +12,7 @@ import (
 	"github.com/narad-mq/narad/internal/api/sigv4"
 	"github.com/narad-mq/narad/internal/base/access"
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/service/queue"
 )
 
 // oneKey is a cluster with one access key.
@@ -65,17 +66,17 @@ func TestSQS16ALargeBodyWaitsForItsTurn(t *testing.T) {
 		p := securedPipeline()
 		held, sender := io.Pipe()
 		stalled := signedProbe(2, "wrong", nil)
-		stalled.Body, stalled.ContentLength = held, unverifiedMax
+		stalled.Body, stalled.ContentLength = held, queue.UnverifiedBytesMax
 		go p.ServeHTTP(httptest.NewRecorder(), stalled)
 		synctest.Wait()
 
 		began, w := time.Now(), httptest.NewRecorder()
 		p.ServeHTTP(w, signedProbe(unverifiedFree+1, "secret", nil))
-		if took := time.Since(began); !strings.Contains(w.Body.String(), "RequestThrottled") || took != unverifiedWaitMax {
+		if took := time.Since(began); !strings.Contains(w.Body.String(), "RequestThrottled") || took != queue.UnverifiedWaitMax {
 			t.Errorf("after %v: %s", took, w.Body)
 		}
 
-		time.AfterFunc(unverifiedWaitMax-1, func() { _ = sender.Close() })
+		time.AfterFunc(queue.UnverifiedWaitMax-1, func() { _ = sender.Close() })
 		p.expect(t, signedProbe(unverifiedFree+1, "secret", nil), "200")
 	})
 }
@@ -84,8 +85,9 @@ func TestSQS16ALargeBodyWaitsForItsTurn(t *testing.T) {
 func TestSQS16AVerifiedBodyIsNotCounted(t *testing.T) {
 	p := securedPipeline()
 	p.expect(t, signedProbe(1<<20, "secret", func(c *call) error {
-		if used := stateOf(c.credentials.key).unverified.Used(); used != 0 {
-			t.Errorf("%d bytes are counted", used)
+		w := httptest.NewRecorder()
+		if p.ServeHTTP(w, signedProbe(queue.UnverifiedBytesMax, "secret", nil)); w.Code != 200 {
+			t.Errorf("%d %s", w.Code, w.Body)
 		}
 		return nil
 	}), "200")

@@ -81,6 +81,7 @@ type Service struct {
 	opts                   Options
 	consumeCap, produceCap identityCap
 	topicBodies            topicPools
+	unverifiedBodies       topicPools   // by access key id
 	batchBytes             atomic.Int64 // taken from the budget for large batch bodies (LIM-10)
 	batchRejections        prometheus.Counter
 }

@@ -73,7 +73,7 @@ func TestSQS102UserKeyCommands(t *testing.T) {
 	r.run("", "user key add shop --id CHOSEN", exitUsage, "both --id and --secret-stdin")
 	r.run(chosen, "user key add shop --secret-stdin", exitUsage, "both --id and --secret-stdin")
 	r.run("", "user key add nobody", exitFailure, "user not found")
-	r.run("", "user key rm shop "+chosen, exitFailure, "access key not found")
+	failsWith(t, "access key not found", "", "user", "key", "rm", "shop", chosen) // the command repeats its arguments; the log must not
 	r.awaitLog(node, "user.key.delete", "rejected")
 	if node.Logged("marked with a newer data format") {
 		t.Error("rejected requests raised the data format")

@@ -115,10 +115,7 @@ func startServer(t *testing.T, s setup, cluster bool) *server {
 		}
 	})
 	if cluster {
-		// Each process and cluster has its own addresses, in a range that no other suite uses.
-		pid, first := os.Getpid(), 4*int(sharedServers.formed.Add(1))
-		host := func(i int) string { return fmt.Sprintf("127.%d.%d.%d", 252+pid/256%3, pid%256, first+i) }
-		srv.nodes = testutil.ClusterNodes(outliving{t}, 4, host, env...)
+		srv.nodes = testutil.ClusterNodes(outliving{t}, 4, clusterHosts(), env...)
 		srv.node = testutil.FormBystander(t, srv.nodes, password)
 	} else {
 		srv.node = testutil.NewNode(outliving{t}, outliving{t}.TempDir())
@@ -132,6 +129,13 @@ func startServer(t *testing.T, s setup, cluster bool) *server {
 		srv.rootKey = root.newKey(root.user)
 	}
 	return srv
+}
+
+// clusterHosts returns the addresses of a new cluster of up to four nodes. Each process and cluster has its own, in a
+// range that no other suite uses.
+func clusterHosts() func(i int) string {
+	pid, first := os.Getpid(), 4*int(sharedServers.formed.Add(1))
+	return func(i int) string { return fmt.Sprintf("127.%d.%d.%d", 252+pid/256%3, pid%256, first+i) }
 }
 
 // securedEnv turns security on, with a secret that can seal access keys.

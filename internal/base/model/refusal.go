@@ -89,6 +89,7 @@ var refusals = [...]refusalRow{
 	{is: ErrBehind, status: 503, code: "not_ready", retryAfter: "1"},
 	{is: ErrUsersUnknown, status: 503, code: "not_ready", retryAfter: "1"},
 	{is: ErrAuthUnavailable, status: 500, code: "authentication_unavailable"},
+	{is: ErrAccessKeyUnreadable, status: 500, code: "authentication_unavailable", own: true},
 	{is: ErrCommitUnknown, status: 500, code: "outcome_unknown"},
 	{is: ErrOverloaded, status: 503, code: "overloaded", retryAfter: "1", own: true},
 	{is: ErrSchemaBusy, status: 503, code: "schema_busy"},

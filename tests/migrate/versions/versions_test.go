@@ -295,7 +295,6 @@ func TestFMT1EveryKindOfFile(t *testing.T) {
 	original, archive := currentDirectory(t)
 	oldLog, err := os.ReadFile(glob(t, format1.Unpack(t, format1.Node).Dirs[0], partition+"/*.log")[0])
 	must(t, err)
-
 	type change = func([]byte) []byte
 	for _, c := range []struct {
 		name, file string

@@ -2,6 +2,8 @@ package catalog
 
 import (
 	"errors"
+	"maps"
+	"strings"
 	"testing"
 
 	"github.com/narad-mq/narad/internal/base/model"
@@ -37,5 +39,22 @@ func TestAStoredTopicWithAnUnknownSettingDoesNotLoad(t *testing.T) {
 	_, err := loadView([]byte("t"), []byte(`{"name":"t","partitions":3,"newer":1}`))
 	if !errors.Is(err, model.ErrFormatVersion) || errors.Is(err, model.ErrCorrupt) {
 		t.Error(err)
+	}
+}
+
+func TestSQS121LabelsChangeWithTheSettings(t *testing.T) {
+	m := newMachine(t, t.TempDir())
+	topic := create("t")
+	alter := func(inFlight int, labels model.LabelChange) AlterSettings {
+		return AlterSettings{"t", topic.Topic.ID, model.TopicSettings{MaxInFlight: &inFlight}, labels}
+	}
+	m.ok(topic, alter(5, model.LabelChange{"a": new("1"), "b": new("2")}), alter(6, model.LabelChange{"a": nil, "c": new("")}))
+	for _, bad := range []AlterSettings{alter(-1, model.LabelChange{"d": new("")}), alter(7, model.LabelChange{"d": new(strings.Repeat("x", model.LabelsBytesMax))})} {
+		if err := m.do(bad); !errors.Is(err, model.ErrInvalid) {
+			t.Errorf("%v, want ErrInvalid", err)
+		}
+	}
+	if v, _ := m.Topic("t"); v.MaxInFlight != 6 || !maps.Equal(v.Labels, model.Labels{"b": "2", "c": ""}) {
+		t.Errorf("%+v", v.Topic)
 	}
 }

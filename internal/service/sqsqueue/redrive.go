@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	arnBytesMax = 512 // of a deadLetterTargetArn
+	arnCharsMax = 512 // of a deadLetterTargetArn
 	sourcesMax  = 10  // of a RedriveAllowPolicy (SQS-78)
 )
 
@@ -30,7 +30,7 @@ func parseRedrivePolicy(text string) (p redrivePolicy, err error) {
 	if json.Unmarshal([]byte(text), &members) != nil {
 		return p, badPolicy("RedrivePolicy", `want a JSON object like {"deadLetterTargetArn":"...","maxReceiveCount":5}`)
 	}
-	if json.Unmarshal(members["deadLetterTargetArn"], &p.arn) != nil || !isText(p.arn, 1, arnBytesMax) || model.PathElement(NameOfARN(p.arn)) != nil {
+	if json.Unmarshal(members["deadLetterTargetArn"], &p.arn) != nil || !isText(p.arn, 1, arnCharsMax) || model.PathElement(NameOfARN(p.arn)) != nil {
 		return p, badPolicy("RedrivePolicy", "it needs a deadLetterTargetArn that is the ARN of a queue")
 	}
 	p.count, err = strconv.Atoi(strings.Trim(string(members["maxReceiveCount"]), `"`))

@@ -3,6 +3,8 @@ package topics
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 
 	"github.com/narad-mq/narad/internal/base/access"
 	"github.com/narad-mq/narad/internal/base/model"
@@ -37,8 +39,28 @@ func (m *Manager) CreateQueue(ctx context.Context, name string, caller access.Id
 	if err := cmp.Or(by.MayCreate(name, nil), m.checkNameFree(name), edit.CheckDeadLetterQueue(m.lookup)); err != nil {
 		return false, err
 	}
+	if err := m.checkMembers(ctx, rec.Copies()); err != nil {
+		return false, err
+	}
 	_, err = m.createLocked(ctx, r, rec)
 	return err == nil, err
+}
+
+// checkMembers fails while the cluster has too few members for the default number of replicas. An SQS client cannot
+// choose that number, so unlike in a native create this is the server's fault, and worth a retry.
+func (m *Manager) checkMembers(ctx context.Context, replicas int) error {
+	if replicas == 1 {
+		return nil
+	}
+	_, done, err := m.Placer.Place(ctx, 0, replicas, nil)
+	if errors.Is(err, model.ErrConflict) {
+		return &model.Refusal{Status: 503, Code: "not_enough_replicas", Cause: err, Text: fmt.Sprintf(
+			"a new queue has %d replicas (topic.default_replicas), and fewer members are alive; start the missing members, or lower that setting", replicas)}
+	}
+	if err == nil {
+		done()
+	}
+	return err
 }
 
 // ChangeQueue changes the settings and labels of an SQS queue in one entry (SQS-121). It computes them under the

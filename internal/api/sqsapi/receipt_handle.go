@@ -23,8 +23,6 @@ const (
 	receiptBytes       = receiptFieldsBytes + receiptMACBytes
 )
 
-var receiptEncoding = base64.RawURLEncoding.Strict()
-
 // receipt is the content of a receipt handle. Times are Unix milliseconds.
 type receipt struct {
 	model.Handle
@@ -85,16 +83,16 @@ func (c *receiptCodec) encode(r receipt) string {
 	for _, n := range [...]int64{r.Offset, r.Nonce, r.receivedAt, r.sentAt} {
 		b = binary.BigEndian.AppendUint64(b, uint64(n))
 	}
-	return receiptEncoding.EncodeToString(c.sign(c.mac, b))
+	return base64.RawURLEncoding.EncodeToString(c.sign(c.mac, b))
 }
 
 // decode returns false for any text that encode has not made for this topic.
 func (c *receiptCodec) decode(handle string) (r receipt, ok bool) {
 	var b [receiptBytes]byte
-	if len(handle) != receiptEncoding.EncodedLen(receiptBytes) {
+	if len(handle) != base64.RawURLEncoding.EncodedLen(receiptBytes) {
 		return r, false
 	}
-	if n, err := receiptEncoding.Decode(b[:], []byte(handle)); err != nil || n != receiptBytes || b[0] != receiptVersion {
+	if n, err := base64.RawURLEncoding.Strict().Decode(b[:], []byte(handle)); err != nil || n != receiptBytes || b[0] != receiptVersion {
 		return r, false
 	}
 	fields := append(c.buf, b[:receiptFieldsBytes]...)

@@ -72,7 +72,7 @@ func receiveMessage(c *call, in *receiveMessageInput) (*receiveMessageOutput, er
 // consumeRequest checks the numbers of a receive, and fills in the queue's defaults (SQS-60).
 func (in *receiveMessageInput) consumeRequest(view *model.TopicView) (model.ConsumeRequest, error) {
 	req := model.ConsumeRequest{
-		Partition: model.AnyPartition, Max: 1, Wait: sqsqueue.Of(&view.Topic).Wait(),
+		Partition: model.AnyPartition, Max: 1, Wait: sqsqueue.Of(&view.Topic).Wait(), Patient: true,
 		Terms: model.LeaseTerms{Chosen: true, Marks: model.DiesLate | model.Independent},
 	}
 	if ms := view.VisibilityTimeoutMS; ms > 1 { // a topic stores a timeout of 0 as 1 ms, because its 0 selects the default

@@ -186,12 +186,14 @@ func (s *settling) newTimeout(r *receipt, seconds *int64) (time.Duration, error)
 			*seconds, elapsed, visibilitySecondsMax)
 	}
 	if r.expired(s.view, s.now) {
-		return 0, errMessageGone
+		return 0, messageGone()
 	}
 	return time.Duration(*seconds) * time.Second, nil
 }
 
-var errMessageGone = invalidParameterValue.errorf("the message is no longer in the queue: it was deleted, purged, expired or moved to the dead-letter queue")
+func messageGone() error {
+	return invalidParameterValue.errorf("the message is no longer in the queue: it was deleted, purged, expired or moved to the dead-letter queue")
+}
 
 // result turns the outcome of a settlement into that of its action (SQS-66, SQS-74).
 func (s *settling) result(r *receipt, err error) error {
@@ -201,7 +203,7 @@ func (s *settling) result(r *receipt, err error) error {
 	case s.op == model.Ack && (!s.view.Ordered() || r.expired(s.view, s.now)):
 		return nil
 	case !s.view.Ordered():
-		return errMessageGone
+		return messageGone()
 	case s.op == model.Ack:
 		return invalidParameterValue.errorf("the receipt handle has expired, and the message stays in the queue: on a FIFO queue, delete it within its visibility timeout")
 	}

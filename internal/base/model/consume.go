@@ -16,6 +16,9 @@ type ConsumeRequest struct {
 	Max       int           // 1 to ScanMessagesMax
 	Wait      time.Duration // how long to wait for the first message; 0 = not at all
 	Terms     LeaseTerms
+	// Patient waits longer for a slow leader before passing it by, for clients that take an empty result
+	// for an empty queue (SQS-107). Only the node that routes the request sees it.
+	Patient bool
 }
 
 // Check returns ErrInvalid for a request that is out of bounds.

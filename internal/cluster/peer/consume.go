@@ -141,6 +141,9 @@ func (c *Client) Consume(ctx context.Context, addr string, r ConsumeRequest) ([]
 	return taken.Deliveries, err
 }
 
+// PatientProbeBudget is the timeout of a patient consume that does not wait.
+const PatientProbeBudget = 3 * time.Second
+
 // BacklogUnknown is returned if a response has no backlog count: the response has no records, is
 // for a single partition, or comes from an older release.
 const BacklogUnknown = -1
@@ -152,20 +155,20 @@ type Taken struct {
 	Deaths     bool // messages started dying during a consume with the mark model.DiesLate
 }
 
-var nothingTaken = Taken{Backlogged: BacklogUnknown}
-
 // Take is Consume with the whole response.
 func (c *Client) Take(ctx context.Context, addr string, r ConsumeRequest) (Taken, error) {
 	budget := probeBudget
 	if r.Wait > 0 {
 		budget = r.Wait + pollMargin
+	} else if r.Patient {
+		budget = PatientProbeBudget
 	}
 	if r.Claim {
 		r.Claimer = c.self
 	}
 	taken, err := c.consume(ctx, addr, budget, consumeMessage{r, queueOffset})
 	if n := len(taken.Deliveries); n > r.Max {
-		return nothingTaken, fmt.Errorf("%s at %s: %d messages returned, %d requested", noderpc.OpConsume, addr, n, r.Max)
+		return Taken{Backlogged: BacklogUnknown}, fmt.Errorf("%s at %s: %d messages returned, %d requested", noderpc.OpConsume, addr, n, r.Max)
 	}
 	return taken, err
 }
@@ -191,24 +194,24 @@ func (c *Client) Read(ctx context.Context, addr, topic string, partition int, of
 
 func (c *Client) consume(ctx context.Context, addr string, budget time.Duration, m consumeMessage) (Taken, error) {
 	if err := m.check(); err != nil {
-		return nothingTaken, err
+		return Taken{Backlogged: BacklogUnknown}, err
 	}
 	e := c.encoder()
 	defer c.recycle(e)
 	shapes, err := m.encode(e)
 	if err != nil {
-		return nothingTaken, err
+		return Taken{Backlogged: BacklogUnknown}, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, budget)
 	defer cancel()
 	res, err := accepted(c.sendCompatible(ctx, addr, noderpc.OpConsume, *e, shapes))
 	if err != nil || res.Status == http.StatusNoContent {
-		return nothingTaken, err
+		return Taken{Backlogged: BacklogUnknown}, err
 	}
 	d := noderpc.NewDecoder(res.Body)
 	out, err := decodeDeliveries(d, m.Topic)
 	if err != nil {
-		return nothingTaken, fmt.Errorf("%s at %s: response: %w", noderpc.OpConsume, addr, err)
+		return Taken{Backlogged: BacklogUnknown}, fmt.Errorf("%s at %s: response: %w", noderpc.OpConsume, addr, err)
 	}
 	taken := Taken{Deliveries: out, Backlogged: decodeBacklogged(d)}
 	decodeMessageIDs(d, len(out), func(i int) *model.MessageID { return &out[i].ID })

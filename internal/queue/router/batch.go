@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/cluster/peer"
 	"github.com/narad-mq/narad/internal/queue/broker"
 )
 
@@ -16,6 +17,14 @@ const (
 	// fillLeaseMin is the shortest lease that leaves time for both fillFor and a hung leader.
 	fillLeaseMin = 2 * time.Second
 )
+
+// shortestLeaseToFill is fillLeaseMin, plus the longer time for which a patient consume waits for a hung leader.
+func shortestLeaseToFill(req *model.ConsumeRequest) time.Duration {
+	if req.Patient {
+		return fillLeaseMin + peer.PatientProbeBudget
+	}
+	return fillLeaseMin
+}
 
 // fillPause is how long filling is suspended after all leaders together could not fill a batch. Consumers
 // are keeping up then, so asking every leader each time would cost round trips and gain little.

@@ -140,7 +140,7 @@ func (r *Router) gather(ctx context.Context, to *route, req model.ConsumeRequest
 		return nil, err
 	}
 	now := r.now()
-	fills := req.Terms.Or(time.Duration(to.view.VisibilityTimeoutMS)*time.Millisecond) >= fillLeaseMin && now >= to.fillDue.Load()
+	fills := req.Terms.Or(time.Duration(to.view.VisibilityTimeoutMS)*time.Millisecond) >= shortestLeaseToFill(&req) && now >= to.fillDue.Load()
 	skip := make([]bool, 1+len(to.others))
 	skip[self] = local == nil
 	var leasedAt int64 // no lease of the batch is older
@@ -150,7 +150,7 @@ func (r *Router) gather(ctx context.Context, to *route, req model.ConsumeRequest
 		}
 		localOnly := len(got) > 0 && (!fills || now-leasedAt >= int64(fillFor))
 		for i, o := range to.others {
-			skip[i+1] = skip[i+1] || localOnly || !o.Alive || r.isUnreachable(o)
+			skip[i+1] = skip[i+1] || localOnly || !o.Alive || !req.Patient && r.isUnreachable(o)
 		}
 		want := room(got, req.Max)
 		i, ok := to.turns.next(now, want, skip)

@@ -84,6 +84,9 @@ func (c *conn) native(line, body string, headers ...string) *response {
 		if r, err = c.exchange(line, req); err != nil {
 			c.Fatal(err)
 		}
+		if strings.Contains(r.body, `"authentication_busy"`) { // many checks make users at once
+			return false
+		}
 		return !strings.Contains(r.body, `"control_plane_unavailable"`) || !c.server.hadElection()
 	})
 	return r

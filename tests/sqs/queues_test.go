@@ -2,6 +2,7 @@ package sqs
 
 import (
 	"fmt"
+	"runtime"
 	"strings"
 	"sync"
 	"testing"
@@ -339,4 +340,28 @@ func TestSQS121OnlyAChangeRaisesTheDataFormatAndLabelsSurviveARestart(t *testing
 	n.Kill()
 	n.Start()
 	c.equal(q.via(c.on(n)).call("ListQueueTags", nil).ok(), obj{"Tags": obj{"a": "b"}})
+}
+
+func TestSQS121QueuesAreReadOnlyBesideAnOlderRelease(t *testing.T) {
+	testutil.Long(t)
+	if runtime.GOOS != "linux" {
+		t.Skip("only Linux has all of 127/8")
+	}
+	t.Parallel()
+	nodes := testutil.ClusterNodes(t, 3, clusterHosts())
+	nodes[0].Binary = testutil.ReleaseBinary(t, testutil.ReleaseFormat2)
+	testutil.StartNodes(t, nodes...)
+	c := connect(t, &server{url: nodes[1].URL, node: nodes[1], nodes: nodes, cluster: true, rootKey: accessKey{"made-up", "made-up"}}, protoJSON)
+	q, names := c.queueNamed("old"), []string{"VisibilityTimeout", "MaximumMessageSize"}
+	c.eventually("the topic", func() bool {
+		c.native("POST /v1/topics", `{"name":"old"}`)
+		return q.call("GetQueueAttributes", obj{"AttributeNames": []string{"All"}}).status == 200
+	})
+	before := q.attributes(names...)
+	q.create().ok()
+	c.queueNamed("new").create().fails("~UnsupportedOperation").mentions(nodes[0].ID)
+	q.set(names[0], "5", names[1], "2048").fails("~UnsupportedOperation")
+	q.call("TagQueue", obj{"Tags": obj{"a": "b"}}).fails("~UnsupportedOperation")
+	c.equal(q.attributes(names...), before)
+	c.equal(c.call("ListQueues", obj{}).ok().strs("QueueUrls"), []string{q.url})
 }

@@ -37,7 +37,7 @@ func getQueueAttributes(c *call, in *getQueueAttributesInput) (*getQueueAttribut
 }
 
 // changeQueue changes the attributes, tags or permissions of a queue.
-func (c *call) changeQueue(queueURL string, change sqsqueue.Change) (*noResult, error) {
+func (c *call) changeQueue(queueURL string, change sqsqueue.Request) (*noResult, error) {
 	name, err := c.queueName(queueURL)
 	if err != nil {
 		return nil, err
@@ -61,7 +61,7 @@ func setQueueAttributes(c *call, in *setQueueAttributesInput) (*noResult, error)
 	if len(in.Attributes) == 0 {
 		return nil, missingMember("Attributes")
 	}
-	return c.changeQueue(in.QueueURL, sqsqueue.Change{Attributes: in.Attributes})
+	return c.changeQueue(in.QueueURL, sqsqueue.Request{Attributes: in.Attributes})
 }
 
 type listQueueTagsOutput struct {
@@ -87,7 +87,7 @@ func tagQueue(c *call, in *tagQueueInput) (*noResult, error) {
 	if len(in.Tags) == 0 {
 		return nil, missingMember("Tags")
 	}
-	return c.changeQueue(in.QueueURL, sqsqueue.Change{Tags: in.Tags})
+	return c.changeQueue(in.QueueURL, sqsqueue.Request{Tags: in.Tags})
 }
 
 type untagQueueInput struct {
@@ -100,7 +100,7 @@ func untagQueue(c *call, in *untagQueueInput) (*noResult, error) {
 	if len(in.TagKeys) == 0 {
 		return nil, missingMember("TagKeys")
 	}
-	return c.changeQueue(in.QueueURL, sqsqueue.Change{Untag: in.TagKeys})
+	return c.changeQueue(in.QueueURL, sqsqueue.Request{Untag: in.TagKeys})
 }
 
 type addPermissionInput struct {
@@ -118,7 +118,7 @@ func addPermission(c *call, in *addPermissionInput) (*noResult, error) {
 	case len(in.Actions) == 0:
 		return nil, missingMember("Actions")
 	}
-	return c.changeQueue(in.QueueURL, sqsqueue.Change{AddPermission: &sqsqueue.Permission{Label: in.Label, Accounts: in.Accounts, Actions: in.Actions}})
+	return c.changeQueue(in.QueueURL, sqsqueue.Request{AddPermission: &sqsqueue.Permission{Label: in.Label, Accounts: in.Accounts, Actions: in.Actions}})
 }
 
 type removePermissionInput struct {
@@ -128,5 +128,5 @@ type removePermissionInput struct {
 
 // removePermission implements SQS-32.
 func removePermission(c *call, in *removePermissionInput) (*noResult, error) {
-	return c.changeQueue(in.QueueURL, sqsqueue.Change{RemovePermission: in.Label})
+	return c.changeQueue(in.QueueURL, sqsqueue.Request{RemovePermission: in.Label})
 }

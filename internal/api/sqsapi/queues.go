@@ -32,7 +32,7 @@ type createQueueInput struct {
 
 // createQueue implements SQS-20.
 func createQueue(c *call, in *createQueueInput) (*queueURLOutput, error) {
-	err := c.be.Admin.CreateQueue(c.ctx(), c.by(), *in.QueueName, sqsqueue.Change{Attributes: in.Attributes, Tags: in.Tags})
+	err := c.be.Admin.CreateQueue(c.ctx(), c.by(), *in.QueueName, sqsqueue.Request{Attributes: in.Attributes, Tags: in.Tags})
 	if err != nil {
 		return nil, queueError(err)
 	}

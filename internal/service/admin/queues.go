@@ -21,13 +21,13 @@ const newQueueAge = 15 * time.Second
 
 // queueRequest is the request of the two changes that share OpChangeQueue.
 type queueRequest struct {
-	sqsqueue.Change
+	sqsqueue.Request
 	Create bool `json:"create,omitempty"`
 }
 
 // CreateQueue creates a topic as an SQS queue that the caller owns. It also succeeds if the queue exists with the
 // given attributes (SQS-42). Frameworks ask that at each start, so it needs no Raft leader and writes no audit line.
-func (s *Service) CreateQueue(ctx context.Context, by request.Caller, name string, c sqsqueue.Change) error {
+func (s *Service) CreateQueue(ctx context.Context, by request.Caller, name string, c sqsqueue.Request) error {
 	if err := sqsqueue.CheckNew(name, c); err != nil {
 		return err
 	}
@@ -53,13 +53,13 @@ func createQueue() change[queueRequest, bool] {
 	return change[queueRequest, bool]{op: noderpc.OpChangeQueue, name: "create queue", status: 200,
 		when: func(req queueRequest) bool { return req.Create },
 		apply: func(s *Service, ctx context.Context, ch peer.Change, req queueRequest) (created bool, err error) {
-			return s.Topics.CreateQueue(ctx, ch.Topic, ch.Caller, req.Change)
+			return s.Topics.CreateQueue(ctx, ch.Topic, ch.Caller, req.Request)
 		},
 	}
 }
 
 // ChangeQueue changes the attributes, tags or permissions of an SQS queue, all or none (SQS-43, SQS-121).
-func (s *Service) ChangeQueue(ctx context.Context, by request.Caller, name string, c sqsqueue.Change) error {
+func (s *Service) ChangeQueue(ctx context.Context, by request.Caller, name string, c sqsqueue.Request) error {
 	if err := c.Check(); err != nil {
 		return err
 	}
@@ -68,7 +68,7 @@ func (s *Service) ChangeQueue(ctx context.Context, by request.Caller, name strin
 	}
 	err := cmp.Or(s.mayManage(by, name), s.checkQueueFormat())
 	if err == nil {
-		_, err = changeQueue().run(ctx, s, by, peer.Change{Topic: name}, queueRequest{Change: c})
+		_, err = changeQueue().run(ctx, s, by, peer.Change{Topic: name}, queueRequest{Request: c})
 	}
 	return s.finish(ctx, by, "topic.alter", name, 200, err, slog.String("fields", strings.Join(c.Fields(), ",")))
 }
@@ -76,7 +76,7 @@ func (s *Service) ChangeQueue(ctx context.Context, by request.Caller, name strin
 func changeQueue() change[queueRequest, none] {
 	return change[queueRequest, none]{op: noderpc.OpChangeQueue, name: "change queue", status: 204,
 		apply: func(s *Service, ctx context.Context, ch peer.Change, req queueRequest) (none, error) {
-			return none{}, s.Topics.ChangeQueue(ctx, ch.Topic, ch.Caller, req.Change)
+			return none{}, s.Topics.ChangeQueue(ctx, ch.Topic, ch.Caller, req.Request)
 		},
 	}
 }

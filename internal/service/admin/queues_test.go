@@ -65,7 +65,7 @@ type existingQueues struct {
 	asked int
 }
 
-func (e *existingQueues) CreateQueue(context.Context, string, access.Identity, sqsqueue.Change) (bool, error) {
+func (e *existingQueues) CreateQueue(context.Context, string, access.Identity, sqsqueue.Request) (bool, error) {
 	e.asked++
 	return false, nil
 }
@@ -74,7 +74,7 @@ func TestSQS42OnlyANewQueueIsConfirmedByTheLeader(t *testing.T) {
 	for age, want := range map[time.Duration]int{newQueueAge: 1, newQueueAge + time.Second: 0} {
 		s, leader := serviceOver(nil, nil, false, clocktest.NewFake(time.Unix(0, 0).Add(age))), &existingQueues{}
 		s.Directory, s.Topics = &named{names: []string{"q"}}, leader
-		if err := s.CreateQueue(ctx, anyone, "q", sqsqueue.Change{}); err != nil || leader.asked != want {
+		if err := s.CreateQueue(ctx, anyone, "q", sqsqueue.Request{}); err != nil || leader.asked != want {
 			t.Errorf("after %v: %v, with %d calls of the leader", age, err, leader.asked)
 		}
 	}
@@ -84,8 +84,8 @@ func TestFMT21QueueChangesAreNotSentToAnOlderLeader(t *testing.T) {
 	s := serviceOver(nil, nil, false, clocktest.NewFake(time.Unix(0, 0)))
 	s.Directory = &named{names: []string{"q"}}
 	s.FormatHeldBack = func(model.DataFormat) error { return model.ErrHeldBack }
-	must(t, s.CreateQueue(ctx, anyone, "q", sqsqueue.Change{}))
-	for _, err := range []error{s.CreateQueue(ctx, anyone, "new", sqsqueue.Change{}), s.ChangeQueue(ctx, anyone, "q", sqsqueue.Change{Untag: []string{"a"}})} {
+	must(t, s.CreateQueue(ctx, anyone, "q", sqsqueue.Request{}))
+	for _, err := range []error{s.CreateQueue(ctx, anyone, "new", sqsqueue.Request{}), s.ChangeQueue(ctx, anyone, "q", sqsqueue.Request{Untag: []string{"a"}})} {
 		if !errors.Is(err, model.ErrHeldBack) {
 			t.Error(err)
 		}

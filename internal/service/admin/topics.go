@@ -43,8 +43,8 @@ type Topics interface {
 	Create(ctx context.Context, req topics.CreateRequest) (*model.TopicView, error)
 	Alter(ctx context.Context, name string, req topics.AlterRequest) (*model.TopicView, error)
 	Delete(ctx context.Context, name string, caller access.Identity) error
-	CreateQueue(ctx context.Context, name string, caller access.Identity, c sqsqueue.Change) (created bool, err error)
-	ChangeQueue(ctx context.Context, name string, caller access.Identity, c sqsqueue.Change) error
+	CreateQueue(ctx context.Context, name string, caller access.Identity, c sqsqueue.Request) (created bool, err error)
+	ChangeQueue(ctx context.Context, name string, caller access.Identity, c sqsqueue.Request) error
 }
 
 // Stats asks partition leaders for the state of their partitions: package router.

@@ -13,14 +13,13 @@ import (
 type span struct{ min, max, byDefault int64 }
 
 // The ranges of SQS-43 and SQS-46, in seconds or bytes.
-var (
-	visibilityRange = span{0, 43_200, 30}
-	delayRange      = span{0, 900, 0}
-	waitRange       = span{0, 20, 0}
-	retentionRange  = span{60, 1_209_600, 345_600}
-	sizeRange       = span{1024, model.PayloadBytesMax, model.PayloadBytesMax}
-	keyReuseRange   = span{60, 86_400, 300}
-)
+
+func visibilityRange() span { return span{0, 43_200, 30} }
+func delayRange() span      { return span{0, 900, 0} }
+func waitRange() span       { return span{0, 20, 0} }
+func retentionRange() span  { return span{60, 1_209_600, 345_600} }
+func sizeRange() span       { return span{1024, model.PayloadBytesMax, model.PayloadBytesMax} }
+func keyReuseRange() span   { return span{60, 86_400, 300} }
 
 // nearest returns n, or the bound that it exceeds (SQS-121).
 func (r span) nearest(n int64) int64 { return min(max(n, r.min), r.max) }
@@ -53,11 +52,11 @@ var attributes = []attribute{
 	{name: "QueueArn", get: func(_ Queue, arn string) string { return arn }},
 	{name: "CreatedTimestamp", get: func(q Queue, _ string) string { return decimal(q.t.CreatedAt) }},
 	{name: "LastModifiedTimestamp", get: func(q Queue, _ string) string { return cmp.Or(q.t.Labels[labelModified], decimal(q.t.CreatedAt)) }},
-	numeric("VisibilityTimeout", visibilityRange, func(q Queue) int64 { return q.t.VisibilityTimeoutMS / 1000 }, (*Edit).setVisibility),
-	numeric("DelaySeconds", delayRange, func(q Queue) int64 { return q.t.DelayMS / 1000 }, func(e *Edit, n int64) { e.Settings.DelayMS = new(n * 1000) }),
-	numeric("MessageRetentionPeriod", retentionRange, Queue.retention, (*Edit).setRetention),
-	numericLabel(labelWait, waitRange),
-	numericLabel(labelSize, sizeRange),
+	numeric("VisibilityTimeout", visibilityRange(), func(q Queue) int64 { return q.t.VisibilityTimeoutMS / 1000 }, (*Edit).setVisibility),
+	numeric("DelaySeconds", delayRange(), func(q Queue) int64 { return q.t.DelayMS / 1000 }, func(e *Edit, n int64) { e.Settings.DelayMS = new(n * 1000) }),
+	numeric("MessageRetentionPeriod", retentionRange(), Queue.retention, (*Edit).setRetention),
+	numericLabel(labelWait, waitRange()),
+	numericLabel(labelSize, sizeRange()),
 	{name: "RedrivePolicy", get: Queue.redrivePolicy, set: (*Edit).setRedrivePolicy, same: sameRedrivePolicy},
 	{name: "RedriveAllowPolicy", get: label(labelAllowPolicy, ""), set: (*Edit).setAllowPolicy, same: sameAllowPolicy},
 	{name: "FifoQueue", fifo: true, get: func(Queue, string) string { return "true" }, set: (*Edit).keepFIFO},
@@ -67,7 +66,7 @@ var attributes = []attribute{
 	{name: "Policy", get: label(labelPolicy, ""), set: (*Edit).setPolicy, same: sameJSON},
 	{name: "SqsManagedSseEnabled", get: label(labelManagedSSE, "true"), set: (*Edit).setManagedSSE},
 	{name: "KmsMasterKeyId", get: label(labelKey, ""), set: (*Edit).setKey},
-	{name: "KmsDataKeyReusePeriodSeconds", get: Queue.keyReuse, set: numericLabel(labelKeyReuse, keyReuseRange).set},
+	{name: "KmsDataKeyReusePeriodSeconds", get: Queue.keyReuse, set: numericLabel(labelKeyReuse, keyReuseRange()).set},
 }
 
 // depthAttributes are the attributes that count messages, which only the partitions' leaders know (SQS-45).
@@ -126,7 +125,7 @@ func (q Queue) attribute(name string) (*attribute, error) {
 
 func attributeNamed(name string) *attribute {
 	if i := slices.IndexFunc(attributes, func(a attribute) bool { return a.name == name }); i >= 0 {
-		return &attributes[i]
+		return new(attributes[i])
 	}
 	return nil
 }
@@ -175,7 +174,7 @@ func (e *Edit) setVisibility(seconds int64) {
 
 // retention returns the lower of the topic's two limits on a message's age, in seconds.
 func (q Queue) retention() int64 {
-	forever := retentionRange.max * 1000
+	forever := retentionRange().max * 1000
 	return min(cmp.Or(q.t.MaxAgeMS, forever), cmp.Or(q.t.RetentionMS, forever)) / 1000
 }
 
@@ -246,7 +245,7 @@ func (e *Edit) setKey(name, value string) error {
 }
 
 func (q Queue) keyReuse(string) string {
-	if n := q.number(labelKeyReuse, keyReuseRange); n != keyReuseRange.byDefault || q.t.Labels[labelKey] != "" {
+	if n := q.number(labelKeyReuse, keyReuseRange()); n != keyReuseRange().byDefault || q.t.Labels[labelKey] != "" {
 		return decimal(n)
 	}
 	return ""

@@ -9,8 +9,8 @@ import (
 	"github.com/narad-mq/narad/internal/base/model"
 )
 
-// Change is what one action asks of a queue. Its JSON is what a node forwards to the Raft leader.
-type Change struct {
+// Request is what one action asks of a queue. Its JSON is what a node forwards to the Raft leader.
+type Request struct {
 	Attributes       map[string]string `json:"attributes,omitempty"`
 	Tags             map[string]string `json:"tags,omitempty"`
 	Untag            []string          `json:"untag,omitempty"`
@@ -20,7 +20,7 @@ type Change struct {
 
 // Check rejects a change that is invalid for any queue. A change that passes has a bounded size, and is the same
 // after it was forwarded as JSON.
-func (c *Change) Check() error {
+func (c *Request) Check() error {
 	for _, name := range slices.Sorted(maps.Keys(c.Attributes)) {
 		switch a, value := attributeNamed(name), c.Attributes[name]; {
 		case a == nil && depthAttributes[name] == nil:
@@ -35,7 +35,7 @@ func (c *Change) Check() error {
 }
 
 // Fields names what the change is about, for audit lines.
-func (c *Change) Fields() []string {
+func (c *Request) Fields() []string {
 	names := slices.Sorted(maps.Keys(c.Attributes))
 	if c.AddPermission != nil || c.RemovePermission != "" {
 		names = append(names, "Policy")
@@ -46,7 +46,7 @@ func (c *Change) Fields() []string {
 	return names
 }
 
-// Edit is a Change in a topic's terms. One change of metadata applies all of it (SQS-121).
+// Edit is a Request in a topic's terms. One change of metadata applies all of it (SQS-121).
 type Edit struct {
 	Settings model.TopicSettings
 	Labels   model.LabelChange // only those that differ
@@ -58,7 +58,7 @@ type Edit struct {
 func (e *Edit) Empty() bool { return e.Settings == model.TopicSettings{} && len(e.Labels) == 0 }
 
 // Edit computes a change of the queue, or returns the first rule that it breaks. topics finds the dead-letter queue.
-func (q Queue) Edit(c Change, topics model.TopicLookup, now time.Time) (*Edit, error) {
+func (q Queue) Edit(c Request, topics model.TopicLookup, now time.Time) (*Edit, error) {
 	e, err := q.edit(c)
 	if err != nil {
 		return nil, err
@@ -70,7 +70,7 @@ func (q Queue) Edit(c Change, topics model.TopicLookup, now time.Time) (*Edit, e
 }
 
 // edit applies the rules that involve no other queue.
-func (q Queue) edit(c Change) (*Edit, error) {
+func (q Queue) edit(c Request) (*Edit, error) {
 	if err := c.Check(); err != nil {
 		return nil, err
 	}

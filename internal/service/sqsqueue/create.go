@@ -15,7 +15,7 @@ const (
 
 // New computes a new queue from the attributes and tags of a change (SQS-40). It returns the topic's settings and labels,
 // and its number of partitions, given the server's default. The caller must still call CheckDeadLetterQueue.
-func New(name string, c Change, defaultPartitions int) (_ *Edit, partitions int, err error) {
+func New(name string, c Request, defaultPartitions int) (_ *Edit, partitions int, err error) {
 	stem, fifo := strings.CutSuffix(name, fifoSuffix)
 	switch {
 	case !isName(stem) || len(name) > nameMax:
@@ -32,10 +32,10 @@ func New(name string, c Change, defaultPartitions int) (_ *Edit, partitions int,
 		return nil, 0, err
 	}
 	if e.Settings.VisibilityTimeoutMS == nil {
-		e.setVisibility(visibilityRange.byDefault)
+		e.setVisibility(visibilityRange().byDefault)
 	}
 	if e.Settings.MaxAgeMS == nil {
-		e.setRetention(retentionRange.byDefault)
+		e.setRetention(retentionRange().byDefault)
 	}
 	partitions = defaultPartitions
 	if fifo {
@@ -50,7 +50,7 @@ func New(name string, c Change, defaultPartitions int) (_ *Edit, partitions int,
 }
 
 // CheckNew rejects a new queue that is invalid whatever queues exist.
-func CheckNew(name string, c Change) error {
+func CheckNew(name string, c Request) error {
 	_, _, err := New(name, c, model.PartitionsMin)
 	return err
 }
@@ -58,7 +58,7 @@ func CheckNew(name string, c Change) error {
 // CheckSame returns nil if each of the attributes, which CheckNew accepted, has that value already (SQS-42). It
 // compares meanings: "True" equals "true", and the white space of a policy does not count.
 func (q Queue) CheckSame(values map[string]string) error {
-	e, err := q.edit(Change{Attributes: values})
+	e, err := q.edit(Request{Attributes: values})
 	if err != nil {
 		return reject(CodeExists, "the queue %s exists already, with other attributes: %v", q.t.Name, err)
 	}

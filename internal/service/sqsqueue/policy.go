@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/rawjson"
 )
 
@@ -18,7 +19,7 @@ type Permission struct {
 	Resource string   `json:"resource"` // the queue's ARN
 }
 
-func (c *Change) checkPermissions() error {
+func (c *Request) checkPermissions() error {
 	label, p := c.RemovePermission, c.AddPermission
 	if p != nil {
 		label = p.Label
@@ -40,7 +41,7 @@ func (c *Change) checkPermissions() error {
 	return nil
 }
 
-var errPolicyFull = reject(CodeParameterValue, "the Policy would be longer than %d bytes", valueBytesMax)
+var errPolicyFull = &model.Refusal{Status: 400, Code: CodeParameterValue, Text: fmt.Sprintf("the Policy would be longer than %d bytes", valueBytesMax)}
 
 func (p *Permission) statement() json.RawMessage {
 	return fmt.Appendf(nil, `{"Sid":%s,"Effect":"Allow","Principal":{"AWS":%s},"Action":%s,"Resource":%s}`, quote(p.Label),
@@ -121,7 +122,7 @@ func (e *Edit) setPolicy(name, text string) error {
 	return nil
 }
 
-func (e *Edit) setPermissions(c Change) error {
+func (e *Edit) setPermissions(c Request) error {
 	add, remove := c.AddPermission, c.RemovePermission
 	if add == nil && remove == "" {
 		return nil

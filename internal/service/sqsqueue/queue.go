@@ -47,11 +47,11 @@ func Of(t *model.Topic) Queue { return Queue{t} }
 func (q Queue) FIFO() bool { return q.t.Ordered() }
 
 // MaxMessageSize returns MaximumMessageSize, in bytes.
-func (q Queue) MaxMessageSize() int { return int(q.number(labelSize, sizeRange)) }
+func (q Queue) MaxMessageSize() int { return int(q.number(labelSize, sizeRange())) }
 
 // Wait returns how long a receive waits if it does not say.
 func (q Queue) Wait() time.Duration {
-	return time.Duration(q.number(labelWait, waitRange)) * time.Second
+	return time.Duration(q.number(labelWait, waitRange())) * time.Second
 }
 
 // ContentBasedDeduplication reports whether a message without a deduplication id gets the hash of its body.

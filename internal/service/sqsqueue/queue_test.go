@@ -17,7 +17,7 @@ func anyFIFO(name string) *model.Topic { return &model.Topic{Name: name, Orderin
 
 func blankFIFO() Queue { return Of(anyFIFO("q.fifo")) }
 
-func changed(q Queue, c Change) (Queue, error) {
+func changed(q Queue, c Request) (Queue, error) {
 	e, err := q.Edit(c, anyFIFO, time.Unix(1_700_000_000, 0))
 	if err != nil {
 		return q, err
@@ -41,7 +41,7 @@ var everyAttribute = map[string]string{
 
 // The labels are stored data: a later release must read these.
 func TestSQS121StoredFormOfAQueue(t *testing.T) {
-	q, err := changed(blankFIFO(), Change{Attributes: everyAttribute, Tags: map[string]string{"team": "a"}})
+	q, err := changed(blankFIFO(), Request{Attributes: everyAttribute, Tags: map[string]string{"team": "a"}})
 	want := model.Labels{
 		"sqs.ReceiveMessageWaitTimeSeconds": "4", "sqs.MaximumMessageSize": "2048", "sqs.deadLetterTargetArn": "arn:d.fifo",
 		"sqs.RedriveAllowPolicy": `{"redrivePermission":"denyAll"}`, "sqs.ContentBasedDeduplication": "true", "sqs.DeduplicationScope": "messageGroup",
@@ -71,7 +71,7 @@ func padded(members string, n int) string {
 }
 
 func TestSQS121TheLargestQueueFitsTheLabels(t *testing.T) {
-	c := Change{Attributes: maps.Clone(everyAttribute), Tags: map[string]string{}}
+	c := Request{Attributes: maps.Clone(everyAttribute), Tags: map[string]string{}}
 	c.Attributes["Policy"] = padded("", valueBytesMax)
 	c.Attributes["RedriveAllowPolicy"] = padded(`"redrivePermission":"denyAll"`, valueBytesMax)
 	c.Attributes["KmsMasterKeyId"] = strings.Repeat("k", keyIDBytesMax)
@@ -85,7 +85,7 @@ func TestSQS121TheLargestQueueFitsTheLabels(t *testing.T) {
 	}
 	for name, code := range map[string]string{"Policy": CodeAttributeValue, "RedriveAllowPolicy": CodeAttributeValue, "KmsMasterKeyId": CodeAttributeValue, "RedrivePolicy": CodeParameterValue} {
 		longer := strings.Replace(c.Attributes[name], ":d", "x:d", 1) + " "
-		if _, err := changed(q, Change{Attributes: map[string]string{name: longer}}); codeOf(err) != code {
+		if _, err := changed(q, Request{Attributes: map[string]string{name: longer}}); codeOf(err) != code {
 			t.Errorf("a longer %s: %v", name, err)
 		}
 	}
@@ -94,7 +94,7 @@ func TestSQS121TheLargestQueueFitsTheLabels(t *testing.T) {
 func TestSQS46PermissionsStopAtTheSizeOfAPolicy(t *testing.T) {
 	q, err := blankFIFO(), error(nil)
 	for i := 0; err == nil && i < valueBytesMax; i++ {
-		q, err = changed(q, Change{AddPermission: &Permission{fmt.Sprint(i), []string{"1"}, []string{"*"}, "arn"}})
+		q, err = changed(q, Request{AddPermission: &Permission{fmt.Sprint(i), []string{"1"}, []string{"*"}, "arn"}})
 	}
 	if n := len(q.t.Labels[labelPolicy]); !errors.Is(err, errPolicyFull) || n > valueBytesMax || n < valueBytesMax-200 {
 		t.Errorf("%v, with a policy of %d bytes", err, n)
@@ -111,14 +111,14 @@ func FuzzChange(f *testing.F) {
 	f.Add("RedrivePolicy", `{"deadLetterTargetArn":"\ud800:..","maxReceiveCount":"1"}`)
 	f.Fuzz(func(t *testing.T, name, value string) {
 		values := map[string]string{name: value}
-		q, err := changed(blankFIFO(), Change{Attributes: values})
+		q, err := changed(blankFIFO(), Request{Attributes: values})
 		if err != nil {
 			return
 		}
 		if err := errors.Join(q.t.CheckStored(), q.CheckSame(values)); err != nil {
 			t.Fatal(err)
 		}
-		q, err = changed(q, Change{AddPermission: &Permission{"l", []string{"1"}, []string{"*"}, "arn"}})
+		q, err = changed(q, Request{AddPermission: &Permission{"l", []string{"1"}, []string{"*"}, "arn"}})
 		if policy := q.t.Labels[labelPolicy]; err == nil && !json.Valid([]byte(policy)) {
 			t.Fatalf("the policy is %s", policy)
 		}

@@ -26,7 +26,7 @@ func (q Queue) Tags() (tags map[string]string) {
 	return tags
 }
 
-func (c *Change) checkTags() error {
+func (c *Request) checkTags() error {
 	if len(c.Tags) > tagsMax {
 		return tooManyTags(len(c.Tags))
 	}

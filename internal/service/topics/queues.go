@@ -13,7 +13,7 @@ import (
 
 // CreateQueue creates the topic of an SQS queue. If the topic exists with the given attributes, it succeeds and
 // reports false (SQS-42).
-func (m *Manager) CreateQueue(ctx context.Context, name string, caller access.Identity, c sqsqueue.Change) (created bool, err error) {
+func (m *Manager) CreateQueue(ctx context.Context, name string, caller access.Identity, c sqsqueue.Request) (created bool, err error) {
 	edit, partitions, err := sqsqueue.New(name, c, m.Defaults.DefaultPartitions)
 	if err != nil {
 		return false, err
@@ -65,7 +65,7 @@ func (m *Manager) checkMembers(ctx context.Context, replicas int) error {
 
 // ChangeQueue changes the settings and labels of an SQS queue in one entry (SQS-121). It computes them under the
 // topic's lock, from the topic as it is then.
-func (m *Manager) ChangeQueue(ctx context.Context, name string, caller access.Identity, c sqsqueue.Change) error {
+func (m *Manager) ChangeQueue(ctx context.Context, name string, caller access.Identity, c sqsqueue.Request) error {
 	unlock, err := m.locks.lock(ctx, foldName(name))
 	if err != nil {
 		return err

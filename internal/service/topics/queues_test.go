@@ -11,7 +11,7 @@ import (
 	"github.com/narad-mq/narad/internal/service/sqsqueue"
 )
 
-var settingAndLabel = sqsqueue.Change{Attributes: map[string]string{"VisibilityTimeout": "5", "MaximumMessageSize": "2048"}}
+var settingAndLabel = sqsqueue.Request{Attributes: map[string]string{"VisibilityTimeout": "5", "MaximumMessageSize": "2048"}}
 
 func TestSQS121SettingsAndLabelsAreOneEntry(t *testing.T) {
 	g := settingsRig(t, model.DataFormat2)

@@ -5,35 +5,44 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
+	"hash"
 	"net/http"
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
 )
 
 // canonicalUsual is room for the canonical request of an SDK's call, which then needs no allocation.
 const canonicalUsual = 1024
 
-// signingKey signs the requests of one access key in one scope.
-type signingKey [sha256.Size]byte
+// signingKey signs the requests of one access key in one scope. It reuses its HMACs, because making
+// one costs more than using it.
+type signingKey struct{ macs sync.Pool } // of hash.Hash
 
 // deriveKey hashes each part of the scope into the secret (SQS-12).
-func deriveKey(secret, scope string) signingKey {
+func deriveKey(secret, scope string) *signingKey {
 	key := []byte("AWS4" + secret)
 	for part := range strings.SplitSeq(scope, "/") {
-		key = mac(key, []byte(part))
+		mac := hmac.New(sha256.New, key)
+		mac.Write([]byte(part))
+		key = mac.Sum(nil)
 	}
-	return signingKey(key)
+	return &signingKey{sync.Pool{New: func() any { return hmac.New(sha256.New, key) }}}
 }
 
-func mac(key, text []byte) []byte {
-	h := hmac.New(sha256.New, key)
-	h.Write(text)
-	return h.Sum(nil)
+// sign returns the HMAC of text in hex. It overwrites text.
+func (k *signingKey) sign(text []byte) []byte {
+	mac := k.macs.Get().(hash.Hash)
+	defer k.macs.Put(mac)
+	mac.Reset()
+	mac.Write(text)
+	sum := mac.Sum(text[:0])
+	return hex.AppendEncode(sum[len(sum):], sum)
 }
 
 // compute returns the signature that key gives the request, in hex (SQS-12).
-func (s *Signature) compute(key signingKey, r *http.Request, body []byte) ([]byte, error) {
+func (s *Signature) compute(key *signingKey, r *http.Request, body []byte) ([]byte, error) {
 	digest, err := hashCanonical(r, s.headers, body)
 	if err != nil {
 		return nil, err
@@ -42,8 +51,7 @@ func (s *Signature) compute(key signingKey, r *http.Request, body []byte) ([]byt
 	for _, line := range [...]string{Algorithm, s.date, s.scope} {
 		text = append(append(text, line...), '\n')
 	}
-	sum := mac(key[:], hex.AppendEncode(text, digest[:]))
-	return hex.AppendEncode(text[:0], sum), nil
+	return key.sign(hex.AppendEncode(text, digest[:])), nil
 }
 
 // hashCanonical returns the SHA-256 of the canonical request (SQS-11).
@@ -140,7 +148,9 @@ func headerValues(r *http.Request, name string) []string {
 	switch name {
 	case "transfer-encoding": // net/http keeps it out of the map
 		return r.TransferEncoding
-	case "x-amz-date": // these two spare the usual request the allocation of a key
+	case "content-type": // these three spare the usual request the allocation of a key
+		return r.Header["Content-Type"]
+	case "x-amz-date":
 		return r.Header["X-Amz-Date"]
 	case "x-amz-target":
 		return r.Header["X-Amz-Target"]

@@ -18,7 +18,7 @@ const (
 // cachedKey is an entry of the cache, which holds an immutable []cachedKey, oldest first.
 type cachedKey struct {
 	scope string
-	key   signingKey
+	key   *signingKey
 }
 
 // Verify checks that secret made the signature that Parse found in r. body is the whole body as it
@@ -31,7 +31,7 @@ type cachedKey struct {
 func (s *Signature) Verify(r *http.Request, body []byte, secret string, cache *atomic.Value) error {
 	known, _ := cache.Load().([]cachedKey)
 	at := slices.IndexFunc(known, func(c cachedKey) bool { return c.scope == s.scope })
-	var key signingKey
+	var key *signingKey
 	if at >= 0 {
 		key = known[at].key
 	} else {

@@ -16,7 +16,9 @@ func isText[T ~string | ~[]byte](s T) bool { return firstNonText(s) < 0 }
 func firstNonText[T ~string | ~[]byte](s T) int {
 	for i := 0; i < len(s); {
 		if b := s[i]; b-' ' < utf8.RuneSelf-' ' || b == '\t' || b == '\n' || b == '\r' {
-			i++
+			for i++; len(s)-i >= 8 && plainASCII(s[i:i+8]); {
+				i += 8
+			}
 			continue
 		}
 		var encoded [utf8.UTFMax]byte
@@ -27,6 +29,14 @@ func firstNonText[T ~string | ~[]byte](s T) int {
 		i += size
 	}
 	return -1
+}
+
+// plainASCII reports whether all of the 8 bytes of s are from 0x20 to 0x7F. A byte above that range has its
+// high bit set, and the first byte below it gets that bit in the subtraction.
+func plainASCII[T ~string | ~[]byte](s T) bool {
+	_ = s[7]
+	w := uint64(s[0]) | uint64(s[1])<<8 | uint64(s[2])<<16 | uint64(s[3])<<24 | uint64(s[4])<<32 | uint64(s[5])<<40 | uint64(s[6])<<48 | uint64(s[7])<<56
+	return (w|(w-0x2020202020202020))&0x8080808080808080 == 0
 }
 
 // isToken reports whether s is 1 to tokenMax of the ASCII characters from ! to ~ (SQS-57).

@@ -119,7 +119,7 @@ func TestSQS10_SQS11ChangedRequests(t *testing.T) {
 
 		{"no signature", goldenJSON, "Authorization", "X-Other", Missing, "not signed"},
 		{"a password", goldenJSON, "AWS4-HMAC-SHA256", "Basic", Missing, "password"},
-		{"another algorithm", goldenJSON, "HMAC", "ECDSA-P256", Incomplete, Algorithm},
+		{"another algorithm", goldenJSON, "HMAC", "ECDSA", Incomplete, Algorithm},
 		{"no credential", goldenJSON, "Credential=AKID/20260101/us-east-1/sqs/aws4_request, ", "", Incomplete, "Credential"},
 		{"two signatures", goldenJSON, "Signature=", "Signature=1, Signature=", Incomplete, "each once"},
 		{"an unknown part", goldenJSON, "Signature=", "X=1, Signature=", Incomplete, "each once"},

@@ -5,10 +5,8 @@ import (
 	"crypto/md5"
 	"encoding/binary"
 	"encoding/hex"
-	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"unicode"
 	"unicode/utf8"
 
@@ -106,9 +104,23 @@ func isAccentedLetter(r rune) bool {
 	return (0xC0 <= r && r <= 0x24F || 0x1E00 <= r && r <= 0x1EFF) && unicode.IsLetter(r)
 }
 
-var decimalNumber = sync.OnceValue(func() *regexp.Regexp {
-	return regexp.MustCompile(`^[+-]?([0-9]+\.?[0-9]*|\.[0-9]+)([eE][+-]?[0-9]+)?$`)
-})
+// isDecimal reports whether s is a decimal number. It may have a sign, a fraction and an exponent.
+func isDecimal(s string) bool {
+	unsigned := func(s string) string {
+		if s != "" && (s[0] == '+' || s[0] == '-') {
+			return s[1:]
+		}
+		return s
+	}
+	isDigits := func(s string) bool { return s != "" && strings.TrimLeft(s, "0123456789") == "" }
+	if at := strings.IndexAny(s, "eE"); at >= 0 {
+		if !isDigits(unsigned(s[at+1:])) {
+			return false
+		}
+		s = s[:at]
+	}
+	return isDigits(strings.Replace(unsigned(s), ".", "", 1))
+}
 
 func decodeAttributeValue(name string, v attributeValue) (dataType, value []byte, err error) {
 	if v.StringValue != nil {
@@ -126,7 +138,7 @@ func decodeAttributeValue(name string, v attributeValue) (dataType, value []byte
 		want = "a StringValue that is not empty, and no BinaryValue"
 	case !isText(value):
 		want = "only the characters that a message body may have; other bytes need the type Binary"
-	case base == typeNumber && !decimalNumber().Match(value):
+	case base == typeNumber && !isDecimal(*v.StringValue):
 		want = "a decimal number as its value"
 	default:
 		return []byte(v.DataType), value, nil

@@ -82,3 +82,13 @@ func TestSQS105EveryHeaderIsShownWithATypeThatFits(t *testing.T) {
 		t.Error(got)
 	}
 }
+
+func TestSQS52DecimalNumbers(t *testing.T) {
+	for want, list := range map[bool]string{true: "0 -1 +001.500 .5 5. 1e9 -1.5E-07", false: "- . +-1 1.2.3 .-1 1e e1 1e1.5 1e2e3 1_0 0x1 Inf 1,5"} {
+		for s := range strings.FieldsSeq(list) {
+			if isDecimal(s) != want {
+				t.Errorf("%q: want %v", s, want)
+			}
+		}
+	}
+}

@@ -36,6 +36,7 @@ func (p *probe) newCrew(size int, tb testing.TB, env ...string) *crew {
 func clusterNodes(size int, tb testing.TB, env ...string) []*testutil.Node {
 	number := crews.Add(1)
 	addr := func(i int) string { return fmt.Sprintf("127.%d.%d.%d", 192+os.Getpid()%60, number, i+1) }
+	env = append([]string{"NARAD_CLUSTER_SECRET=a phrase"}, env...) // too weak to seal (REM-7, KEY-5), unless env has another
 	return testutil.ClusterNodes(tb, size, addr, env...)
 }
 

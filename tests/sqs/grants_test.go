@@ -164,6 +164,25 @@ func TestSQS30_SQS31GrantsOnDeadLetters(t *testing.T) {
 	})
 }
 
+// Neither a dead-letter queue nor the destination of a move lets a user put messages into another's queue.
+func TestSQS31_SQS76GrantsOnDestinations(t *testing.T) {
+	eachSecured(t, func(c *conn) {
+		u := newGrantUsers(c)
+		foreign, dead, own := c.newQueue(), u.newQueue("-dead"), u.newQueue("")
+		policy := func(target *queue) obj {
+			return obj{"RedrivePolicy": jsonText(obj{"deadLetterTargetArn": target.arn, "maxReceiveCount": 1})}
+		}
+		u.check("CreateQueue", "", func() obj { return obj{"QueueName": u.prefix + "-new", "Attributes": policy(foreign)} })
+		u.check("SetQueueAttributes", "", grantInput(own, obj{"Attributes": policy(foreign)}))
+		c.equal(own.attributes().has("RedrivePolicy"), false)
+
+		foreign.call("SetQueueAttributes", obj{"Attributes": policy(dead)}).ok()
+		u.check("StartMessageMoveTask", "", func() obj { return obj{"SourceArn": dead.arn, "DestinationArn": foreign.arn} })
+		u.check("StartMessageMoveTask", "", func() obj { return obj{"SourceArn": dead.arn} })
+		c.equal(len(dead.via(u.byRole["owner"]).call("ListDeadLetterSourceQueues", nil).ok().strs("queueUrls")), 0)
+	})
+}
+
 // grantRevocation is a way in which the root admin takes a user's access away, with the error that follows.
 type grantRevocation struct {
 	code, advice string

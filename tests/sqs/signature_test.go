@@ -76,6 +76,25 @@ func TestSQS10FormsOfASignature(t *testing.T) {
 	})
 }
 
+// A health check or a test of a password that asks for / gets the response of the native API.
+func TestSQS4UnsignedRequestWithoutAnActionIsNative(t *testing.T) {
+	eachSecured(t, func(c *conn) {
+		for _, path := range []string{"/", "/000000000000/q"} {
+			get := func(edit func(*request)) *response {
+				r := c.request("ListQueues", nil)
+				r.method, r.path, r.header, r.body = "GET", path, http.Header{}, nil
+				edit(r)
+				return c.do(r)
+			}
+			c.equal(strings.HasPrefix(get(signNothing).is(401).header.Get("WWW-Authenticate"), "Basic"), true)
+			c.equal(c.native("GET "+path, "").is(404).body, "404 page not found\n")
+			c.equal(get(func(*request) {}).is(404).body, "<UnknownOperationException/>")
+			c.equal(get(signInQuery(600)).is(404).body, "<UnknownOperationException/>")
+			get(func(r *request) { r.query, r.unsigned = "Action=ListQueues", true }).fails("MissingAuthenticationToken")
+		}
+	})
+}
+
 func TestSQS11SignatureCoversTheRequest(t *testing.T) {
 	eachSecured(t, func(c *conn) {
 		q := c.newQueue()

@@ -108,6 +108,12 @@ func Parse(r *http.Request, service string, now time.Time) (Signature, error) {
 	return Signature{KeyID: id, scope: scope, date: f.date, headers: f.headers, hex: f.signature}, nil
 }
 
+// Present reports whether a request has a signature, well-formed or not.
+func Present(r *http.Request) bool {
+	f, _ := queryFields(r.URL.RawQuery)
+	return f.presigned || strings.HasPrefix(r.Header.Get("Authorization"), "AWS")
+}
+
 func readFields(r *http.Request) (fields, error) {
 	scheme, params, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	if scheme == Algorithm {

@@ -62,11 +62,11 @@ func (c *call) actionName() string {
 	return c.action.name
 }
 
-// checkForm rejects a request whose method and headers show that it names no action. Such a request
-// needs no signature, and its response reveals nothing.
+// checkForm rejects a request whose method and headers show that it names no action. Its signature
+// is not checked, because the response reveals nothing.
 func (c *call) checkForm() error {
 	switch {
-	case NamesNoAction(c.req):
+	case namesNoAction(c.req):
 		return errNoAction
 	case !c.json:
 		return nil
@@ -79,9 +79,9 @@ func (c *call) checkForm() error {
 	return nil
 }
 
-// NamesNoAction reports whether a request is no call of an action, whatever its body: a browser's
+// namesNoAction reports whether a request is no call of an action, whatever its body: a browser's
 // GET /, for example. No SQS client misses such a request if another front end takes it.
-func NamesNoAction(r *http.Request) bool {
+func namesNoAction(r *http.Request) bool {
 	if r.Header[targetHeader] != nil || r.Method == http.MethodPost {
 		return false
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/narad-mq/narad/internal/api/httpserver"
+	"github.com/narad-mq/narad/internal/api/sigv4"
 	"github.com/narad-mq/narad/internal/base/access"
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/config"
@@ -90,13 +91,17 @@ func (a *API) Begin(be Backends) { a.serving.Store(&be) }
 // Stop marks the beginning of a graceful stop. From then on each response closes its connection.
 func (a *API) Stop() { a.stop() }
 
-// Handles reports whether a request on the API port is for this API (SQS-1).
+// Handles reports whether a request on the API port is for this API (SQS-1). With security on, one that
+// has neither an action nor a signature is left to the native API, which asks for credentials (PIPE-3):
+// a health check of GET / may expect that 401.
 func (a *API) Handles(r *http.Request) bool {
 	if !a.config.Enabled {
 		return false
 	}
-	path, _ := httpserver.Target(r)
-	return path == "/" || queueInPath(path) != ""
+	if path, _ := httpserver.Target(r); path != "/" && queueInPath(path) == "" {
+		return false
+	}
+	return !a.secured || !namesNoAction(r) || sigv4.Present(r)
 }
 
 // ServeHTTP serves one request that Handles has accepted.

@@ -2,6 +2,7 @@ package rawjson
 
 import (
 	"encoding/base64"
+	"math/bits"
 	"unicode/utf8"
 )
 
@@ -23,7 +24,7 @@ func AppendString[T string | []byte](dst []byte, s T) []byte {
 		c := s[i]
 		if c < utf8.RuneSelf {
 			if plainInHTML(c) {
-				i++
+				i = skipPlain(s, i+1)
 				continue
 			}
 			dst = append(dst, s[from:i]...)
@@ -41,10 +42,28 @@ func AppendString[T string | []byte](dst []byte, s T) []byte {
 			from = i
 			continue
 		}
-		i++
+		i = skipPlain(s, i+1)
 	}
 	dst = append(dst, s[from:]...)
 	return append(dst, '"')
+}
+
+// skipPlain moves i past bytes that need no escape, eight at a time like Scanner.plain. It stops at
+// the first that may need one, or when fewer than eight are left.
+func skipPlain[T string | []byte](s T, i int) int {
+	for ; len(s)-i >= 8; i += 8 {
+		b := s[i : i+8]
+		x := uint64(b[0]) | uint64(b[1])<<8 | uint64(b[2])<<16 | uint64(b[3])<<24 |
+			uint64(b[4])<<32 | uint64(b[5])<<40 | uint64(b[6])<<48 | uint64(b[7])<<56
+		// '"' and '&' differ in one bit, and so do '<' and '>'.
+		quoteOrAmp, angle := (x|ones*('"'^'&'))^(ones*'&'), (x|ones*('<'^'>'))^(ones*'>')
+		slash, separator := x^(ones*'\\'), x^(ones*0xE2)
+		marks := ((x-ones*0x20)|(quoteOrAmp-ones)|(angle-ones)|(slash-ones))&^x | (separator-ones)&^separator
+		if marks &= tops; marks != 0 {
+			return i + bits.TrailingZeros64(marks)/8
+		}
+	}
+	return i
 }
 
 func plainInHTML(c byte) bool {

@@ -21,6 +21,12 @@ const (
 	portableNumberMax = 1000 // characters
 )
 
+// The lowest and the highest bit of each byte of a word.
+const (
+	ones = 0x0101010101010101
+	tops = 0x8080808080808080
+)
+
 var errNotJSON = errors.New("not JSON")
 
 // Error says what is wrong with a text, in the words of encoding/json.
@@ -307,10 +313,6 @@ func (s *Scanner) str() (raw []byte, escaped bool, err error) {
 // after the xor, leaves its top bit set, and false marks can only stand above a
 // true one, so the lowest mark is always right.
 func (s *Scanner) plain() {
-	const (
-		ones = 0x0101010101010101
-		tops = 0x8080808080808080
-	)
 	b, i := s.b, s.i
 	for i+8 <= len(b) {
 		x := binary.LittleEndian.Uint64(b[i:])

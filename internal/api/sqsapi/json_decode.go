@@ -102,6 +102,9 @@ func (d *jsonDecoder) members(name string, take func(key []byte) error) error {
 
 func (d *jsonDecoder) list(name string, s *shape, v reflect.Value) error {
 	s.makeEmpty(v)
+	if name == "Entries" {
+		v.Grow(batchEntriesMax) // one allocation instead of five
+	}
 	return d.Array(name, func() error {
 		if null, err := d.Null(); null {
 			return err

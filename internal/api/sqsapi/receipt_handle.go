@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"encoding/binary"
 	"hash"
+	"sync"
 
 	"github.com/narad-mq/narad/internal/base/model"
 )
@@ -35,17 +36,19 @@ func (r *receipt) expired(view *model.TopicView, now int64) bool {
 	return view.MaxAgeMS > 0 && now-r.sentAt >= view.MaxAgeMS
 }
 
-// receiptKeys are the keys of the MAC. The first signs, and each verifies.
-type receiptKeys [][]byte
+// receiptKeys are the keys of the MAC. The first signs, and each verifies. Each is a pool of
+// HMACs under that key, because making one costs more than using it.
+type receiptKeys []*sync.Pool
 
 // newReceiptKeys derives the keys from the cluster secret and the previous one, so that a handle is valid on
 // every node, after a restart and while the secret is changed, and no topic stores a key. A node without
 // security passes no secret: anybody may purge its queues, and the MAC only tells handles from other text.
 func newReceiptKeys(secret, previous string) receiptKeys {
-	derive := func(secret string) []byte {
+	derive := func(secret string) *sync.Pool {
 		mac := hmac.New(sha256.New, []byte(secret))
 		mac.Write([]byte("narad sqs receipt handle v1"))
-		return mac.Sum(nil)
+		key := mac.Sum(nil)
+		return &sync.Pool{New: func() any { return hmac.New(sha256.New, key) }}
 	}
 	if previous == "" {
 		return receiptKeys{derive(secret)}
@@ -56,9 +59,8 @@ func newReceiptKeys(secret, previous string) receiptKeys {
 // receiptCodec makes and reads the handles of one topic. It is not safe for concurrent use.
 type receiptCodec struct {
 	keys  receiptKeys
-	topic []byte    // its identity
-	mac   hash.Hash // under keys[0]
-	buf   []byte    // room for a handle's fields and a whole MAC
+	topic []byte // its identity
+	buf   []byte // room for a handle's fields and a whole MAC
 }
 
 // forTopic returns the codec of a topic. A restore gives it other handles, because offsets may be used again.
@@ -66,15 +68,17 @@ func (k receiptKeys) forTopic(t *model.Topic) receiptCodec {
 	const room = receiptFieldsBytes + sha256.Size
 	buf, id := make([]byte, room, room+32+len(t.Name)), t.ID.Bytes()
 	topic := append(append(append(buf[room:], id[:]...), t.RestoreID[:]...), t.Name...)
-	return receiptCodec{keys: k, topic: topic, mac: hmac.New(sha256.New, k[0]), buf: buf[:0:room]}
+	return receiptCodec{keys: k, topic: topic, buf: buf[:0:room]}
 }
 
 // sign appends the MAC to the fields, which lie in c.buf.
-func (c *receiptCodec) sign(mac hash.Hash, fields []byte) []byte {
+func (c *receiptCodec) sign(key *sync.Pool, fields []byte) []byte {
+	mac := key.Get().(hash.Hash)
 	mac.Write(fields)
 	mac.Write(c.topic)
 	signed := mac.Sum(fields)[:receiptBytes]
 	mac.Reset()
+	key.Put(mac)
 	return signed
 }
 
@@ -83,7 +87,7 @@ func (c *receiptCodec) encode(r receipt) string {
 	for _, n := range [...]int64{r.Offset, r.Nonce, r.receivedAt, r.sentAt} {
 		b = binary.BigEndian.AppendUint64(b, uint64(n))
 	}
-	return base64.RawURLEncoding.EncodeToString(c.sign(c.mac, b))
+	return base64.RawURLEncoding.EncodeToString(c.sign(c.keys[0], b))
 }
 
 // decode returns false for any text that encode has not made for this topic.
@@ -96,9 +100,8 @@ func (c *receiptCodec) decode(handle string) (r receipt, ok bool) {
 		return r, false
 	}
 	fields := append(c.buf, b[:receiptFieldsBytes]...)
-	ok = hmac.Equal(c.sign(c.mac, fields), b[:])
-	for _, key := range c.keys[1:] {
-		ok = ok || hmac.Equal(c.sign(hmac.New(sha256.New, key), fields), b[:])
+	for _, key := range c.keys {
+		ok = ok || hmac.Equal(c.sign(key, fields), b[:])
 	}
 	number := func(i int) int64 { return int64(binary.BigEndian.Uint64(b[5+8*i:])) }
 	r.Partition = int(int32(binary.BigEndian.Uint32(b[1:])))

@@ -1,6 +1,7 @@
 package sqsapi
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
@@ -50,8 +51,8 @@ func newReceiptKeys(secret, previous string) receiptKeys {
 		key := mac.Sum(nil)
 		return &sync.Pool{New: func() any { return hmac.New(sha256.New, key) }}
 	}
-	if previous == "" {
-		return receiptKeys{derive(secret)}
+	if secret == "" || previous == "" { // beside a real secret, the empty one would let anybody sign
+		return receiptKeys{derive(cmp.Or(secret, previous))}
 	}
 	return receiptKeys{derive(secret), derive(previous)}
 }

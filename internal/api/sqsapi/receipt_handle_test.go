@@ -47,6 +47,17 @@ func TestSQS108AHandleBelongsToItsTopicAndSecret(t *testing.T) {
 	}
 }
 
+// A single node can be started with the previous secret alone, which still opens its access keys.
+func TestSQS108OnlyAPreviousSecretSignsHandles(t *testing.T) {
+	secured, public := newReceiptKeys("", "secret").forTopic(&goldenTopic), newReceiptKeys("", "").forTopic(&goldenTopic)
+	if got := secured.encode(goldenReceipt); got != goldenHandle {
+		t.Errorf("encoded %s", got)
+	}
+	if _, ok := secured.decode(public.encode(goldenReceipt)); ok {
+		t.Error("a handle that anybody can make is valid")
+	}
+}
+
 func FuzzReceiptHandle(f *testing.F) {
 	f.Add(goldenHandle)
 	for i := range len(goldenHandle) {

@@ -1,6 +1,7 @@
 package sqs
 
 import (
+	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
@@ -67,5 +68,30 @@ func TestSQS71DeduplicationOutlivesACrash(t *testing.T) {
 		c.equal(sendIdentity(q.via(c).send("second", sendFIFO("other", "d"))), sent)
 		c.equal(sendIdentity(purged.via(c).send("second", sendFIFO("g", "d"))) == gone, false)
 		c.equal(purged.via(c).receiveOne(receiveVisible).str("Body"), "second")
+	})
+}
+
+// The node goes back to an earlier state of its volume, as a partition does when it is recovered from a replica that
+// is behind (RS-15). The next message gets the offset of the lost one.
+func TestSQS108AHandleOfALostMessageSparesTheNextAtItsOffset(t *testing.T) {
+	eachOn(t, setup{name: "default", single: true}, func(c *conn) {
+		n, c := receiveOwnNode(c)
+		q, earlier, group := c.newQueue(), c.TempDir(), obj{"MessageGroupId": "one-partition"}
+		c.equal(n.Stop(), 0)
+		c.equal(os.CopyFS(earlier, os.DirFS(n.Dir)), nil)
+		n.Start()
+		q = q.via(c.on(n))
+		q.send("lost", group)
+		lost := q.receiveOne(receiveVisible, receiveAll)
+		deadTick(c, lost.num("Attributes", "SentTimestamp"))
+		n.Kill()
+		n.Dir = earlier
+		n.Start()
+		q = q.via(c.on(n))
+		q.send("next", group)
+		q.delete(lost)
+		q.changeVisibility(lost, 3600).fails("InvalidParameterValue")
+		c.equal(q.attributes().num("ApproximateNumberOfMessages"), int64(1))
+		c.equal(q.receiveOne(receiveVisible).str("Body"), "next")
 	})
 }

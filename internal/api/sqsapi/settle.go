@@ -157,6 +157,9 @@ func (c *call) admitSettle(queueURL string, op model.SettleOp) (s settling, err 
 func (s *settling) prepare(e *settleEntry) (model.Settlement, receipt, error) {
 	r, ok := s.handles.decode(e.ReceiptHandle)
 	out := model.Settlement{Handle: r.Handle, Op: s.op, ByOffset: !s.view.Ordered(), Idempotent: s.op == model.Ack, TopicID: s.view.ID}
+	if out.ByOffset {
+		out.SentAt = r.sentAt
+	}
 	var err error
 	switch {
 	case e.ReceiptHandle == "":

@@ -52,6 +52,9 @@ type Settlement struct {
 	Reason string // why the message is nacked
 	// TopicID keeps a settlement without a nonce from reaching a later topic of the same name. "" = any.
 	TopicID Incarnation
+	// SentAt is the Message.SentAt of the delivery. It keeps a settlement by offset from reaching another
+	// message, which got the offset after the partition had lost messages (RS-15). 0 = any.
+	SentAt int64
 }
 
 // Settlements returns a settlement with the same op for each handle.
@@ -84,7 +87,7 @@ func (s Settlement) Check() error {
 		problem = "both dead and retry_after: a dead letter is not retried"
 	case s.ByOffset && s.Op != Ack && (s.Op != Extend || !s.Timed):
 		problem = "no nonce"
-	case s.Idempotent && s.Op != Ack, s.Renews < 0, s.Renews > 0 && (!s.ByOffset || s.Op != Extend):
+	case s.Idempotent && s.Op != Ack, s.SentAt != 0 && !s.ByOffset, s.Renews < 0, s.Renews > 0 && (!s.ByOffset || s.Op != Extend):
 		problem = "the fields of another operation"
 	default:
 		return nil

@@ -79,14 +79,15 @@ const (
 	detailByOffset
 	detailIdempotent
 	detailTarget // the topic's id and Renews follow the reason
-	detailsKnown = detailTimed | detailDead | detailByOffset | detailIdempotent | detailTarget
+	detailSent   // SentAt comes last
+	detailsKnown = detailTimed | detailDead | detailByOffset | detailIdempotent | detailTarget | detailSent
 )
 
 func (s settlement) detailed() bool { return !s.Plain() }
 
 func (s *settlement) appendDetails(e *noderpc.Encoder) {
 	var flags uint8
-	for bit, set := range [...]bool{s.Timed, s.Dead, s.ByOffset, s.Idempotent, s.TopicID != "" || s.Renews != 0} {
+	for bit, set := range [...]bool{s.Timed, s.Dead, s.ByOffset, s.Idempotent, s.TopicID != "" || s.Renews != 0, s.SentAt != 0} {
 		if set {
 			flags |= 1 << bit
 		}
@@ -98,6 +99,9 @@ func (s *settlement) appendDetails(e *noderpc.Encoder) {
 		e.AppendStr(string(s.TopicID))
 		e.AppendI32(s.Renews)
 	}
+	if flags&detailSent != 0 {
+		e.AppendI64(s.SentAt)
+	}
 }
 
 func (e *entry) decodeDetails(d *noderpc.Decoder) {
@@ -107,9 +111,12 @@ func (e *entry) decodeDetails(d *noderpc.Decoder) {
 	if flags&detailTarget != 0 {
 		e.TopicID, e.Renews = model.Incarnation(d.Str()), d.I32()
 	}
+	if flags&detailSent != 0 {
+		e.SentAt = d.I64()
+	}
 	switch {
 	case e.err != nil:
-	case flags&^detailsKnown != 0, flags&detailTarget != 0 && e.TopicID == "" && e.Renews == 0:
+	case flags&^detailsKnown != 0, flags&detailTarget != 0 && e.TopicID == "" && e.Renews == 0, flags&detailSent != 0 && e.SentAt == 0:
 		e.err = fmt.Errorf("%w: settlement with flags %#x", model.ErrInvalid, flags)
 	default:
 		e.err = e.Check()

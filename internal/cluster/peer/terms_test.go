@@ -54,7 +54,8 @@ func TestFMT26AnOlderLeaderAppliesNothingWithoutItsDetails(t *testing.T) {
 func TestSQS108TargetOfASettlementOnTheWire(t *testing.T) {
 	h := model.Handle{Partition: 1, Offset: 2, Nonce: 3}
 	for want, s := range map[string]model.Settlement{
-		"08" + "00000000" + "00000000": {Handle: h, Op: model.Ack, Idempotent: true},
+		"08" + "00000000" + "00000000":                      {Handle: h, Op: model.Ack, Idempotent: true},
+		"24" + "00000000" + "00000000" + "0000000000000009": {Handle: h, Op: model.Ack, ByOffset: true, SentAt: 9},
 		"15" + "000003e8" + "00000000" + "000000026162" + "00000007": {
 			Handle: h, Op: model.Extend, ByOffset: true, Timed: true, After: time.Second, Renews: 7, TopicID: "ab",
 		},

@@ -33,6 +33,24 @@ func TestSQS108IdempotentAckAndTheTopicsID(t *testing.T) {
 	wantErr(t, r.b.Settle(t.Context(), "t", ack), model.ErrNoLease)
 }
 
+func TestSQS108ASettlementByOffsetSparesAnotherMessageAtItsOffset(t *testing.T) {
+	r := newRig(t)
+	r.create(view("t", 3))
+	r.commit("t", 0, "a")
+	d := r.takeBriefly(t)[0]
+	ack := model.Settlement{Handle: d.Handle, Op: model.Ack, ByOffset: true, Idempotent: true, SentAt: d.SentAt() - 1}
+	hide := model.Settlement{Handle: d.Handle, Op: model.Extend, ByOffset: true, Timed: true, After: time.Hour, SentAt: ack.SentAt}
+	r.reopen()
+	wantErr(t, r.b.Settle(t.Context(), "t", ack), model.ErrNoLease)
+	wantErr(t, r.b.Settle(t.Context(), "t", hide), model.ErrNoLease)
+	r.one("t")
+	wantErr(t, r.b.Settle(t.Context(), "t", ack), model.ErrNoLease)
+	ack.SentAt = d.SentAt()
+	wantErr(t, r.b.Settle(t.Context(), "t", ack), nil)
+	r.reopen()
+	r.none("t")
+}
+
 func TestSQS75RenewAppliesOnlyToItsDelivery(t *testing.T) {
 	r := newRig(t)
 	r.create(view("t", 3))

@@ -20,6 +20,12 @@ func (t *Table) Lookup(offset int64) (e Entry, ok bool) {
 	return t.entry(offset), true
 }
 
+// OutlivedLease reports whether a handle names an unsettled record, but not its present lease.
+func (t *Table) OutlivedLease(h model.Handle) bool {
+	_, leased := t.find(h.Offset, h.Nonce)
+	return !leased && t.unsettled(h.Offset)
+}
+
 // Remove settles a record in any state. It returns false if the record was settled
 // already, or is beyond what Grow announced.
 func (t *Table) Remove(offset int64) (Event, bool) {

@@ -3,6 +3,7 @@ package partition
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/narad-mq/narad/internal/base/model"
@@ -41,6 +42,10 @@ func (p *Partition) Settle(ctx context.Context, req model.Settlement) error {
 	)
 	if !s.gone {
 		s.table.Grow(p.log.HighWatermark())
+		if req.SentAt != 0 && s.table.OutlivedLease(req.Handle) {
+			s.mu.Unlock()
+			return p.settleIfSameMessage(ctx, req)
+		}
 		ev, ok = s.table.Settle(p.opts.Now(), req)
 		if ev.Dirty {
 			s.tracked.Dirty() // must precede the return of EndQueue, after which the committer accepts no changes
@@ -65,6 +70,21 @@ func (p *Partition) Settle(ctx context.Context, req model.Settlement) error {
 		p.counters.Nacked.Inc()
 	}
 	return nil
+}
+
+// settleIfSameMessage settles by offset if the record is the one that was delivered. Otherwise that message
+// was lost, and its offset has been reused (RS-15).
+func (p *Partition) settleIfSameMessage(ctx context.Context, req model.Settlement) error {
+	r, err := p.log.Read(req.Handle.Offset)
+	switch _, aged := errors.AsType[*model.AgedOutError](err); {
+	case aged, errors.Is(err, model.ErrDamaged): // nobody will get this record
+	case err != nil:
+		return err
+	case new(p.message(&r)).SentAt() != req.SentAt:
+		return model.ErrNoLease
+	}
+	req.SentAt = 0
+	return p.Settle(ctx, req)
 }
 
 // lockToSettle takes the queue lock, or returns an error if this node may not

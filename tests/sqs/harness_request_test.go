@@ -17,6 +17,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/narad-mq/narad/internal/base/model"
 )
 
 type protocol string
@@ -54,12 +56,15 @@ var metadataActions = []string{
 // call calls an action. in has the members by their JSON names, for either protocol.
 func (c *conn) call(action string, in obj, edits ...func(*request)) (r *response) {
 	c.Helper()
-	c.eventually("a Raft leader", func() bool {
+	c.eventually("a Raft leader, or a slow commit", func() bool {
 		req := c.request(action, in)
 		for _, edit := range edits {
 			edit(req)
 		}
 		r = c.do(req)
+		if strings.Contains(r.message, model.ErrKeyUnsettled.Error()) { // a FIFO send to a slow disk; the retry stores nothing twice
+			return false
+		}
 		return r.code != "ServiceUnavailable" || !slices.Contains(metadataActions, action) || !c.server.hadElection()
 	})
 	return r

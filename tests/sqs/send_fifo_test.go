@@ -118,7 +118,7 @@ func TestSQS72SequenceNumbersRiseInTheOrderOfABatch(t *testing.T) {
 			}
 		}
 		for range 30 {
-			m := q.receiveOne(sendEverything)
+			m := q.receiveOne(sendEverything, receiveHidden)
 			group := m.str("Attributes", "MessageGroupId")
 			received[group] = append(received[group], m.str("Attributes", "SequenceNumber")+" "+m.str("MessageId"))
 			q.delete(m)
@@ -138,7 +138,7 @@ func TestSQS113TheDelayOfAFIFOQueueKeepsOrderAndSequenceNumbers(t *testing.T) {
 		second := sendIdentity(q.send("b", sendFIFO("g", "b")))
 		c.equal(sendIdentity(q.send("while it waits", sendFIFO("g", "a"))), first)
 		for _, want := range []string{first, second} {
-			m := q.receiveOne(sendEverything)
+			m := q.receiveOne(sendEverything, receiveHidden)
 			c.equal(time.Since(began) >= 2*time.Second-time.Millisecond, true)
 			c.equal(sendIdentity(m), want)
 			q.delete(m)

@@ -91,7 +91,7 @@ func (q *queue) sendStored() (n int64) {
 func (q *queue) sendReceiveAll(n int) []obj {
 	q.c.Helper()
 	q.c.equal(q.sendStored(), int64(n))
-	return q.receiveN(n, sendEverything)
+	return q.receiveN(n, sendEverything, receiveHidden)
 }
 
 // sendThroughDeath receives the only message of a queue whose visibility timeout is 0, lets it die, and receives it

@@ -148,6 +148,7 @@ func (p *probe) aside(s *server) {
 			p.Errorf("%s, which the checks ask, leads", m.ID)
 		}
 	}
+	p.newTopic(s) // the checks of access keys create none
 	names, _ := p.listAll(s)
 	seen := 0
 	for _, name := range names {

@@ -178,7 +178,9 @@ func (e *payloadError) Error() string {
 }
 
 // Is makes the error match model.ErrInvalid and ErrPayload.
-func (e *payloadError) Is(target error) bool { return target == model.ErrInvalid || target == ErrPayload }
+func (e *payloadError) Is(target error) bool {
+	return target == model.ErrInvalid || target == ErrPayload
+}
 
 func (e *payloadError) Unwrap() error { return e.cause }
 

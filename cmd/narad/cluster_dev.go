@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/narad-mq/narad/cmd/narad/internal/devcluster"
+	"github.com/narad-mq/narad/internal/api/console"
 )
 
 func clusterDev(r *app) *cobra.Command {
@@ -99,6 +100,7 @@ func devClusterBanner(w io.Writer, nodes []devcluster.Running, dir string, scrat
 		fmt.Fprintf(w, "  %s  http://%s  process %d\n", n.ID, n.Addr, n.PID)
 	}
 	first, last := nodes[0], nodes[len(nodes)-1]
+	fmt.Fprintf(w, "\nWeb console, on every node: http://%s%s\n", first.Addr, console.Path)
 	flag := ""
 	if first.Addr != defaultServer {
 		flag = " -s http://" + first.Addr

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/narad-mq/narad/internal/api/console"
 	"github.com/narad-mq/narad/internal/base/config"
 )
 
@@ -154,9 +155,11 @@ func devConfig(cfg *config.Config, port int, dataDir string, getenv func(string)
 
 func devBanner(w io.Writer, cfg *config.Config) {
 	url := "http://" + cfg.HTTP.Addr
-	fmt.Fprintf(w, `narad  dev mode: auth OFF, bound to loopback only
-
-  curl -X POST %[1]s/v1/topics -H 'Content-Type: application/json' -d '{"name":"orders"}'
+	fmt.Fprint(w, "narad  dev mode: auth OFF, bound to loopback only\n\n")
+	if cfg.Console.Enabled {
+		fmt.Fprintf(w, "Web console: %s%s\n\n", url, console.Path)
+	}
+	fmt.Fprintf(w, `  curl -X POST %[1]s/v1/topics -H 'Content-Type: application/json' -d '{"name":"orders"}'
   curl -X POST %[1]s/v1/topics/orders/produce -H 'Content-Type: application/json' -d '{"hello":"world"}'
   curl '%[1]s/v1/topics/orders/consume?wait=5s'
 

@@ -66,7 +66,7 @@ func (c *call) actionName() string {
 // is not checked, because the response reveals nothing.
 func (c *call) checkForm() error {
 	switch {
-	case namesNoAction(c.req):
+	case NamesNoAction(c.req):
 		return errNoAction
 	case !c.json:
 		return nil
@@ -79,9 +79,9 @@ func (c *call) checkForm() error {
 	return nil
 }
 
-// namesNoAction reports whether a request is no call of an action, whatever its body: a browser's
+// NamesNoAction reports whether a request is no call of an action, whatever its body: a browser's
 // GET /, for example. No SQS client misses such a request if another front end takes it.
-func namesNoAction(r *http.Request) bool {
+func NamesNoAction(r *http.Request) bool {
 	if r.Header[targetHeader] != nil || r.Method == http.MethodPost {
 		return false
 	}

@@ -101,7 +101,7 @@ func (a *API) Handles(r *http.Request) bool {
 	if path, _ := httpserver.Target(r); path != "/" && queueInPath(path) == "" {
 		return false
 	}
-	return !a.secured || !namesNoAction(r) || sigv4.Present(r)
+	return !a.secured || !NamesNoAction(r) || sigv4.Present(r)
 }
 
 // ServeHTTP serves one request that Handles has accepted.

@@ -17,6 +17,7 @@ type Config struct {
 	Fanout   Fanout
 	Remotes  Remotes
 	SQS      SQS
+	Console  Console
 	Log      Log
 	Metrics  Metrics
 	Security Security
@@ -124,6 +125,11 @@ type Remotes struct {
 	APIHopEncrypted bool     // something other than this node encrypts connections to its API
 }
 
+// Console configures the web console.
+type Console struct {
+	Enabled bool // serve it at /console/ on the API port
+}
+
 // Log is the node's own log.
 type Log struct {
 	Level  string
@@ -182,6 +188,7 @@ func Default() Config {
 		Fanout:   Fanout{MaxBatchRecords: 4096, MaxBatchBytes: 4 << 20, LingerMS: 25},
 		Remotes:  Remotes{AllowedPorts: []int{443}},
 		SQS:      SQS{Enabled: true, Region: "us-east-1", AccountID: "000000000000"},
+		Console:  Console{Enabled: true},
 		Log:      Log{Level: "info", Format: "json"},
 		Metrics:  Metrics{MaxBytes: 2_000_000},
 		Security: Security{Enabled: true},
@@ -253,6 +260,7 @@ func (c *Config) keys() []key {
 		{"sqs.public_url", "NARAD_SQS_PUBLIC_URL", &c.SQS.PublicURL},
 		{"sqs.region", "NARAD_SQS_REGION", &c.SQS.Region},
 		{"sqs.account_id", "NARAD_SQS_ACCOUNT_ID", &c.SQS.AccountID},
+		{"console.enabled", "NARAD_CONSOLE_ENABLED", &c.Console.Enabled},
 		{"log.level", "NARAD_LOG_LEVEL", &c.Log.Level},
 		{"log.format", "NARAD_LOG_FORMAT", &c.Log.Format},
 		{"metrics.max_bytes", "NARAD_METRICS_MAX_BYTES", &c.Metrics.MaxBytes},

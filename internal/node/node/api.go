@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"github.com/narad-mq/narad/internal/api/console"
 	"github.com/narad-mq/narad/internal/api/httpapi"
 	"github.com/narad-mq/narad/internal/api/httpserver"
 	"github.com/narad-mq/narad/internal/api/sqsapi"
@@ -36,7 +37,11 @@ func (n *Node) listen(context.Context) error {
 		return err
 	}
 	n.listeners = &listeners{log: n.log, clock: n.clk, fail: n.fail, cert: cert}
-	return n.listeners.open(apiPort{n.api, n.sqs}, n.cfg.HTTP, n.listenRPC)
+	port := apiPort{API: n.api, sqs: n.sqs}
+	if n.cfg.Console.Enabled {
+		port.console = console.New()
+	}
+	return n.listeners.open(port, n.cfg.HTTP, n.listenRPC)
 }
 
 // loadCertificate returns the API port's certificate, or nil without TLS.

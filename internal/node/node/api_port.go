@@ -3,6 +3,7 @@ package node
 import (
 	"net/http"
 
+	"github.com/narad-mq/narad/internal/api/console"
 	"github.com/narad-mq/narad/internal/api/httpapi"
 	"github.com/narad-mq/narad/internal/api/sqsapi"
 )
@@ -11,11 +12,14 @@ import (
 type apiPort struct {
 	*httpapi.API // takes whatever no other front end does
 	sqs          *sqsapi.API
+	console      *console.Console // nil = console.enabled is off
 }
 
 // ServeHTTP implements http.Handler.
 func (p apiPort) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch {
+	case p.console != nil && (console.Handles(r) || console.IsBrowserAtRoot(r) && sqsapi.NamesNoAction(r)):
+		p.console.ServeHTTP(w, r)
 	case p.sqs.Handles(r):
 		p.sqs.ServeHTTP(w, r)
 	default:

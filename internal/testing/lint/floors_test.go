@@ -28,6 +28,7 @@ var floors = map[string]floor{
 	"internal/node/preflight": {level: 6},
 	"internal/node/migrate":   {level: 6},
 	"internal/api/httpapi":    {level: 6, also: []string{"internal/service/admin", "internal/service/queue"}},
+	"internal/api/console":    {level: 6},
 	"internal/api/sqsapi":     {level: 6, also: []string{"internal/service/admin", "internal/service/queue"}},
 	"internal/service/admin":  {level: 6},
 	"internal/service/queue":  {level: 6},

@@ -460,7 +460,11 @@ func openAPI(p *probe) {
 		route = strings.NewReplacer("{partition}", "0", "/recover", "/recover?from=n1&accept_loss=true").Replace(route)
 		here := strings.NewReplacer("{topic}", topic, "{parent}", topic, "{child}", child, "{username}", s.user).Replace(route)
 		if responses["401"] != nil {
-			p.ask(s.anonymous(), here, "").is(401, textAuthRequired)
+			if route == "GET /v1/session" { // which needs no credentials, and rejects wrong ones (SES-4)
+				p.ask(s.anonymous(), here, "", "Authorization: Basic").is(401, textAuthRequired)
+			} else {
+				p.ask(s.anonymous(), here, "").is(401, textAuthRequired)
+			}
 			a := p.ask(locked.as(locked.user, unique()), here, "")
 			for tries := 0; a.status == 401 && tries < 5; tries++ { // the budget has filled a little meanwhile
 				a = p.ask(locked.as(locked.user, unique()), here, "")
@@ -473,7 +477,7 @@ func openAPI(p *probe) {
 		if responses["400"] != nil && d.at(op, "requestBody") == nil {
 			p.ask(s, here, long(8<<10)).is(400, "…takes no body…")
 		}
-		if responses["403"] != nil {
+		if responses["403"] != nil && route != "POST /v1/session" { // which needs no grant; SES-1 shows its 403
 			p.ask(nobody, here, bodies[route]).is(403, "")
 		}
 		if missing := strings.NewReplacer("{topic}", "missing", "{parent}", "missing", "{child}", "missing", "{username}", "missing").Replace(route); missing != route {

@@ -56,6 +56,7 @@ func checks() map[string]check {
 		messageChecks, pipelineChecks, commonChecks, limitChecks, healthChecks, topicChecks, produceChecks,
 		batchProduceChecks, consumeChecks, batchConsumeChecks, replayChecks, ackChecks, backlogChecks,
 		remoteChecks, accessChecks, accessKeyChecks, userChecks, schemaChecks, compatibilityChecks, linkChecks,
+		sessionChecks, consoleChecks,
 		deadLetterChecks,
 		remoteChildChecks,
 		keyChecks,

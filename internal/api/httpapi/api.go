@@ -209,7 +209,7 @@ func (a *API) reject(c *call, err error) {
 		c.resp.Header().Set("Retry-After", r.RetryAfter)
 	}
 	if r.Status == 401 {
-		c.resp.Header().Set("WWW-Authenticate", challenge)
+		c.resp.Header().Set("WWW-Authenticate", c.challenge())
 	}
 	if request.ClosesConnection(r) {
 		c.resp.Header().Set("Connection", "close")

@@ -14,7 +14,7 @@ type Authenticator interface {
 	Authenticate(ctx context.Context, authorization string) (*access.Caller, error)
 }
 
-// challenge is the header of every 401 (AUTH-2).
+// challenge is the header of a 401 (AUTH-2), unless the client uses sessions.
 const challenge = `Basic realm="narad"`
 
 // checkCurrent comes before every use of this node's metadata to authenticate a caller.
@@ -54,6 +54,8 @@ func (a *API) authenticate(c *call, r *route, ops bool, be *Backends) error {
 		return nil
 	case be == nil:
 		return request.ErrNotReady // the users are not known yet
+	case c.route.anonymous && c.req.Header["Authorization"] == nil:
+		return nil
 	}
 	caller, err := be.Auth.Authenticate(c.req.Context(), c.req.Header.Get("Authorization"))
 	if err != nil {

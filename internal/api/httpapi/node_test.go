@@ -142,7 +142,7 @@ func openNodeWith(t testing.TB, dir string, edit func(*config.HTTP), secured boo
 	})
 	n.be = parts{Backends{Auth: auth, Health: store}, admin.Options{
 		Directory: store, Schemas: store, Topics: manager, Links: manager, Children: n.fanout, Stats: n.router,
-		Users: store, Passwords: auth, Members: store,
+		Users: store, Passwords: auth, Sessions: auth, Members: store,
 	}}
 	n.be.Queue = queue.New(queue.Options{
 		Config: n.cfg, Directory: store, Ingress: in, Router: countedConsumes{n.router, &n.consuming}, Clock: clock.Real(), Logger: n.api.log,

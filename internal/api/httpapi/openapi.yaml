@@ -10,6 +10,7 @@ servers:
   - url: http://localhost:7942
 security:
   - basic: []
+  - session: []
 paths:
   /v1/topics:
     get:
@@ -1588,6 +1589,78 @@ paths:
           $ref: "#/components/responses/Failed"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /v1/session:
+    get:
+      operationId: getSession
+      summary: Describe the caller and its grants
+      description: Without an Authorization header the response is 200 too, with an empty username. It tells a client whether it has to sign in.
+      responses:
+        "200":
+          description: The caller.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Session"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    post:
+      operationId: signIn
+      summary: Exchange a password for a session token
+      description: The token is valid on every node for 12 hours, or until the user's password changes or the user is deleted. With security off the response is 412.
+      security:
+        - basic: []
+      parameters:
+        - $ref: "#/components/parameters/client"
+      responses:
+        "201":
+          description: The session, with its token.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Session"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "412":
+          $ref: "#/components/responses/Precondition"
+        "415":
+          $ref: "#/components/responses/MediaType"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+    delete:
+      operationId: signOut
+      summary: End the session whose token the request carries
+      description: The receiving node rejects the token until it restarts. Other nodes accept it until it expires, so discard it. To end all sessions of a user everywhere, change the password.
+      security:
+        - session: []
+      responses:
+        "204":
+          description: Signed out.
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
   /v1/remotes:
     get:
       operationId: listRemotes
@@ -2266,6 +2339,10 @@ components:
     basic:
       type: http
       scheme: basic
+    session:
+      type: http
+      scheme: bearer
+      description: A session token from POST /v1/session.
   parameters:
     client:
       name: X-Narad-Client
@@ -2740,6 +2817,7 @@ components:
             - unsupported_content_encoding
             - authentication_required
             - invalid_credentials
+            - session_ended
             - forbidden
             - too_many_failed_attempts
             - authentication_busy
@@ -4178,6 +4256,32 @@ components:
           type: array
           items:
             $ref: "#/components/schemas/AccessKey"
+    Session:
+      type: object
+      required: [security_enabled, username, admin, grants]
+      properties:
+        token:
+          type: string
+          description: Only in the response to a sign-in. Send it in the Authorization header, after the word Bearer.
+        security_enabled:
+          type: boolean
+        username:
+          type: string
+          description: Empty without credentials, and with security off.
+        admin:
+          type: boolean
+          description: The caller may do everything. Always true with security off.
+        root:
+          type: boolean
+          description: Present for the root admin.
+        grants:
+          type: array
+          items:
+            $ref: "#/components/schemas/Grant"
+        expires_at_ms:
+          type: integer
+          format: int64
+          description: When the session expires, in Unix milliseconds. Absent without a session token.
     User:
       type: object
       required: [username, created_at_ms, updated_at_ms]

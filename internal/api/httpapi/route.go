@@ -19,6 +19,8 @@ type route struct {
 	strict bool // no parameter is ignored: the route would destroy or skip more messages than was meant (BODY-9)
 	noHead bool // the handler rejects HEAD, after its other checks
 	ops    bool // about the process itself: served from its start, with nil Backends, and on the metrics listener too
+
+	anonymous bool // also served without an Authorization header, with a nil caller
 }
 
 const metricsPath = "/metrics"
@@ -63,6 +65,10 @@ var routes = [...]route{
 	{method: "POST", path: "/v1/users/{username}/access-keys", op: "create access key", handle: (*API).createAccessKey, body: jsonBody},
 	{method: "GET", path: "/v1/users/{username}/access-keys", op: "list access keys", handle: (*API).listAccessKeys},
 	{method: "DELETE", path: "/v1/users/{username}/access-keys/{id}", op: "delete access key", handle: (*API).deleteAccessKey},
+
+	{method: "GET", path: "/v1/session", op: "get session", handle: (*API).getSession, anonymous: true},
+	{method: "POST", path: "/v1/session", op: "sign in", handle: (*API).signIn},
+	{method: "DELETE", path: "/v1/session", op: "sign out", handle: (*API).signOut},
 
 	{method: "POST", path: "/v1/remotes", op: "create remote", handle: (*API).createRemote, body: jsonBody},
 	{method: "GET", path: "/v1/remotes", op: "list remotes", handle: (*API).listRemotes, params: []string{"nodes"}},

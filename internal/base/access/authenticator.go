@@ -51,6 +51,9 @@ type Options struct {
 	Logger   *slog.Logger
 	Registry prometheus.Registerer // nil = unregistered
 	Cost     int                   // bcrypt cost of new hashes; 0 = DefaultCost
+
+	// ClusterSecret signs session tokens; "" = a random one. PreviousSecret, if set, only verifies them.
+	ClusterSecret, PreviousSecret string
 }
 
 // Authenticator checks credentials of one node. Safe for concurrent use. It has no
@@ -65,6 +68,9 @@ type Authenticator struct {
 	verifier *verifier
 	hashing  chan struct{} // holds a token per password being hashed
 	scratch  sync.Pool     // *scratch
+
+	tokenKeys []tokenKey
+	signedOut signedOut
 
 	throttled *telemetry.Limiter
 	exhausted *telemetry.Limiter
@@ -88,6 +94,7 @@ func New(o Options) *Authenticator {
 	a := &Authenticator{
 		users: o.Users, clock: o.Clock, log: o.Logger, start: o.Clock.Now(), cost: o.Cost,
 		cache: newCache(), hashing: make(chan struct{}, hashingSlots),
+		tokenKeys: newTokenKeys(o.ClusterSecret, o.PreviousSecret),
 		throttled: telemetry.NewLimiter(o.Clock, throttledPeriod),
 		exhausted: telemetry.NewLimiter(o.Clock, exhaustedPeriod),
 		failing:   telemetry.NewLimiter(o.Clock, storePeriod),
@@ -108,12 +115,16 @@ func (a *Authenticator) Close() error {
 // *model.AuthThrottledError and model.ErrAuthBusy (429), model.ErrAuthUnavailable (500), model.ErrUsersUnknown and
 // model.ErrShuttingDown (503), or the error of ctx if the client has gone; its check then continues.
 //
-// For a cached credential it takes well under a microsecond and allocates nothing.
+// The header has a password or a session token. For a cached password it takes well under a microsecond and
+// allocates nothing.
 func (a *Authenticator) Authenticate(ctx context.Context, header string) (*Caller, error) {
 	s := a.scratch.Get().(*scratch)
 	defer a.release(s)
 	cred, err := s.parseBasic(header)
 	if err != nil {
+		if text, ok := SessionToken(header); ok {
+			return a.resumeSession(text)
+		}
 		return nil, err
 	}
 	return a.verify(ctx, s, cred)

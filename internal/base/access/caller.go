@@ -17,6 +17,7 @@ type Caller struct {
 	consume  []string
 	read     []string // includes the patterns of consume
 	create   []string
+	session  *token // nil unless the request carried a session token
 }
 
 // NewCaller returns a caller with a user's permissions.

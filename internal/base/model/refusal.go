@@ -46,6 +46,7 @@ var refusals = [...]refusalRow{
 	{is: ErrForbidden, status: 403, code: "forbidden", own: true},
 	{is: CredentialsRequired, status: 401, code: "authentication_required"},
 	{is: CredentialsInvalid, status: 401, code: "invalid_credentials"},
+	{is: SessionEnded, status: 401, code: "session_ended"},
 	{is: ErrAuthThrottled, status: 429, code: "too_many_failed_attempts"},
 	{is: ErrAuthBusy, status: 429, code: "authentication_busy", retryAfter: "1"},
 	{is: ErrOffsetGone, status: 410, code: "offset_aged_out", own: true},

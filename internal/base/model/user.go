@@ -61,10 +61,11 @@ var (
 // its text.
 type Unauthenticated string
 
-// The cases of AUTH-2 and AUTH-3.
+// The cases of AUTH-2, AUTH-3 and SES-3.
 const (
 	CredentialsRequired Unauthenticated = "authentication required"
 	CredentialsInvalid  Unauthenticated = "invalid credentials"
+	SessionEnded        Unauthenticated = "the session has expired or was ended; sign in again"
 )
 
 func (e Unauthenticated) Error() string { return string(e) }

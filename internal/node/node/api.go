@@ -64,7 +64,10 @@ func (n *Node) loadCertificate() (*httpserver.Certificate, error) {
 // openAccess starts the authenticator. On a secured node it also creates the first user,
 // in the background if the leader is not known yet.
 func (n *Node) openAccess(context.Context) error {
-	n.auth = access.New(access.Options{Users: n.store, Clock: n.clk, Logger: n.log, Registry: n.reg})
+	n.auth = access.New(access.Options{
+		Users: n.store, Clock: n.clk, Logger: n.log, Registry: n.reg,
+		ClusterSecret: n.secrets.Cluster, PreviousSecret: n.secrets.PreviousCluster,
+	})
 	if !n.cfg.Security.Enabled {
 		return nil
 	}
@@ -111,7 +114,7 @@ func (n *Node) openRoutes(context.Context) error {
 	n.backups = n.newBackups()
 	n.admin = admin.New(admin.Options{
 		Directory: n.store, Schemas: n.store, Topics: manager, Links: manager, Children: n.fanout, Stats: n.router,
-		Users: n.store, Passwords: n.auth, Remotes: n.remotes,
+		Users: n.store, Passwords: n.auth, Sessions: n.auth, Remotes: n.remotes,
 		Members: roster{n.store}, Nodes: n, Duties: duties{n.members, n.controller}, Leader: n.members,
 		FormatHeldBack: n.formatHeldBack,
 		AccessKeys:     admin.AccessKeys{Sealer: n.keySealer(), Holders: n.store.AccessKeyHolders, RequireFormat: n.RequireFormat},

@@ -33,6 +33,7 @@ type Options struct {
 	Stats     Stats
 	Users     UserStore
 	Passwords Passwords
+	Sessions  Sessions
 	Remotes   *remote.Registry
 	Members   Members
 	Nodes     Nodes

@@ -69,7 +69,7 @@ export function watch(page, load, view, { header, intervalMs, region = page.root
   /** @type {unknown} */
   let failure;
   let loadedAt = 0;
-  const live = { data: /** @type {T | undefined} */ (undefined), redraw, refresh: () => poller.refresh() };
+  const live = { data: /** @type {T | undefined} */ (undefined), stale: false, redraw, refresh: () => poller.refresh() };
 
   function redraw() {
     if (page.signal.aborted) return;
@@ -77,6 +77,7 @@ export function watch(page, load, view, { header, intervalMs, region = page.root
     // The shell has its own notice for a lost connection.
     const disconnected = failure instanceof ApiError && failure.kind !== "http";
     const stale = failure !== undefined && data !== undefined;
+    live.stale = stale;
     render(
       region,
       header?.(),

@@ -4,7 +4,7 @@ import { get } from "../lib/api.js";
 import { h } from "../lib/dom.js";
 import { formatTime, plural } from "../lib/format.js";
 import { watch } from "../lib/poll.js";
-import { currentUser, isAdmin } from "../lib/session.js";
+import { currentUser } from "../lib/session.js";
 import { badge, button, card, emptyState, notice, pageHeader, pager, table } from "../lib/ui.js";
 import { changePassword, createUser, deleteUser, editGrants, isSelf, mayActAs } from "./users/account.js";
 import { grantSummary, hasAdminGrant } from "./users/grants.js";
@@ -21,21 +21,20 @@ export function mount(page) {
   let search = page.query.get("q") ?? "";
   let offset = 0;
 
-  /** @type {(signal: AbortSignal) => Promise<User[] | null>} */
-  const load = async (signal) => (isAdmin() ? get("/v1/users", { signal }) : null);
+  /** @type {(signal: AbortSignal) => Promise<User[]>} */
+  const load = (signal) => get("/v1/users", { signal });
   const live = watch(page, load, view, { header });
 
   function header() {
     return pageHeader({
       title: "Users",
       subtitle: "Who may use this server, and on which topics.",
-      actions: isAdmin() && button("Create user", () => createUser().then(live.refresh), { kind: "primary", icon: "plus" }),
+      actions: button("Create user", () => createUser().then(live.refresh), { kind: "primary", icon: "plus" }),
     });
   }
 
-  /** @param {User[] | null} users */
+  /** @param {User[]} users */
   function view(users) {
-    if (!users) return notice("warn", "Not allowed", "Only admins can see and change users.");
     return [!currentUser().securityEnabled && securityOffNotice(), users.length === 0 ? card(null, emptyState("No users")) : list(users)];
   }
 

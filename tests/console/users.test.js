@@ -158,8 +158,8 @@ test("an admin who is not root is offered only what the server allows", async (t
   await waitForPage(page);
   const offered = (name) => row(page, name).getByRole("button").allTextContents();
   assert.deepEqual(await offered("admin"), ["Access keys"]);
-  assert.deepEqual(await offered("ops"), ["Password", "Access keys"]);
-  assert.deepEqual(await offered("oncall"), ["Grants", "Password", "Access keys", "Delete"]);
+  assert.deepEqual(await offered("ops"), ["Access keys", "Password"]);
+  assert.deepEqual(await offered("oncall"), ["Access keys", "Password", "Grants", "Delete"]);
 
   const keys = await open(page, "Access keys of admin");
   await keys.getByText("No access keys").waitFor();

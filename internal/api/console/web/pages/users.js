@@ -25,6 +25,7 @@ export function mount(page) {
   const load = (signal) => get("/v1/users", { signal });
   const live = watch(page, load, view, { header });
 
+  /** @returns {HTMLElement} */
   function header() {
     return pageHeader({
       title: "Users",
@@ -58,9 +59,9 @@ export function mount(page) {
           key: (user) => user.username,
           empty: "No user has such a name",
           columns: [
-            { label: "User", cell: nameCell },
+            { label: "User", class: "user-name", cell: nameCell },
             { label: "Grants", class: "user-grants", cell: grantSummary },
-            { label: "Changed", class: "nowrap", cell: (user) => h("span", { class: "muted" }, formatTime(user.updated_at_ms)) },
+            { label: "Changed", class: "nowrap user-changed", cell: (user) => h("span", { class: "muted" }, formatTime(user.updated_at_ms)) },
             { label: "Actions", class: "user-actions", hideLabel: true, cell: actionsCell },
           ],
         }),
@@ -84,17 +85,17 @@ export function mount(page) {
 
   /** @param {User} user */
   function actionsCell(user) {
-    /** @type {(text: string, label: string, run: (user: User) => Promise<void>) => HTMLElement} */
-    const action = (text, label, run) => button(text, () => run(user).then(live.refresh), { kind: "quiet", small: true, label });
+    /** @type {(text: string, label: string, run: (user: User) => Promise<void>, kind?: "danger") => HTMLElement} */
+    const action = (text, label, run, kind) => button(text, () => run(user).then(live.refresh), { kind, small: true, label });
     const name = user.username;
     const changeable = !user.root && !isSelf(user);
     return h(
       "div",
       { class: "row" },
-      changeable && action("Grants", `Grants of ${name}`, editGrants),
-      mayActAs(user) && action("Password", `Password of ${name}`, changePassword),
       currentUser().securityEnabled && action("Access keys", `Access keys of ${name}`, manageAccessKeys),
-      changeable && action("Delete", `Delete ${name}`, deleteUser),
+      mayActAs(user) && action("Password", `Password of ${name}`, changePassword),
+      changeable && action("Grants", `Grants of ${name}`, editGrants),
+      changeable && action("Delete", `Delete ${name}`, deleteUser, "danger"),
     );
   }
 }

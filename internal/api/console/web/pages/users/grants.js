@@ -9,8 +9,8 @@ import { checkbox, field } from "../../lib/ui.js";
 const ACTIONS = [
   { action: "produce", label: "Produce", allows: "Send and cancel messages." },
   { action: "consume", label: "Consume", allows: "Lease, ack and nack messages. Includes Read." },
-  { action: "read", label: "Read", allows: "Peek at and replay messages without consuming them." },
-  { action: "create", label: "Create", allows: "Create topics, and then alter, purge and delete them." },
+  { action: "read", label: "Read", allows: "Peek at and replay messages." },
+  { action: "create", label: "Create", allows: "Create topics, and manage those topics." },
 ];
 
 const MAX_SHOWN_PATTERNS = 8;

@@ -38,6 +38,13 @@ type Blocker struct {
 	Message string `json:"message"`
 }
 
+// DiskSpace describes the file system of a node's data directory.
+type DiskSpace struct {
+	FreeBytes  uint64 `json:"free_bytes"`
+	TotalBytes uint64 `json:"total_bytes"`
+	Low        bool   `json:"low,omitempty"` // the node rejects messages for lack of space
+}
+
 // NodeStatus is a node's report on its own state.
 type NodeStatus struct {
 	Node            string     `json:"node"`
@@ -45,6 +52,7 @@ type NodeStatus struct {
 	ProduceInFlight int        `json:"produce_in_flight"`
 	DispatchBacklog int64      `json:"dispatch_backlog"` // accepted messages that are not yet committed to a partition
 	Quarantine      Quarantine `json:"quarantine"`
+	Disk            *DiskSpace `json:"disk,omitempty"` // nil if the node runs an older release
 
 	// Moves are the moves to this node.
 	//

@@ -65,6 +65,7 @@ func checks() map[string]check {
 		retryChecks,
 		orderChecks,
 		schedulingChecks,
+		statsChecks,
 	} {
 		for id, c := range part {
 			if all[id] != nil {

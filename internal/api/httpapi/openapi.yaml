@@ -194,6 +194,96 @@ paths:
           $ref: "#/components/responses/Failed"
         "503":
           $ref: "#/components/responses/Unavailable"
+  /v1/stats:
+    get:
+      operationId: getStats
+      summary: Get totals, and the depth and rates of a searched and sorted page of topics
+      parameters:
+        - name: search
+          in: query
+          description: A part of the name, in any case.
+          schema:
+            type: string
+        - name: filter
+          in: query
+          description: Only topics with ready messages that are not dead-letter topics (waiting), topics with dead letters (dead), or dead-letter topics.
+          schema:
+            type: string
+            enum: [waiting, dead, dead_letter_topics]
+        - name: sort
+          in: query
+          description: The figure to sort by. Ties are sorted by name.
+          schema:
+            type: string
+            enum: [name, ready, leased, delayed, dead, oldest, produced, delivered, acked]
+            default: name
+        - name: order
+          in: query
+          description: The default is asc for names and desc for figures.
+          schema:
+            type: string
+            enum: [asc, desc]
+        - name: limit
+          in: query
+          description: Page size. With 0 the response has only totals.
+          schema:
+            type: integer
+            format: int32
+            minimum: 0
+            maximum: 200
+            default: 50
+        - name: offset
+          in: query
+          description: The number of topics to skip.
+          schema:
+            type: integer
+            format: int32
+            minimum: 0
+            default: 0
+      responses:
+        "200":
+          description: The figures of the topics that the caller may read, for the whole cluster.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/Stats"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
+  /v1/topics/{topic}/stats:
+    parameters:
+      - $ref: "#/components/parameters/topic"
+    get:
+      operationId: getTopicStats
+      summary: Get a topic's depth and rates, with their last 10 minutes
+      responses:
+        "200":
+          description: The figures for the whole cluster.
+          content:
+            application/json:
+              schema:
+                $ref: "#/components/schemas/TopicStats"
+        "400":
+          $ref: "#/components/responses/Refused"
+        "401":
+          $ref: "#/components/responses/Unauthorized"
+        "403":
+          $ref: "#/components/responses/Forbidden"
+        "404":
+          $ref: "#/components/responses/NotFound"
+        "429":
+          $ref: "#/components/responses/TryLater"
+        "500":
+          $ref: "#/components/responses/Failed"
+        "503":
+          $ref: "#/components/responses/Unavailable"
   /v1/topics/{topic}/schema:
     parameters:
       - $ref: "#/components/parameters/topic"
@@ -2658,7 +2748,7 @@ components:
           description: Number of follower replicas, which are those of partitions that other members lead.
     NodeStatus:
       type: object
-      description: With detail, the member's report on its own state. Its moves field is deprecated; use listMoves.
+      description: With detail, the member's report on its own state. Its disk field has free_bytes, total_bytes and, while the member rejects messages for lack of space, low. Its moves field is deprecated; use listMoves.
     Forgotten:
       type: object
       required: [id, voter]
@@ -3279,6 +3369,203 @@ components:
           type: integer
           format: int64
           description: Messages that are accepted but not yet visible to consumers. Reported only for a whole topic, and omitted if 0.
+    Stats:
+      type: object
+      required: [time_ms, step_ms, totals, matched, topics, partial, missing]
+      properties:
+        time_ms:
+          type: integer
+          format: int64
+          description: When the nodes were asked, in Unix milliseconds.
+        step_ms:
+          type: integer
+          format: int64
+          description: The time between two points of a series.
+        totals:
+          $ref: "#/components/schemas/StatsTotals"
+        matched:
+          type: integer
+          format: int64
+          description: The number of topics that pass search and filter.
+        topics:
+          type: array
+          items:
+            $ref: "#/components/schemas/StatsRow"
+        partial:
+          type: boolean
+          description: A partition of a topic that the caller may read is not counted.
+        missing:
+          type: array
+          items:
+            $ref: "#/components/schemas/MissingNode"
+          description: Members whose figures are missing. A caller who is not an admin sees only leaders of topics that the caller may read.
+    StatsTotals:
+      type: object
+      description: Of all topics that the caller may read, whatever search and filter say. Messages in dead-letter topics count only as dead.
+      required: [topics, ready, leased, delayed, dead, oldest_ready_age_ms, rates, spark]
+      properties:
+        topics:
+          type: integer
+          format: int64
+        ready:
+          type: integer
+          format: int64
+        leased:
+          type: integer
+          format: int64
+        delayed:
+          type: integer
+          format: int64
+        dead:
+          type: integer
+          format: int64
+        oldest_ready_age_ms:
+          type: integer
+          format: int64
+        rates:
+          $ref: "#/components/schemas/Rates"
+        spark:
+          $ref: "#/components/schemas/RateSeries"
+    StatsRow:
+      type: object
+      description: The figures of a topic. Only a page has spark, and only for topics with traffic in the last 2 minutes.
+      required: [name, ready, leased, delayed, oldest_ready_age_ms, rates]
+      properties:
+        name:
+          type: string
+        ready:
+          type: integer
+          format: int64
+        leased:
+          type: integer
+          format: int64
+        delayed:
+          type: integer
+          format: int64
+        oldest_ready_age_ms:
+          type: integer
+          format: int64
+        blocked_by:
+          type: string
+          description: The setting that holds ready messages back.
+        rates:
+          $ref: "#/components/schemas/Rates"
+        partial:
+          type: boolean
+          description: A partition of the topic or of its dead-letter topic is not counted.
+        dead:
+          type: integer
+          format: int64
+          description: The messages in its dead-letter topic, or 0 without one. Absent if the caller may not read that topic.
+        dead_letter_topic:
+          type: string
+        is_dead_letter_topic:
+          type: boolean
+        paused:
+          type: boolean
+        parent:
+          type: string
+        remote:
+          type: boolean
+          description: It is a remote child, which has no figures here.
+        redriven:
+          type: boolean
+          description: It has redrive tasks, running or not.
+        spark:
+          $ref: "#/components/schemas/RateSeries"
+    TopicStats:
+      allOf:
+        - $ref: "#/components/schemas/StatsRow"
+        - type: object
+          required: [time_ms, step_ms, missing, history]
+          properties:
+            time_ms:
+              type: integer
+              format: int64
+              description: When the nodes were asked, in Unix milliseconds.
+            step_ms:
+              type: integer
+              format: int64
+              description: The time between two points of a series.
+            missing:
+              type: array
+              items:
+                $ref: "#/components/schemas/MissingNode"
+              description: Members whose figures are missing. A caller who is not an admin sees only leaders of topics that the caller may read.
+            history:
+              $ref: "#/components/schemas/TopicHistory"
+    TopicHistory:
+      type: object
+      description: 120 points, oldest first. Point i covers the step that begins at start_ms + i * step_ms, and the last one is the present.
+      required: [start_ms, ready, leased, delayed, produced, delivered, acked]
+      properties:
+        start_ms:
+          type: integer
+          format: int64
+        ready:
+          type: array
+          items:
+            type: integer
+            format: int64
+        leased:
+          type: array
+          items:
+            type: integer
+            format: int64
+        delayed:
+          type: array
+          items:
+            type: integer
+            format: int64
+        produced:
+          type: array
+          items:
+            type: number
+        delivered:
+          type: array
+          items:
+            type: number
+        acked:
+          type: array
+          items:
+            type: number
+    Rates:
+      type: object
+      description: Messages per second over the last 5 to 10 s.
+      required: [produced, delivered, acked]
+      properties:
+        produced:
+          type: number
+        delivered:
+          type: number
+        acked:
+          type: number
+    RateSeries:
+      type: object
+      description: Messages per second in 24 steps, oldest first. The last point is the current rate.
+      required: [produced, delivered, acked]
+      properties:
+        produced:
+          type: array
+          items:
+            type: number
+        delivered:
+          type: array
+          items:
+            type: number
+        acked:
+          type: array
+          items:
+            type: number
+    MissingNode:
+      type: object
+      required: [node, reason]
+      properties:
+        node:
+          type: string
+        reason:
+          type: string
+          description: One of dead, unreachable and no_rates (the member runs an older release).
     PeekPage:
       type: object
       required: [messages, next]

@@ -39,6 +39,8 @@ var routes = [...]route{
 	{method: "GET", path: "/v1/topics/{topic}", op: "get topic", handle: (*API).getTopic, params: []string{"partition"}},
 	{method: "PATCH", path: "/v1/topics/{topic}", op: "alter topic", handle: (*API).alterTopic, body: jsonBody},
 	{method: "DELETE", path: "/v1/topics/{topic}", op: "delete topic", handle: (*API).deleteTopic, params: []string{"force"}, strict: true},
+	{method: "GET", path: "/v1/stats", op: "get stats", handle: (*API).getStats, params: []string{"search", "filter", "sort", "order", "limit", "offset"}},
+	{method: "GET", path: "/v1/topics/{topic}/stats", op: "get topic stats", handle: (*API).getTopicStats},
 	{method: "GET", path: "/v1/topics/{topic}/schema", op: "get schema", handle: (*API).getSchema},
 	{method: "GET", path: "/v1/topics/{topic}/messages", op: "peek", handle: (*API).peek, params: []string{"state", "after", "limit", "preview_bytes", "partition"}},
 	{method: "DELETE", path: "/v1/topics/{topic}/messages", op: "cancel", handle: (*API).cancel, params: []string{"idempotency_key", "key"}, strict: true},

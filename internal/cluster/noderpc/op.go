@@ -66,10 +66,11 @@ const (
 	OpCancel              Op = 65
 	OpChangeQueue         Op = 66
 	OpAccessKey           Op = 67
+	OpTopicStats          Op = 68
 )
 
 // opCount is one past the highest operation.
-const opCount = 68
+const opCount = 69
 
 // opNames are the metric labels, by operation.
 var opNames = [opCount]string{
@@ -89,7 +90,7 @@ var opNames = [opCount]string{
 	OpRelease: "release", OpCopy: "copy", OpChangeReplicas: "change_replicas",
 	OpRebalance: "rebalance", OpDecommission: "decommission", OpFind: "find", OpAcceptForwarded: "take_on",
 	OpChangePartition: "change_partition", OpUnreachable: "unreachable", OpPending: "pending", OpRaiseFormat: "raise_format",
-	OpRedrive: "redrive", OpChangeQueue: "change_queue",
+	OpRedrive: "redrive", OpChangeQueue: "change_queue", OpTopicStats: "topic_stats",
 	OpReadBacklog: "read_backlog", OpReadExtent: "read_extent", OpReadFrames: "read_frames", OpReadCopy: "read_copy",
 }
 

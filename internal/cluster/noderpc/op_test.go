@@ -15,7 +15,7 @@ func TestOpNames(t *testing.T) {
 		"token_notify", "ack_batch", "node_status", "forget_server", "remote_write", "remote_check", "release", "copy", "change_replicas",
 		"rebalance", "decommission", "find", "take_on", "change_partition", 46: "peek", "offset_at", "purge_queue", "seek",
 		52: "read_backlog", "read_extent", "read_frames", "read_copy",
-		56: "pause_child", "resume_child", "skip_record", "count_backlog", "unreachable", "pending", "raise_format", "commit_once", "redrive", "cancel", "change_queue", "access_key"}
+		56: "pause_child", "resume_child", "skip_record", "count_backlog", "unreachable", "pending", "raise_format", "commit_once", "redrive", "cancel", "change_queue", "access_key", "topic_stats"}
 	if len(want) != opCount {
 		t.Fatalf("%d operations, want %d", opCount-1, len(want)-1)
 	}

@@ -22,6 +22,14 @@ type NodeStatus struct {
 	ProduceInFlight int        `json:"produce_in_flight"`
 	DispatchBacklog int64      `json:"dispatch_backlog"` // records
 	Quarantine      Quarantine `json:"quarantine"`
+	Disk            *DiskSpace `json:"disk,omitempty"` // nil if it cannot be read
+}
+
+// DiskSpace describes the file system of a node's data directory.
+type DiskSpace struct {
+	FreeBytes  uint64 `json:"free_bytes"`
+	TotalBytes uint64 `json:"total_bytes"`
+	Low        bool   `json:"low,omitempty"` // the node rejects messages for lack of space
 }
 
 // Quarantine lists the data that a node has quarantined and never serves.

@@ -113,7 +113,7 @@ func (n *Node) openRoutes(context.Context) error {
 	n.poller = n.startPoller()
 	n.backups = n.newBackups()
 	n.admin = admin.New(admin.Options{
-		Directory: n.store, Schemas: n.store, Topics: manager, Links: manager, Children: n.fanout, Stats: n.router,
+		Directory: n.store, Schemas: n.store, Topics: manager, Links: manager, Children: n.fanout, Stats: n.router, Figures: n.figures,
 		Users: n.store, Passwords: n.auth, Sessions: n.auth, Remotes: n.remotes,
 		Members: roster{n.store}, Nodes: n, Duties: duties{n.members, n.controller}, Leader: n.members,
 		FormatHeldBack: n.formatHeldBack,

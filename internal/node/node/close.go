@@ -51,6 +51,7 @@ func (n *Node) Close() error {
 	}
 	closePart(&c, "stop serving other nodes", n.rpcServer) // releases messages that other nodes leased but did not receive
 	closePart(&c, "stop moving dead letters", n.deadLetters)
+	closePart(&c, "stop collecting statistics", n.figures)
 	closePart(&c, "stop routing", n.router)
 	closePart(&c, "stop purge broadcasts", n.purges)
 	closePart(&c, "stop fan-out", n.fanout) // commits in flight end before their logs close

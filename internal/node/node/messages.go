@@ -20,6 +20,7 @@ import (
 	"github.com/narad-mq/narad/internal/queue/reclaim"
 	"github.com/narad-mq/narad/internal/queue/replica"
 	"github.com/narad-mq/narad/internal/queue/router"
+	"github.com/narad-mq/narad/internal/queue/stats"
 	"github.com/narad-mq/narad/internal/remote/sender"
 	"github.com/narad-mq/narad/internal/service/topics"
 	"github.com/narad-mq/narad/internal/storage/commitlog"
@@ -101,7 +102,7 @@ func (n *Node) openBroker(context.Context) error {
 	})
 	n.broker, err = broker.Open(broker.Options{
 		FS: disk.OS{}, DataDir: n.dataDir(), Node: n.cfg.Cluster.NodeID, Volume: n.dir.Instance, Topics: n.store, Replicas: n.copies,
-		Clock: n.clk, Logger: n.log, Registry: n.reg, Codec: codec, Memory: n.memory, Format: n.Format,
+		Clock: n.clk, Logger: n.log, Registry: n.reg, Codec: codec, Memory: n.memory, Format: n.Format, History: true,
 		IdleEviction:   time.Duration(s.IdleLogEvictionMS) * time.Millisecond,
 		ColdWalk:       time.Duration(s.ColdRetentionWalkMS) * time.Millisecond,
 		OffsetInterval: time.Duration(s.OffsetCommitIntervalMS) * time.Millisecond,
@@ -134,6 +135,9 @@ func (n *Node) openRouter(context.Context) error {
 	n.router = router.New(router.Options{
 		Table: n.owners, Local: n.broker, Peers: n.peers, MaxWait: n.cfg.HTTP.LongestWait(), Clock: n.clk, Logger: n.log,
 		Pending: func() map[model.Incarnation]int64 { return n.ingress.Pending() }, // ingress opens later, and before any request
+	})
+	n.figures = stats.New(stats.Options{
+		Node: n.cfg.Cluster.NodeID, Directory: n.store, Local: n.broker.Stats, Remote: n.peers.TopicStats, Clock: n.clk,
 	})
 	n.store.Subscribe(n.router.TopicChanged) // ends with the store
 	return nil

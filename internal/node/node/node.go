@@ -32,6 +32,7 @@ import (
 	"github.com/narad-mq/narad/internal/queue/redrive"
 	"github.com/narad-mq/narad/internal/queue/replica"
 	"github.com/narad-mq/narad/internal/queue/router"
+	"github.com/narad-mq/narad/internal/queue/stats"
 	"github.com/narad-mq/narad/internal/remote/remote"
 	"github.com/narad-mq/narad/internal/service/admin"
 	"github.com/narad-mq/narad/internal/service/topics"
@@ -93,6 +94,7 @@ type Node struct {
 	controller  *controller.Controller
 	purges      *reclaim.Broadcast // tells the other nodes about deleted topics
 	router      *router.Router
+	figures     *stats.Collector
 	backups     *backup.Service
 	poller      *telemetry.Poller // reads what may hang on a failing disk
 	schemas     *topics.Schemas

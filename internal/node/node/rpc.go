@@ -136,6 +136,7 @@ func (n *Node) servePeers() {
 	s.ServeQueue(queue)
 	s.ServeTokens(queue)
 	s.ServeStats(queue, n.broker)
+	s.ServeTopicStats(n.broker.Stats)
 	s.ServeQueueManager(n.broker)
 	s.ServeCursors(n.fanout)
 	s.ServeBacklog(n.ingress.BacklogOf)

@@ -2,6 +2,7 @@ package node
 
 import (
 	"github.com/narad-mq/narad/internal/cluster/peer"
+	"github.com/narad-mq/narad/internal/storage/disk"
 )
 
 // status returns this node's status.
@@ -14,6 +15,9 @@ func (n *Node) status() peer.NodeStatus {
 		SecurityEnabled: n.cfg.Security.Enabled, RaftTLS: n.cfg.RaftTLS(),
 		Draining: draining, ProduceInFlight: taking, DispatchBacklog: int64(n.ingress.Backlog()),
 		Quarantine: peer.Quarantine{List: []peer.QuarantineCopy{}},
+	}
+	if space, err := (disk.OS{}).Space(n.dataDir()); err == nil {
+		s.Disk = &peer.DiskSpace{FreeBytes: space.Available, TotalBytes: space.Total, Low: n.ingress.LowOnSpace()}
 	}
 	past, err := n.store.Recoveries()
 	if err != nil {

@@ -51,6 +51,7 @@ type Options struct {
 	ColdWalk       time.Duration // look for expired segments of closed logs this often; 0 = never
 	OffsetInterval time.Duration // how often acks are made durable; 0 = 1 s
 	OpenFiles      int           // consumer files held open, and as many segments; 0 = position.FilesMax and commitlog.FilesMax
+	History        bool          // sample active topics on every beat; otherwise only when Stats is called
 	Restored       func() bool   // true if the data directory was restored from an older snapshot and VerifyReplicas has not finished; nil = false
 	CaughtUp       func() bool   // true once the metadata has caught up after the start; until then no partition is served; nil = true
 	Current        func() error  // returns an error unless the metadata is known to be current, which pauses retention; nil = always current
@@ -98,6 +99,7 @@ type Broker struct {
 	expirer     *expirer
 	maintenance *maintenance
 	roles       *roles
+	ledger      *ledger
 
 	ctx     context.Context // done when Close begins
 	stop    context.CancelFunc
@@ -137,7 +139,7 @@ func Open(o Options) (*Broker, error) {
 	})
 	b.pump = newPump(telemetry.NewLimiter(o.Clock, pumpWarnEvery))
 	b.notifier, b.expirer, b.maintenance = newNotifier(b), newExpirer(o.Clock, b.epoch), newMaintenance(b)
-	b.roles = newRoles(b)
+	b.roles, b.ledger = newRoles(b), newLedger(b)
 	b.ctx, b.stop = context.WithCancel(context.Background())
 	b.workers.Go(func() { b.pump.run(b) })
 	b.workers.Go(b.notifier.run)
@@ -145,6 +147,9 @@ func Open(o Options) (*Broker, error) {
 	b.workers.Go(b.maintenance.run)
 	b.workers.Go(b.roles.run)
 	b.visits.Go(b.metrics.state.inventory.run)
+	if o.History {
+		b.visits.Go(b.ledger.run)
+	}
 	return b, nil
 }
 

@@ -171,6 +171,7 @@ func (k *maintenance) round(now time.Time) {
 				return
 			}
 		}
+		k.b.ledger.expire(t, now)
 		k.b.forgetGone(t)
 	}
 }

@@ -189,6 +189,8 @@ func (b *Broker) install(t *topic, s *slot, v *model.TopicView, pt *partition.Pa
 	s.absent.Store(false)
 	s.led.Store(true)
 	s.inheritsQueue.Store(false)
+	s.counted.Store(nil)
+	t.traffic.Changed()
 	b.openLogs.Add(1)
 	s.tail.announce() // recovery may have found a commit past the recorded high watermark
 	t.vmu.Lock()
@@ -214,6 +216,7 @@ func (b *Broker) partitionOptions(t *topic, v *model.TopicView, p int, dir strin
 		Caps:      b.caps(v),
 		Committer: b.committer,
 		Counters:  b.metrics.traffic.For(t.name, p),
+		Traffic:   &t.traffic,
 		Buffers:   b.buffers,
 		Dedup:     b.dedup,
 		KeyWindow: t.keyWindow,

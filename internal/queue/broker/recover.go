@@ -83,6 +83,9 @@ func (b *Broker) recoverTopic(ctx context.Context, v *model.TopicView) error {
 		}
 		if err := b.recoverPartition(v.Name, p); err != nil {
 			b.logger.Warn("partition left closed at startup", "topic", v.Name, "partition", p, "err", err)
+			if t := b.entry(v.Name); t != nil && t.slot(p) != nil {
+				t.slot(p).snapshot.CompareAndSwap(nil, new(partition.Gauges)) // without a snapshot it would count as empty
+			}
 		}
 	}
 	return nil
@@ -93,6 +96,7 @@ func (b *Broker) recoverPartition(name string, p int) error {
 	if err != nil {
 		return err
 	}
+	t.inherited.Store(true)
 	st, clean, err := b.describeFiles(name, p)
 	if err != nil {
 		return err

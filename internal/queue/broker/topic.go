@@ -37,6 +37,10 @@ type topic struct {
 	deaths  atomic.Uint64 // see Broker.Deaths
 	rotate  rotation
 	waits   *waitMetrics
+
+	traffic   partition.Traffic
+	inherited atomic.Bool // the topic had files when the node started, and has not been counted in full since
+	history   *history    // nil while the topic has had no messages here; guarded by the ledger's mu
 }
 
 // slot holds the state of one partition, whether it is open or closed.
@@ -56,6 +60,7 @@ type slot struct {
 	led           atomic.Bool                         // the partition has been open since this process became its leader
 	verified      atomic.Bool                         // the log was compared with another replica since the start and is complete
 	snapshot      atomic.Pointer[partition.Gauges]    // the state while closed; nil = not read yet
+	counted       atomic.Pointer[closedCount]         // read for statistics while the snapshot lacks the queue state
 	unopened      replica.Opening
 	ages          ages
 	tail          tailSignal // wakes fan-out cursors
@@ -71,6 +76,7 @@ func (s *slot) touch(now int64) {
 
 func (b *Broker) newTopic(v *model.TopicView) *topic {
 	t := &topic{name: v.Name, id: v.ID, b: b, waits: &waitMetrics{m: b.metrics, topic: v.Name}}
+	t.traffic.OnChange = func() { b.ledger.noteChange(t) }
 	t.adopt(v)
 	return t
 }
@@ -289,6 +295,7 @@ func (b *Broker) markGone(t *topic) {
 // wake tells the topic's parked consumers, if any, that something may be available.
 func (b *Broker) wake(t *topic) {
 	t.seq.Add(1)
+	t.traffic.Changed()
 	if t.waiters.parked.Load() > 0 {
 		b.pump.kick(t)
 	}

@@ -170,6 +170,9 @@ func (in *Ingress) Failed() error { return in.log.Failed() }
 // TakeSpace calls wal.Log.TakeSpace for records that this node stores without having accepted them.
 func (in *Ingress) TakeSpace(bytes int64) (written func(), err error) { return in.log.TakeSpace(bytes) }
 
+// LowOnSpace reports whether messages are rejected because the disk reserve is reached.
+func (in *Ingress) LowOnSpace() bool { return in.log.LowOnSpace() }
+
 // Drain waits until all accepted records are dispatched, or until limit has passed.
 func (in *Ingress) Drain(limit time.Duration) {
 	until := in.clock.Now().Add(limit)

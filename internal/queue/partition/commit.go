@@ -117,6 +117,7 @@ func (p *Partition) commit(run []*batch, recs []commitlog.Record) (first int64, 
 	if err == nil {
 		p.counters.MessagesProduced.Add(float64(len(recs)))
 		p.counters.BytesProduced.Add(float64(bytes))
+		p.opts.Traffic.countProduced(len(recs))
 	}
 	return first, err == nil
 }

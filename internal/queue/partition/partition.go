@@ -26,6 +26,7 @@ type Options struct {
 	Caps      lease.Caps
 	Committer *position.Committer
 	Counters  *Counters
+	Traffic   *Traffic           // shared by the partitions of the topic; may be nil
 	Buffers   *Buffers           // shared by all partitions of the process
 	Dedup     *dedup.Budget      // shared by all partitions; nil = unlimited
 	Limiter   *telemetry.Limiter // rate-limits log lines; shared by all partitions
@@ -199,6 +200,9 @@ func (p *Partition) SetCaps(c lease.Caps) {
 // idle rotation only seals what is fully committed.
 func (p *Partition) Sweep(now time.Time) error {
 	swept, err := p.log.Sweep(now)
+	if swept.Segments > 0 {
+		p.opts.Traffic.Changed()
+	}
 	if l := p.leader.Load(); l != nil && swept.Segments > 0 {
 		l.Trimmed()
 	}

@@ -161,6 +161,7 @@ func (p *Partition) change(f func(*lease.Table) lease.Event) {
 func (p *Partition) applyEvent(s *queue, ev lease.Event) {
 	if ev.Dirty {
 		s.tracked.Dirty()
+		p.opts.Traffic.Changed()
 	}
 	if ev.Wake || ev.Dirty && p.ordered { // settling a record opens its key
 		p.opts.Wake()

@@ -30,9 +30,10 @@ var errScheduleNotReady = errors.New("the schedule has to be prepared")
 type scheduler struct {
 	files   *schedule.Files
 	stop    context.CancelFunc // ends runSchedule
-	poke    chan struct{}      // capacity 1; wakes runSchedule
-	reading produceLock        // held while the log is scanned or the start file is written; taken before the produce lock
-	saved   int64              // the offset in the start file, -1 = unknown; guarded by reading
+	traffic *Traffic
+	poke    chan struct{} // capacity 1; wakes runSchedule
+	reading produceLock   // held while the log is scanned or the start file is written; taken before the produce lock
+	saved   int64         // the offset in the start file, -1 = unknown; guarded by reading
 
 	mu    sync.Mutex // guards the fields up to cancelling; held across I/O; taken after the produce lock, before the queue lock
 	state *schedule.Schedule
@@ -75,7 +76,7 @@ func (p *Partition) startScheduler(files *schedule.Files, from, saved int64) *sc
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	s := &scheduler{
-		files: files, stop: stop, poke: make(chan struct{}, 1), reading: newProduceLock(), saved: saved,
+		files: files, stop: stop, poke: make(chan struct{}, 1), reading: newProduceLock(), saved: saved, traffic: p.opts.Traffic,
 		state: schedule.New(from, files), keys: dedup.NewKeyMap(p.opts.Dedup),
 	}
 	s.start.Store(from)
@@ -99,7 +100,9 @@ func (s *scheduler) with(f func(*schedule.Schedule)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f(s.state)
-	s.pending.Store(s.state.Len())
+	if n := s.state.Len(); s.pending.Swap(n) != n {
+		s.traffic.Changed()
+	}
 	s.start.Store(s.state.Start())
 	if at, ok := s.state.NextDue(); ok && at < s.wakeAt {
 		s.wakeAt = at

@@ -64,10 +64,13 @@ func (p *Partition) Settle(ctx context.Context, req model.Settlement) error {
 		return model.ErrNoLease
 	}
 	switch req.Op {
+	case model.Ack:
+		p.opts.Traffic.countAcked(1)
 	case model.Extend:
 		p.counters.Extended.Inc()
 	case model.Nack:
 		p.counters.Nacked.Inc()
+		p.opts.Traffic.Changed()
 	}
 	return nil
 }

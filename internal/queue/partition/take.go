@@ -218,6 +218,7 @@ func (p *Partition) countConsumed(ds []model.Delivery) {
 	}
 	p.counters.MessagesConsumed.Add(float64(len(ds)))
 	p.counters.BytesConsumed.Add(float64(bytes))
+	p.opts.Traffic.countDelivered(len(ds))
 }
 
 func (p *Partition) delivery(r *commitlog.Stored, l *lease.Lease) model.Delivery {

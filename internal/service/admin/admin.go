@@ -20,6 +20,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/telemetry"
+	"github.com/narad-mq/narad/internal/queue/stats"
 	"github.com/narad-mq/narad/internal/remote/remote"
 )
 
@@ -31,6 +32,7 @@ type Options struct {
 	Links     Links
 	Children  Children
 	Stats     Stats
+	Figures   *stats.Collector
 	Users     UserStore
 	Passwords Passwords
 	Sessions  Sessions

@@ -117,6 +117,9 @@ func (s *space) take(n int64) bool {
 	return false
 }
 
+// LowOnSpace reports whether the last check found too little free space to accept appends.
+func (l *Log) LowOnSpace() bool { return l.space.low.Load() }
+
 // readSpace compares the free space with the reserve. If the free space cannot be read, the previous
 // result stays in force.
 func (l *Log) readSpace() {

@@ -42,6 +42,7 @@ var floors = map[string]floor{
 	"internal/node/backup":        {level: 5, also: []string{"internal/queue/fanout"}},
 	"internal/queue/redrive":      {level: 5},
 	"internal/queue/reclaim":      {level: 5},
+	"internal/queue/stats":        {level: 5},
 
 	"internal/service/sqsqueue": {level: 4},
 	"internal/remote/sender":    {level: 4, also: []string{"internal/remote/remote"}},

@@ -15,8 +15,8 @@ type tally struct {
 	partial       bool // a partition is not counted
 }
 
-// history is the last tally of a topic and its samples.
-type history struct {
+// topicHistory is the last tally of a topic and its samples.
+type topicHistory struct {
 	tally
 	before    model.Counts   // the depth before the first sample
 	samples   []model.Sample // at most model.HistoryPoints, only for beats in which something changed
@@ -27,7 +27,7 @@ type history struct {
 }
 
 // add records traffic and the current depth in the sample of a beat. It reports whether there was anything to record.
-func (h *history) add(beat, produced, delivered, acked int64) bool {
+func (h *topicHistory) add(beat, produced, delivered, acked int64) bool {
 	n, depth := len(h.samples), h.before
 	if n > 0 {
 		depth = h.samples[n-1].Counts()
@@ -51,7 +51,7 @@ func (h *history) add(beat, produced, delivered, acked int64) bool {
 }
 
 // backdate sets the depth of the whole history so far. It is for messages that were there before the node started.
-func (h *history) backdate(depth model.Counts) {
+func (h *topicHistory) backdate(depth model.Counts) {
 	h.before = withDepth(model.Sample{}, depth).Counts()
 	for i := range h.samples {
 		h.samples[i] = withDepth(h.samples[i], depth)
@@ -59,7 +59,7 @@ func (h *history) backdate(depth model.Counts) {
 }
 
 // expire drops the samples that are too old for a history that ends with beat.
-func (h *history) expire(beat int64) {
+func (h *topicHistory) expire(beat int64) {
 	kept := h.last(beat, model.HistoryPoints)
 	dropped := len(h.samples) - len(kept)
 	if dropped == 0 {
@@ -72,7 +72,7 @@ func (h *history) expire(beat int64) {
 }
 
 // last returns the samples of the n beats that end with beat.
-func (h *history) last(beat int64, n int) []model.Sample {
+func (h *topicHistory) last(beat int64, n int) []model.Sample {
 	i := len(h.samples)
 	for i > 0 && int64(h.samples[i-1].Beat) > beat-int64(n) {
 		i--

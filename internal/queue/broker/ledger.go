@@ -101,7 +101,7 @@ func (l *ledger) sample(t *topic, beat, produced, delivered, acked int64) {
 		if sum == (tally{}) && produced+delivered+acked == 0 {
 			return
 		}
-		t.history = new(history)
+		t.history = new(topicHistory)
 	}
 	h := t.history
 	changed := h.tally != sum

@@ -39,8 +39,8 @@ type topic struct {
 	waits   *waitMetrics
 
 	traffic   partition.Traffic
-	inherited atomic.Bool // the topic had files when the node started, and has not been counted in full since
-	history   *history    // nil while the topic has had no messages here; guarded by the ledger's mu
+	inherited atomic.Bool   // the topic had files when the node started, and has not been counted in full since
+	history   *topicHistory // nil while the topic has had no messages here; guarded by the ledger's mu
 }
 
 // slot holds the state of one partition, whether it is open or closed.

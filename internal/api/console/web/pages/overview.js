@@ -43,7 +43,7 @@ export function mount(page) {
     format: formatRate,
     series: [
       { label: "Produced", tone: "blue" },
-      { label: "Delivered", tone: "violet" },
+      { label: "Delivered", tone: "amber" },
       { label: "Acked", tone: "green" },
     ],
   });
@@ -107,13 +107,13 @@ function totals({ topics, ready, leased, delayed, dead, oldest_ready_age_ms: old
     { class: "stats" },
     stat({ label: "Topics", value: formatCount(topics), hint: isAdmin() ? "in this cluster" : "that you may see" }),
     stat({ label: "Ready", value: count(ready), hint: "waiting for a consumer" }),
-    stat({ label: "Leased", value: count(leased), hint: "being processed" }),
-    stat({ label: "Delayed", value: count(delayed), hint: "due later" }),
+    stat({ label: "Leased", value: count(leased), hint: "held by consumers" }),
+    stat({ label: "Delayed", value: count(delayed), hint: "scheduled or retrying" }),
     stat({ label: "Dead letters", value: count(dead), hint: "waiting for a redrive", tone: dead > 0 ? "danger" : undefined }),
     stat({
-      label: "Oldest",
+      label: "Oldest ready",
       value: ready > 0 ? bound + formatDuration(oldest) : "–",
-      hint: "of the ready messages",
+      hint: "time in the queue",
       tone: oldest >= LONG_WAIT_MS ? "warn" : undefined,
     }),
   );

@@ -65,7 +65,10 @@ async function showPage({ moveFocus = false } = {}) {
   const subject = `${path}/${route.params.name}`;
   const switchedTab = subject === shownSubject && main.contains(document.activeElement);
   shownSubject = subject;
+  const visibleHeight = innerHeight - (main.firstElementChild?.getBoundingClientRect().top ?? 0);
   const { root, signal } = beginVisit();
+  // The page keeps its scroll position while another of its tabs loads.
+  if (switchedTab) root.style.minHeight = `${visibleHeight}px`;
   renderTopBar(section);
   document.title = [route.params.name, section?.label ?? "Page not found", "Narad"].filter(Boolean).join(" · ");
   if (moveFocus) main.focus({ preventScroll: true });

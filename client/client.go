@@ -75,7 +75,9 @@ func New(addrs string, opts ...Option) (*Client, error) {
 			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 		},
 	}
-	if o.user != "" || o.password != "" {
+	if o.sessionToken != "" {
+		c.auth = "Bearer " + o.sessionToken
+	} else if o.user != "" || o.password != "" {
 		c.auth = "Basic " + base64.StdEncoding.EncodeToString([]byte(o.user+":"+o.password))
 	}
 	return c, nil

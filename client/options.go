@@ -40,6 +40,7 @@ const (
 type options struct {
 	name            string
 	user, password  string
+	sessionToken    string
 	timeout         time.Duration
 	retries         int
 	backoff         time.Duration
@@ -112,6 +113,10 @@ func WithCautiousRetries() Option { return func(o *options) { o.cautious = true 
 func WithBasicAuth(user, password string) Option {
 	return func(o *options) { o.user, o.password = user, password }
 }
+
+// WithSessionToken sends a token from [Client.SignIn] with every request, in place of a password. Once the session
+// has ended, calls return [ErrUnauthenticated].
+func WithSessionToken(token string) Option { return func(o *options) { o.sessionToken = token } }
 
 // WithTLS sets the TLS configuration for https base URLs, such as trusted CAs and a client certificate.
 func WithTLS(cfg *tls.Config) Option { return func(o *options) { o.tls = cfg } }

@@ -12,6 +12,7 @@ var longFiles = map[string]string{}
 var packageVars = map[string]string{
 	"internal/cluster/catalog.volume":       "disk.OS has no fields; bbolt opens real files itself",
 	"internal/cluster/metastore.volume":     "disk.OS has no fields; bbolt and raft open real files themselves",
+	"internal/api/console.embedded":         "embedded files",
 	"internal/api/httpapi.openAPI":          "an embedded file",
 	"internal/api/httpapi.routes":           "the table of routes, never written; a request points to its row",
 	"internal/api/httpapi.unmatched":        "the row of requests without a route, never written",

@@ -6,8 +6,8 @@
 const SVG = 'http://www.w3.org/2000/svg';
 /** The side of the square in which lines are drawn before CSS stretches it. */
 const SIDE = 1000;
-/** The most labels on the time axis. Four fit on a phone. */
-const MAX_TIME_TICKS = 4;
+/** The most labels on the time axis. Five fit on a phone. */
+const MAX_TIME_TICKS = 5;
 const TIME_STEPS_S = [1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 900, 1800, 3600, 7200, 21600, 86400];
 
 const compact = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 });

@@ -126,13 +126,16 @@ function* memberProblems(m) {
 function* partitionProblems(partitions, members) {
   const down = new Set(members.filter(isDown).map((m) => m.id));
   /** @param {Partition} p */
-  const led = (p) => p.leader !== '' && !down.has(p.leader);
+  const inSync = (p) => p.in_sync.filter((id) => !down.has(id)).length;
+  // A partition whose leader is down fails over to another in-sync replica, and may have done so since it was read.
+  /** @param {Partition} p */
+  const led = (p) => p.leader !== '' && (!down.has(p.leader) || inSync(p) > 0);
   const leaderless = partitions.filter((p) => !led(p));
   if (leaderless.length > 0) {
     yield problem('error', `${plural(leaderless.length, 'partition')} cannot be consumed`,
       `No running node leads ${partitionNames(leaderless)}. Bring back a node that has an in-sync replica.`, 'narad cluster partitions');
   }
-  const short = partitions.filter((p) => led(p) && p.in_sync.length < p.wanted);
+  const short = partitions.filter((p) => led(p) && inSync(p) < p.wanted);
   if (short.length > 0) {
     yield problem('warn', `${plural(short.length, 'partition')} ${short.length === 1 ? 'has' : 'have'} too few in-sync replicas`,
       `One more failure may stop ${partitionNames(short)}. Wait if replicas are being built; otherwise repair the member that is behind, or add a node.`,

@@ -56,7 +56,7 @@ const COLUMNS = [
 function noTopics() {
   if (!canAny('create')) return emptyState('No topics to show', h('p', {}, 'You see only the topics that you own or have a grant on. An admin can give you one.'));
   return emptyState(isAdmin() ? 'No topics yet' : 'No topics to show',
-    h('p', {}, 'Create a topic with the button above, or send your first message from a terminal:'),
+    h('p', {}, 'Create one here, or send your first message from a terminal:'),
     command('narad topic create orders'), command(`narad produce orders '{"id":1}'`));
 }
 
@@ -121,7 +121,7 @@ export function mount(page) {
     return [
       missingNotice(stats),
       toolbar(stats),
-      h('div', { key: 'list' }, card({ flush: true },
+      h('div', { key: 'list', class: 'topics-list' }, card({ flush: true },
         table({
           label: 'Topics', columns: COLUMNS, rows: stats.topics, key: (row) => row.name, empty: 'No topic matches.',
           sort: { key: state.sort, descending: descending() },

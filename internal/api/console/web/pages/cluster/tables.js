@@ -49,7 +49,7 @@ export function membersTable(rows) {
     rows,
     key: (m) => m.id,
     columns: [
-      { label: 'Member', cell: (m) => h('div', { class: 'break' }, h('strong', {}, m.id), h('div', { class: 'muted small' }, m.zone ? `${m.addr} · ${m.zone}` : m.addr)) },
+      { label: 'Member', cell: (m) => h('div', { class: 'break' }, h('strong', {}, m.id), h('div', { class: 'muted small member-address' }, m.zone ? `${m.addr} · ${m.zone}` : m.addr)) },
       { label: 'Status', cell: memberStatus },
       { label: 'Role', cell: memberRole },
       { label: 'Release', cell: (m) => (m.release ? h('span', { class: 'break' }, m.release) : muted('–')) },
@@ -71,7 +71,7 @@ function moveProgress(m) {
   if (m.blocked) return h('span', { class: 'text-danger' }, `Blocked: ${moveBlocker(m)}`);
   const copied = m.copied_bytes ?? 0;
   const total = copied + (m.remaining_bytes ?? 0);
-  if (total === 0) return muted('In progress');
+  if (total === 0) return muted('Not reported');
   return gauge(progress(copied, total, `Move of ${m.topic}/${m.partition}`), `${formatBytes(copied)} of ${formatBytes(total)}`);
 }
 
@@ -134,7 +134,7 @@ export function linksTable(rows) {
       { label: 'Topic', cell: (l) => topicLink(l.parent) },
       { label: 'Target', cell: (l) => h('span', { class: 'break' }, `${l.remote?.topic} on ${l.remote?.name}`) },
       { label: 'State', cell: linkStatus },
-      { label: 'Messages behind', numeric: true, cell: (l) => `${l.lag_complete ? '' : '≥ '}${formatCount(l.lag_messages)}` },
+      { label: 'Unsent', numeric: true, cell: (l) => `${l.lag_complete ? '' : '≥ '}${formatCount(l.lag_messages)}` },
       { label: 'Time behind', numeric: true, cell: (l) => period(l.lag_seconds) },
       { label: 'Retention left', numeric: true, cell: (l) => period(l.retention_headroom_seconds) },
     ],

@@ -69,7 +69,7 @@ export function mountList(page) {
     if (!sample?.groups.length) return muted('Reading…');
     const [top] = sample.groups;
     return h('span', {}, h('span', { class: 'reason' }, reasonText(top.reason)), ' ',
-      h('span', { class: 'muted small nowrap' }, `${top.count} of ${sample.complete ? '' : 'the first '}${sample.size}`));
+      h('span', { class: 'muted small nowrap reason-count' }, `${top.count} of ${sample.complete ? '' : 'the first '}${sample.size}`));
   }
 
   /** @param {Stats} stats */
@@ -81,14 +81,14 @@ export function mountList(page) {
     }
     /** @type {{label: string, numeric?: boolean, class?: string, cell: (row: TopicRow) => Node}[]} */
     const columns = [
-      { label: 'Dead-letter topic', cell: (r) => h('a', { class: 'break', href: href(`/dead-letters/${encodeURIComponent(r.name)}`) }, r.name) },
+      { label: 'Topic', cell: (r) => h('a', { class: 'topic-link', href: href(`/dead-letters/${encodeURIComponent(r.name)}`) }, r.name) },
       { label: 'Most common reason', class: 'wide-cell', cell: reasonCell },
       { label: 'Dead letters', numeric: true, cell: (r) => figure(r, r.ready + r.leased + r.delayed, formatCount) },
       { label: 'Oldest', numeric: true, cell: (r) => (r.ready > 0 ? figure(r, r.oldest_ready_age_ms, formatDuration) : h('span', { class: 'muted' }, '–')) },
       { label: 'Arriving', numeric: true, cell: (r) => rateCell(r, 'produced', 'red') },
     ];
-    const title = `${stats.partial ? 'At least ' : ''}${plural(stats.totals.dead, 'dead letter')} in ${plural(stats.matched, 'topic')}`;
-    return [missingNotice(stats), h('div', { key: 'list' }, card({ flush: true, title },
+    const hint = `They hold ${stats.partial ? 'at least ' : ''}${plural(stats.totals.dead, 'message')}. Open one to see the errors, and to redrive.`;
+    return [missingNotice(stats), h('div', { key: 'list' }, card({ flush: true, title: 'Dead-letter topics', hint },
       table({ label: 'Dead-letter topics', columns, rows: stats.topics, key: (r) => r.name }),
       pager({ offset, limit: PAGE_SIZE, total: stats.matched, onChange: (to) => { offset = to; void live.refresh(); } })))];
   }

@@ -100,7 +100,7 @@ export function redriveCard(topic, [task, ...earlier], onChange) {
   const pace = task.max_per_second ? `, at most ${formatCount(task.max_per_second)} a second` : '';
   const stoppable = task.state === 'running' && can('consume', topic);
   return card({
-    title: isActive(task) ? 'Redrive' : 'Last redrive',
+    title: 'Latest redrive',
     hint: `Started ${formatAgo(task.started_at_ms)}, to ${task.to ?? 'the topics where they died'}${pace}.`,
     actions: stoppable ? button('Stop', () => cancelRedrive(topic, task).then(onChange), { small: true }) : null,
   }, h('div', { class: 'stack redrive' },

@@ -35,7 +35,7 @@ function sourcesCell({ sources }) {
 function sampleHint(stats, sample) {
   const others = stats.leased + stats.delayed;
   return [
-    sample.complete ? '' : `From a sample: the first ${formatCount(sample.size)} of ${plural(stats.ready, 'dead letter')}. The others may have other reasons.`,
+    sample.complete ? '' : `From a sample: the first ${formatCount(sample.size)} of ${plural(sample.ready, 'dead letter')}. The others may have other reasons.`,
     others > 0 ? `Without the ${formatCount(others)} that are leased or delayed.` : '',
     sample.missingPartitions.length > 0 ? `Without ${plural(sample.missingPartitions.length, 'partition')} that did not respond.` : '',
   ].join(' ').trim() || 'Select a reason to see its messages.';
@@ -45,7 +45,7 @@ function sampleHint(stats, sample) {
 function summary(stats) {
   if (!stats) return '';
   const count = `${stats.partial ? 'At least ' : ''}${plural(stats.ready + stats.leased + stats.delayed, 'dead letter')}`;
-  return stats.ready > 0 ? `${count}, the oldest for ${formatDuration(stats.oldest_ready_age_ms)}` : count;
+  return stats.ready > 0 ? `${count}. The oldest arrived ${formatDuration(stats.oldest_ready_age_ms)} ago.` : count;
 }
 
 /**
@@ -94,15 +94,16 @@ export function mountTopic(page, name) {
         class: 'wide-cell',
         cell: (g) => h('span', {},
           h('button', { type: 'button', class: 'reason', 'aria-pressed': String(g.reason === selected), onclick: () => select(g.reason === selected ? null : g.reason) }, reasonText(g.reason)),
-          g.reason === '' && h('span', { class: 'muted small' }, ' The lease expired, or the nack had no reason.')),
+          g.reason === '' && h('span', { class: 'muted small reason-hint' }, ' The lease expired, or the nack had no reason.')),
       },
+      { label: 'Died in', cell: sourcesCell },
       { label: shown.complete ? 'Messages' : 'In the sample', numeric: true, cell: (g) => formatCount(g.count) },
       {
         label: 'Share',
+        class: 'share-cell',
         numeric: true,
         cell: (g) => h('span', { class: 'rate' }, formatPercent(g.count / shown.size), h('span', { class: 'share', vars: { '--share': String(g.count / shown.size) } })),
       },
-      { label: 'Died in', cell: sourcesCell },
       { label: 'Latest', numeric: true, cell: (g) => h('span', { class: 'nowrap' }, formatAgo(g.lastMs)) },
     ];
     return card({ flush: true, title: 'Failure reasons', hint: sampleHint(stats, shown) },

@@ -28,6 +28,7 @@ function duration(label, text) {
  */
 function readSettings(form) {
   const text = (/** @type {string} */ name) => String(form.get(name) ?? '').trim();
+  if (!/^[\w.-]+$/.test(text('name'))) throw new Error('A name may have only letters from A to Z, digits, dots, dashes and underscores.');
   /** @type {{name: string} & Record<string, unknown>} */
   const settings = { name: text('name') };
   for (const name of ['partitions', 'replicas', 'max_deliveries']) if (text(name)) settings[name] = Number(text(name));
@@ -54,7 +55,7 @@ export async function createTopic() {
     body: [
       field('Name', input('name', { required: true, maxlength: 200, autofocus: true, placeholder: 'orders' }), nameHint()),
       h('div', { class: 'form-grid' },
-        field('Max deliveries', count('max_deliveries', 'No limit'), 'After these, a message moves to a new dead-letter topic.'),
+        field('Max deliveries', count('max_deliveries', 'No limit'), 'Then a message goes to a dead-letter topic.'),
         field('Retry backoff', input('backoff', { placeholder: 'None' }), 'Delays after each nack, such as 1s, 30s, 10m.'),
         field('Visibility timeout', input('lease', { placeholder: 'Server default' }), 'How long a lease lasts, such as 30s.'),
         field('Retention', input('retention', { placeholder: 'Server default' }), 'How long messages are kept, such as 7d.'),

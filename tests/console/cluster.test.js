@@ -111,6 +111,7 @@ test("each problem starts at its threshold, and has a command", async (t) => {
     [{ members: { members: [member("n2")] } }, /^error: This node sees no Raft leader/],
     [{ members: { members: [member("n1", { release: "a" }), member("n2", { release: "b" })] } }, /different releases/],
     [{ members: { members: [member("n1"), member("n 2", { decommission_blocked: [{ message: "no receivers" }] })] } }, /No receivers\. narad cluster decommission 'n 2' --status$/],
+    [{ members: { members: [member("n1"), member("n2"), member("n3", { status_error: "no pong" })] } }, /^warn: n3 did not report its status It may .*--detail$/],
     [short(3), /stop a\/0, a\/1 and a\/2\./],
     [{ ...short(1), members: { members: [member("n1", { status: "dead" })] } }, /1 partition cannot be consumed/],
     [

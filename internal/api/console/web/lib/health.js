@@ -70,7 +70,7 @@ export function diskLevel(disk) {
 /** @param {Member[]} members @returns {Generator<Problem>} */
 function* clusterProblems(members) {
   const voters = members.filter((m) => m.voter);
-  const up = voters.filter((m) => !isDown(m) && !m.status_error).length;
+  const up = voters.filter((m) => !isDown(m)).length;
   if (members.length > 0 && !members.some((m) => m.leader)) {
     yield problem('error', 'This node sees no Raft leader',
       'Topics and users cannot be changed, and no partition can fail over. Start the voters that are down, and check that they can reach each other on the Raft port.',
@@ -94,7 +94,7 @@ function* memberProblems(m) {
       `${waiting}If it has exited, the last line of its log says why. Start it again with its volume.`, 'narad cluster members --detail');
   } else if (m.status_error) {
     yield problem('warn', `${m.id} did not report its status`,
-      `${sentence(m.status_error)} Check that it runs, and that UDP is open on its API port.`, 'narad cluster members --detail');
+      'It may have just stopped, run an older release, or be unreachable over UDP on its API port. This command shows the error.', 'narad cluster members --detail');
   }
   if (m.decommission_blocked?.length) {
     yield problem('warn', `The decommission of ${m.id} is blocked`,

@@ -135,7 +135,7 @@ export function mountTopic(page, name) {
         h('div', { key: 'messages' }, card({
           flush: true,
           title: 'Messages',
-          hint: selected === null ? '' : `Only those with: ${reasonText(selected)}`,
+          hint: selected === null ? '' : h('span', { class: 'break' }, `Only those with: ${reasonText(selected)}`),
           actions: selected === null ? null : button('Show all', () => select(null), { small: true }),
         }, list.element)),
       ],

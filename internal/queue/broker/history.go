@@ -20,7 +20,7 @@ type topicHistory struct {
 	tally
 	before    model.Counts   // the depth before the first sample
 	samples   []model.Sample // at most model.HistoryPoints, only for beats in which something changed
-	version   uint64         // the ledger's at the last change
+	index     int            // in the ledger's entries
 	countedAt int64          // on Broker.now
 	readAt    int64          // on Broker.now: when commit times were last read; 0 = never
 	unread    bool           // the tally would gain from reading the disk

@@ -34,11 +34,21 @@ type ledger struct {
 	signal  chan struct{} // capacity 1: changed is no longer empty
 	reading atomic.Bool   // a goroutine is reading from disk
 
-	changedMu sync.Mutex // guards changed; taken on hot paths, and never held while another lock is taken
+	changedMu sync.Mutex // guards both lists; taken on hot paths, and never held while another lock is taken
 	changed   []*topic
+	inherited []*topic // topics that had files at the start, until the first report
 
-	mu      sync.Mutex // guards version and every topic's history; never held during I/O
+	mu      sync.Mutex // guards the fields below and every topic's history; never held during I/O
 	version uint64
+	entries []ledgerEntry // of the topics that have a history
+	recount int           // the entry to consider for a recount next
+}
+
+// ledgerEntry has what every report must know of a topic. Scanning these is several times faster than visiting the topics.
+type ledgerEntry struct {
+	t       *topic
+	version uint64 // the ledger's at the topic's last change
+	pending bool   // the tally is partial or unread
 }
 
 func newLedger(b *Broker) *ledger {
@@ -50,6 +60,26 @@ func (l *ledger) noteChange(t *topic) {
 	l.changed = append(l.changed, t)
 	l.changedMu.Unlock()
 	workers.Wake(l.signal)
+}
+
+// noteInherited has a topic with files counted for the first report.
+func (l *ledger) noteInherited(t *topic) {
+	if !t.inherited.Swap(true) {
+		l.changedMu.Lock()
+		defer l.changedMu.Unlock()
+		l.inherited = append(l.inherited, t)
+	}
+}
+
+// forget removes the history of a deleted topic. The caller holds mu.
+func (l *ledger) forget(t *topic) {
+	if t.history == nil {
+		return
+	}
+	i, last := t.history.index, len(l.entries)-1
+	l.entries[i] = l.entries[last]
+	l.entries[i].t.history.index = i
+	l.entries, t.history = slices.Delete(l.entries, last, last+1), nil
 }
 
 // run samples the changed topics at the end of each beat in which there are any.
@@ -92,7 +122,7 @@ func (l *ledger) sampleChanged(beat int64) []*topic {
 func (l *ledger) sample(t *topic, beat, produced, delivered, acked int64) {
 	v := t.view.Load()
 	if v == nil {
-		t.history = nil
+		l.forget(t)
 		return
 	}
 	sum, unread := l.b.tally(t, v, l.b.opts.Clock.Now())
@@ -101,17 +131,19 @@ func (l *ledger) sample(t *topic, beat, produced, delivered, acked int64) {
 		if sum == (tally{}) && produced+delivered+acked == 0 {
 			return
 		}
-		t.history = new(topicHistory)
+		t.history = &topicHistory{index: len(l.entries)}
+		l.entries = append(l.entries, ledgerEntry{t: t})
 	}
 	h := t.history
 	changed := h.tally != sum
 	h.tally, h.unread, h.countedAt = sum, unread, l.b.now()
+	l.entries[h.index].pending = unread || sum.partial
 	if inherited {
 		h.backdate(model.Counts{Ready: sum.Ready + sum.Leased - produced + acked, Delayed: sum.Delayed})
 	}
 	if h.add(beat, produced, delivered, acked) || changed {
 		l.version++
-		h.version = l.version
+		l.entries[h.index].version = l.version
 	}
 }
 
@@ -180,24 +212,34 @@ func (b *Broker) Stats(req model.StatsRequest) model.StatsReport {
 func (l *ledger) refresh() (unread []*topic) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	beat, outdated, recounts := l.beat(), l.b.now()-int64(recountAfter), 0
+	beat, outdated := l.beat(), l.b.now()-int64(recountAfter)
 	l.sampleChanged(beat)
-	var again []*topic
-	for _, e := range l.b.names.Range {
-		t := e.(*topic)
-		switch h := t.history; {
-		case h == nil && t.inherited.Load(), h != nil && h.partial:
-			l.sample(t, beat, 0, 0, 0)
-		case h != nil && h.Total() > 0 && h.countedAt < outdated && recounts < recountsMax:
-			recounts++
-			l.sample(t, beat, 0, 0, 0)
+	l.changedMu.Lock()
+	due := l.inherited
+	l.inherited = nil
+	l.changedMu.Unlock()
+	for range min(recountsMax, len(l.entries)) {
+		l.recount = (l.recount + 1) % len(l.entries)
+		if e := l.entries[l.recount]; !e.pending && e.t.history.Total() > 0 && e.t.history.countedAt < outdated {
+			due = append(due, e.t)
 		}
-		switch h := t.history; {
-		case h == nil || !h.unread:
-		case h.readAt == 0 || h.partial:
-			unread = append(unread, t)
+	}
+	for _, e := range l.entries {
+		if e.pending && e.t.history.partial {
+			due = append(due, e.t)
+		}
+	}
+	for _, t := range due {
+		l.sample(t, beat, 0, 0, 0)
+	}
+	var again []*topic
+	for _, e := range l.entries {
+		switch {
+		case !e.pending || !e.t.history.unread:
+		case e.t.history.readAt == 0 || e.t.history.partial:
+			unread = append(unread, e.t)
 		default:
-			again = append(again, t)
+			again = append(again, e.t)
 		}
 	}
 	slices.SortFunc(again, func(a, b *topic) int { return cmp.Compare(a.history.readAt, b.history.readAt) })
@@ -214,20 +256,22 @@ func (l *ledger) changesSince(since model.StatsCursor) model.StatsReport {
 	if since.Version == l.version {
 		return r
 	}
-	var changed []*topic
-	for _, e := range l.b.names.Range {
-		if t := e.(*topic); t.history != nil && t.history.version > since.Version && !t.gone.Load() {
-			changed = append(changed, t)
+	var changed []ledgerEntry
+	for _, e := range l.entries {
+		if e.version > since.Version {
+			changed = append(changed, e)
 		}
 	}
 	if r.More = len(changed) > model.StatsReportTopicsMax; r.More {
-		slices.SortFunc(changed, func(a, b *topic) int { return cmp.Compare(a.history.version, b.history.version) })
+		slices.SortFunc(changed, func(a, b ledgerEntry) int { return cmp.Compare(a.version, b.version) })
 		changed = changed[:model.StatsReportTopicsMax]
-		r.Next.Version = changed[len(changed)-1].history.version
+		r.Next.Version = changed[len(changed)-1].version
 	}
-	r.Topics = make([]model.TopicStats, len(changed))
-	for i, t := range changed {
-		r.Topics[i] = t.stats(t.history.last(model.BeatAt(r.NowMS), model.SparkPoints))
+	r.Topics = make([]model.TopicStats, 0, len(changed))
+	for _, e := range changed {
+		if !e.t.gone.Load() { // otherwise it might replace the next topic of its name
+			r.Topics = append(r.Topics, e.t.stats(e.t.history.last(model.BeatAt(r.NowMS), model.SparkPoints)))
+		}
 	}
 	return r
 }

@@ -96,7 +96,7 @@ func (b *Broker) recoverPartition(name string, p int) error {
 	if err != nil {
 		return err
 	}
-	t.inherited.Store(true)
+	b.ledger.noteInherited(t)
 	st, clean, err := b.describeFiles(name, p)
 	if err != nil {
 		return err

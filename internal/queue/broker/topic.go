@@ -288,6 +288,7 @@ func (b *Broker) markGone(t *topic) {
 	if again {
 		return // the metrics may already belong to the next incarnation
 	}
+	t.traffic.Changed() // so that the ledger forgets it
 	t.waiters.close(true)
 	b.metrics.forget(t.name)
 }

@@ -202,7 +202,7 @@ func selectPage(rows []rankedRow, q StatsQuery) []rankedRow {
 	case q.Limit == 0 || q.Offset >= len(rows):
 		return nil
 	case q.Sort != "name":
-		slices.SortFunc(rows, func(a, b rankedRow) int {
+		rows = firstSorted(rows, q.Offset+min(q.Limit, len(rows)-q.Offset), func(a, b rankedRow) int {
 			switch {
 			case a.key == b.key:
 				return a.index - b.index
@@ -216,6 +216,23 @@ func selectPage(rows []rankedRow, q StatsQuery) []rankedRow {
 	}
 	rows = rows[q.Offset:]
 	return rows[:min(len(rows), q.Limit)]
+}
+
+// firstSorted returns the n first of rows in the given order, and overwrites rows. It sorts only what may
+// still be among them, because a page is usually a small part of the topics.
+func firstSorted(rows []rankedRow, n int, order func(a, b rankedRow) int) []rankedRow {
+	kept, cut := rows[:0], false
+	for _, r := range rows {
+		if cut && order(r, kept[n-1]) > 0 {
+			continue
+		}
+		if kept = append(kept, r); len(kept) == 2*n {
+			slices.SortFunc(kept, order)
+			kept, cut = kept[:n], true
+		}
+	}
+	slices.SortFunc(kept, order)
+	return kept[:n]
 }
 
 // countOnOlderNodes replaces the depth in rows that a member of an older release leads a part of. Such a member

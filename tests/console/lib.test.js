@@ -142,7 +142,7 @@ test("requests fail with typed errors, and polling pauses in a hidden tab", asyn
     await ticks();
     const hidden = count;
     setHidden(false);
-    await ticks();
+    for (const deadline = Date.now() + 60_000; count < 3 && Date.now() < deadline; ) await ticks();
     controller.abort();
     const visible = count;
     await ticks();

@@ -15,7 +15,9 @@ import { storedToken } from "./token.js";
  * @property {boolean} [expectUnauthorized] A 401 does not mean that the sign-in has expired.
  */
 
-export const DEFAULT_TIMEOUT_MS = 10_000;
+const READ_TIMEOUT_MS = 10_000;
+/** Longer, because giving up on a change leaves its outcome unknown. */
+const WRITE_TIMEOUT_MS = 45_000;
 
 /** The API's root, which may have a proxy's path prefix. */
 export const apiRoot = new URL("../../", import.meta.url);
@@ -72,7 +74,7 @@ export async function request(method, path, options = {}) {
   }
   for (const [name, value] of Object.entries(options.headers ?? {})) headers.set(name, value);
 
-  const timeoutMs = options.timeoutMs ?? DEFAULT_TIMEOUT_MS;
+  const timeoutMs = options.timeoutMs ?? (method === "GET" ? READ_TIMEOUT_MS : WRITE_TIMEOUT_MS);
   const controller = new AbortController();
   const abort = () => controller.abort();
   const timer = setTimeout(abort, timeoutMs);

@@ -119,6 +119,10 @@ function totals({ topics, ready, leased, delayed, dead, oldest_ready_age_ms: old
   );
 }
 
+function noneFound() {
+  return emptyState("None found so far", "Some partitions could not be counted.");
+}
+
 /**
  * @param {Stats} stats
  * @param {boolean} complete
@@ -139,7 +143,7 @@ function waitingCard({ topics, matched }, complete) {
         { label: "Ready", numeric: true, cell: (row) => figure(row, row.ready, formatCount) },
         { label: "Acked", numeric: true, cell: (row) => figure(row, row.rates.acked, formatRate) },
       ],
-      empty: emptyState("No message is waiting", complete ? "Consumers have taken every ready message." : "Some partitions could not be counted."),
+      empty: complete ? emptyState("No message is waiting", "Consumers have taken every ready message.") : noneFound(),
     }),
   );
 }
@@ -163,7 +167,7 @@ function deadCard({ topics, matched }, complete) {
         { label: "Dead letters", numeric: true, cell: (row) => figure(row, row.dead ?? 0, formatCount) },
         { label: "Actions", hideLabel: true, cell: review },
       ],
-      empty: emptyState("No dead letters", complete ? "Messages that fail too often appear here." : "Some partitions could not be counted."),
+      empty: complete ? emptyState("No dead letters", "Messages that fail too often appear here.") : noneFound(),
     }),
   );
 }

@@ -56,7 +56,6 @@ test("the README's screenshot", async (t) => {
     await Promise.race([setTimeout(TRAFFIC_SECONDS * 1000), ...workloads]);
     const page = await openPage(t, node, "#/", { viewport: { width: 1200, height: 600 } });
     await waitForPage(page);
-    // The body leaves out the room that the page keeps for a scroll bar.
     await page.locator("body").screenshot({ path: process.env.NARAD_README_IMAGE });
   } finally {
     running = false;

@@ -312,7 +312,13 @@ func (c *cluster) pollAny(node int, wait time.Duration) <-chan answer {
 	return c.poll(c.t.Context(), node, model.ConsumeRequest{Topic: "t", Partition: -1, Wait: wait})
 }
 
-func pause(d time.Duration) { <-time.After(d) }
+// pause lets d pass. It makes no timer that is already due: goroutines of one synctest bubble that
+// receive from such timers at the same time crash the race detector of Go 1.26.
+func pause(d time.Duration) {
+	if d > 0 {
+		<-time.After(d)
+	}
+}
 
 // caller is one node's way to the others: a peer.Caller.
 type caller struct {

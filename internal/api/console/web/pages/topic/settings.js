@@ -1,7 +1,7 @@
 // A topic's settings, and the dialog that changes them.
 
 import { patch, url } from "../../lib/api.js";
-import { formDialog } from "../../lib/dialog.js";
+import { confirmDialog, formDialog } from "../../lib/dialog.js";
 import { h } from "../../lib/dom.js";
 import { durationInput, formatCount, formatDuration, formatTime } from "../../lib/format.js";
 import { toast } from "../../lib/toast.js";
@@ -108,18 +108,28 @@ export function settingsView(topic) {
 }
 
 /**
+ * @param {string} name
+ * @param {number} ageMs
+ */
+const confirmDiscard = (name, ageMs) => confirmDialog({
+  title: `Discard old messages of ${name}?`,
+  body: `With these settings, ${name} discards messages that are older than ${formatDuration(ageMs)}, even if they were never delivered.`,
+  confirmLabel: "Save and discard",
+  danger: true,
+});
+
+/**
  * Sends only what the user changed, so that a change that someone else made meanwhile stays.
  * @param {Topic} topic
  */
 export function settingsDialog(topic) {
-  let warnedAbout = "";
   return formDialog({
     title: `Settings of ${topic.name}`,
     submitLabel: "Save",
     wide: true,
     body: [
       GROUPS.map(([title, settings]) => h("fieldset", { class: "topic-fieldset" }, h("legend", {}, title),
-        h("div", { class: "form-grid" }, settings.map((s) => {
+        h("div", { class: "form-grid topic-fields" }, settings.map((s) => {
           const unset = s.show({ ...topic, [s.name]: undefined });
           const fixed = s.name === "partitions" && Boolean(topic.ordering);
           return field(s.label, h("input", { name: s.name, value: s.typed(topic), placeholder: String(unset), readonly: fixed, ...VERBATIM }),
@@ -131,10 +141,7 @@ export function settingsDialog(topic) {
       if (changed.length === 0) return true;
       const change = Object.fromEntries(changed.map((s) => [s.name, s.parse(text(form, s.name).trim())]));
       const lowered = DISCARDING.filter((name) => change[name] && Number(change[name]) < (topic[name] || Infinity)).map((name) => Number(change[name]));
-      if (lowered.length > 0 && warnedAbout !== String(lowered)) {
-        warnedAbout = String(lowered);
-        throw new Error(`This discards the messages of ${topic.name} that are older than ${formatDuration(Math.min(...lowered))}. Choose Save again to confirm.`);
-      }
+      if (lowered.length > 0 && !(await confirmDiscard(topic.name, Math.min(...lowered)))) throw new Error("Nothing was saved.");
       await patch(url`/v1/topics/${topic.name}`, change);
       toast(`Saved the settings of ${topic.name}.`);
       return true;

@@ -2,6 +2,7 @@
 
 import { get, isAbort, url } from "./api.js";
 import { h, keep, render } from "./dom.js";
+import { plural } from "./format.js";
 import { isOpen, messageKey, messageView } from "./message.js";
 import { button, emptyState, errorNotice, loading, notice } from "./ui.js";
 
@@ -107,7 +108,7 @@ export function messageList(options) {
 
   function nothing() {
     if (error || !page || page.missing.length > 0) return null;
-    if (page.next) return emptyState(`No match among ${page.scanned} messages`, "Choose Next to search further.");
+    if (page.next) return emptyState(`No match among ${plural(page.scanned, "message")}`, "Choose Next to search further.");
     return emptyState(after ? "No messages are left on this page." : options.empty);
   }
 

@@ -2,7 +2,7 @@
 
 import { describeError, get, url } from "./api.js";
 import { h, render } from "./dom.js";
-import { formatBytes, formatDuration, formatTime, plural } from "./format.js";
+import { formatBytes, formatDuration, formatTime } from "./format.js";
 import { decodePayload, hex, HEX_BYTES_MAX, showPayload } from "./payload.js";
 import { button, copyButton, facts, topicLink } from "./ui.js";
 
@@ -221,10 +221,10 @@ function headerList(m) {
   if (headers.length === 0) return h("p", { class: "muted" }, "No headers");
   /** @type {(map: Record<string, string> | undefined, name: string) => string[]} */
   const own = (map, name) => (map && Object.hasOwn(map, name) ? [String(map[name])] : []);
-  return h("dl", { class: "message-headers" }, headers.flatMap(([name, value]) => {
+  return [h("span", { class: "message-label" }, "Headers"), h("dl", { class: "message-headers" }, headers.flatMap(([name, value]) => {
     const notes = [...own(m.header_types, name), ...own(m.header_encodings, name)].join(", ");
     return [h("dt", {}, name), h("dd", {}, value, notes ? h("span", { class: "muted" }, ` (${notes})`) : null)];
-  }));
+  }))];
 }
 
 /** @param {Opened} state */
@@ -247,7 +247,7 @@ function payloadPanel(state) {
   const hexIsCut = state.view === "Hex" && payload.bytes.length > HEX_BYTES_MAX;
   return h("div", { class: "message-payload" },
     h("div", { class: "row spread" },
-      h("span", { class: "message-label" }, `Payload, ${message.size < 1024 ? plural(message.size, "byte") : formatBytes(message.size)}`),
+      h("span", { class: "message-label" }, `Payload, ${formatBytes(message.size)}`),
       h("div", { class: "row" },
         views.length > 1 ? h("div", { class: "segmented", key: "views", role: "group", "aria-label": "Show the payload as" }, views) : null,
         !truncated && payload.text ? copyButton(payload.text, "Copy the payload") : null,
@@ -262,5 +262,5 @@ function payloadPanel(state) {
 function body(state) {
   return h("div", { class: "message-body" },
     payloadPanel(state),
-    h("div", { class: "message-facts" }, messageFacts(state.message), h("span", { class: "message-label" }, "Headers"), headerList(state.message)));
+    h("div", { class: "message-facts" }, messageFacts(state.message), headerList(state.message)));
 }

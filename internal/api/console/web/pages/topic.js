@@ -52,7 +52,7 @@ async function part(request) {
 function subtitle(topic) {
   if (topic.remote) return `Sends the messages of ${topic.parent} to ${topic.remote.topic} on the remote ${topic.remote.name}`;
   const bytes = topic.partition_stats.reduce((sum, p) => sum + p.size_bytes, 0);
-  return `${plural(topic.partitions, "partition")} · ${plural(topic.replicas ?? 1, "replica")} · ${topic.partial ? "at least " : ""}${formatBytes(bytes)} stored`;
+  return `${plural(topic.partitions, "partition")} · ${plural(topic.replicas ?? 1, "replica")}${topic.partial ? "" : ` · ${formatBytes(bytes)} stored`}`;
 }
 
 /** @param {import("../lib/router.js").Page} page */
@@ -153,7 +153,7 @@ export function mount(page) {
       live.redraw();
       void live.refresh();
     };
-    return h("div", { key: "tabs", onclick }, tabs("Sections of the topic", links));
+    return h("div", { key: "tabs", class: "topic-tabs", onclick }, tabs("Sections of the topic", links));
   }
 
   /**

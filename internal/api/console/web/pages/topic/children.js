@@ -77,7 +77,7 @@ export function childrenCard(topic, children) {
       canManage(topic) ? command(`narad topic attach ${topic.name} CHILD`) : null));
   }
   const edges = children.map((child) => edge(child.name, lag(child), node(topic, child.name, details(child), child.advice)));
-  return card({ title: "Fan-out", hint: "Each child gets a copy of every new message. Its lag is the number that it does not have yet." },
+  return card({ title: "Fan-out", hint: "Each child gets a copy of every new message. Each arrow shows how many it still lacks." },
     h("div", { class: "graph" },
       h("div", { class: "graph-parent" }, node(topic, topic.parent || topic.name, "parent")),
       h("ul", { "aria-label": "Children" }, edges.length > 0 ? edges : edge(topic.name, ["lag not shown", "neutral"], node(topic, topic.name, "Its lag needs a grant on the parent.")))));

@@ -76,7 +76,7 @@ export function figures(topic, stats) {
   const deadHint = stats && stats.dead === undefined ? `no grant on ${topic.dead_letter_topic}` : `in ${topic.dead_letter_topic}`;
   const none = topic.partial ? "?" : "–";
   return h("div", { class: "stats", key: "figures" },
-    stat({ label: "Ready", value: depth(topic, "ready"), hint: pending ? `and ${formatCount(pending)} being stored` : "waiting for a consumer" }),
+    stat({ label: "Ready", value: depth(topic, "ready"), hint: pending ? `and ${formatCount(pending)} being stored` : "awaiting a consumer" }),
     stat({ label: "Leased", value: depth(topic, "leased"), hint: "held by consumers" }),
     stat({ label: "Delayed", value: depth(topic, "delayed"), hint: "scheduled or retrying" }),
     stat({ label: "Dead", value: deadCount(topic, stats), tone: stats?.dead ? "danger" : undefined, hint: topic.dead_letter_topic ? deadHint : "no dead-letter topic" }),

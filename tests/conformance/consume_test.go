@@ -374,7 +374,10 @@ func corrupt(show func(p *probe, s *server, topic string)) check {
 func clamped(p *probe) {
 	s, longest := p.server(), 20*time.Second
 	if !p.suite.cluster {
-		s, longest = p.tight(), tightWait
+		longest = 3 * time.Second
+		n := p.own(fmt.Sprint("NARAD_HTTP_MAX_CONSUME_WAIT=", longest))
+		n.Start()
+		s = reach(n)
 	}
 	topic := p.newTopic(s)
 	consume := func(query string) string { return "GET /v1/topics/" + topic + "/consume?wait=" + query }

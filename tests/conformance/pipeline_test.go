@@ -166,7 +166,7 @@ func (p *probe) fillConsumes(s *server, topic string) {
 	p.Helper()
 	p.fill(func() func() {
 		for range tightConsumes {
-			p.later(s, "GET /v1/topics/"+topic+"/consume?wait=10s", "")
+			p.later(s, "GET /v1/topics/"+topic+"/consume?wait=20s", "")
 		}
 		p.parked()
 		return func() {}

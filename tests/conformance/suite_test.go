@@ -278,7 +278,6 @@ const (
 	tightConsumes = 4
 	tightProduces = 3
 	tightBudget   = 2 << 20
-	tightWait     = 3 * time.Second
 )
 
 // tight is a node with small limits, for this check alone: its limits are on what one address
@@ -288,8 +287,7 @@ func (p *probe) tight() *server {
 	n := p.own(
 		fmt.Sprint("NARAD_HTTP_MAX_CONSUME_IN_FLIGHT_PER_IDENTITY=", tightConsumes),
 		fmt.Sprint("NARAD_HTTP_MAX_PRODUCE_IN_FLIGHT_PER_IDENTITY=", tightProduces),
-		fmt.Sprint("NARAD_HTTP_MAX_BATCH_BODY_BYTES_IN_FLIGHT=", tightBudget),
-		fmt.Sprint("NARAD_HTTP_MAX_CONSUME_WAIT=", tightWait))
+		fmt.Sprint("NARAD_HTTP_MAX_BATCH_BODY_BYTES_IN_FLIGHT=", tightBudget))
 	n.Start()
 	return reach(n)
 }

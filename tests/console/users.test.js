@@ -180,6 +180,15 @@ test("an admin who is not root is offered only what the server allows", async (t
   await row(page, "ops").waitFor();
 });
 
+test("a user who is merely named admin is not taken for root", async (t) => {
+  const own = await startNode(t);
+  const user = await own.createUser("admin", [{ action: "admin" }]);
+  own.env.NARAD_SECURITY_ENABLED = "true";
+  await own.restart();
+  const form = await open(await openPage(t, own, "#/users", { user }), "Create user", "Create a user");
+  assert.equal(await form.getByRole("checkbox").count(), 0);
+});
+
 test("with security off the page says so, and many users are paged and searched", async (t) => {
   const own = await startNode(t);
   const page = await openPage(t, own, "#/users");

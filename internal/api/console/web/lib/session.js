@@ -9,7 +9,6 @@ import { storedToken, storeToken } from "./token.js";
 
 /** @type {User} */
 const NOBODY = { username: "", grants: [], admin: false, root: false, securityEnabled: true };
-const ROOT_USERNAME = "admin";
 
 let user = NOBODY;
 
@@ -51,9 +50,9 @@ export function canManage(topic) {
   return user.admin || (user.username !== "" && topic.owner === user.username);
 }
 
-/** @param {{username: string, grants: Grant[], admin: boolean, security_enabled: boolean}} session */
-function adopt({ username, grants, admin, security_enabled: securityEnabled }) {
-  user = { username, grants, admin, root: admin && username === ROOT_USERNAME, securityEnabled };
+/** @param {{username: string, grants: Grant[], admin: boolean, root?: boolean, security_enabled: boolean}} session */
+function adopt({ username, grants, admin, root = false, security_enabled: securityEnabled }) {
+  user = { username, grants, admin, root, securityEnabled };
 }
 
 /**

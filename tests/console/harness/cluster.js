@@ -30,14 +30,19 @@ const nodesToRemove = new Set();
 process.on("exit", () => nodesToRemove.forEach((node) => node.remove()));
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 
-const usedPorts = new Set();
+/**
+ * Keeps every test file from picking port again, also while its node is down. The lock is a UDP socket above
+ * the range of PORTS, which is held until the process exits.
+ */
+async function reserve(port) {
+  await once(createSocket("udp4").unref().bind(port + PORTS[1] - PORTS[0], HOST), "listening");
+}
 
 /** Returns a port that is free for TCP and for UDP, which nodes use among themselves. */
 function freePort() {
   return eventually(async () => {
     const port = randomInt(...PORTS);
-    assert.ok(!usedPorts.has(port));
-    usedPorts.add(port);
+    await reserve(port);
     const tcp = createServer().listen(port, HOST);
     const udp = createSocket("udp4").bind(port, HOST);
     const bound = await Promise.allSettled([once(tcp, "listening"), once(udp, "listening")]);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { checkAccessibility, eventually, MANY_TOPICS, manyTopics, openPage, screenshots, startCluster, startNode } from "./harness/index.js";
+import { checkAccessibility, eventually, MANY_TOPICS, manyTopics, openPage, screenshots, startCluster, startNode, waitForAllWell } from "./harness/index.js";
 
 const statValue = (page, label) => page.locator(".stat", { has: page.getByText(label, { exact: true }) }).locator(".stat-value");
 const expectStat = (page, label, value) => eventually(async () => assert.equal(await statValue(page, label).textContent(), value));
@@ -10,7 +10,7 @@ test("an empty server shows commands that send and receive a first message", asy
   const node = await startNode(t);
   const page = await openPage(t, node);
   await page.getByRole("heading", { name: "Send your first message" }).waitFor();
-  await page.getByText("All is well", { exact: true }).waitFor();
+  await waitForAllWell(page);
   await page.getByText("Security is off").waitFor();
   assert.equal(await page.getByRole("button", { name: "Sign out" }).count(), 0);
   await screenshots(page, "overview-empty");
@@ -103,7 +103,7 @@ test("a killed node is stated, and its figures are not shown as exact", async (t
   const [n1, , n3] = await startCluster(t);
   await n1.createTopic("orders", { partitions: 6 });
   const page = await openPage(t, n1, "#/", { expectFailures: [/503/] });
-  await page.getByText("All 3 nodes are up.").waitFor();
+  await waitForAllWell(page, "All 3 nodes are up.");
   await n3.kill();
   await page.getByRole("list", { name: "Problems" }).getByText(/^n3 is (not responding|down)$/).waitFor();
   await expectStat(page, "Ready", "≥ 0");

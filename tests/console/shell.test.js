@@ -1,7 +1,7 @@
 // Sign-in, navigation and the notices that every page shares.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { checkAccessibility, eventually, openPage, screenshots, signIn, startNode, waitForPage } from "./harness/index.js";
+import { checkAccessibility, eventually, openPage, screenshots, signIn, startNode, waitForAllWell, waitForPage } from "./harness/index.js";
 
 const FIRST_PAGE_MAX_BYTES = 200 * 1024;
 const NODE_DOWN = /net::ERR_/;
@@ -105,7 +105,7 @@ test("the console works by keyboard alone", async (t) => {
 test("the first page is under 200 KiB before compression", async (t) => {
   const page = await openPage(t, node, "#/", { user: null });
   await signIn(page, node.admin);
-  await page.getByText("All is well", { exact: true }).waitFor();
+  await waitForAllWell(page);
   const sizes = await page.evaluate(() => {
     const entries = [...performance.getEntriesByType("navigation"), ...performance.getEntriesByType("resource")];
     return Object.fromEntries(entries.map((entry) => [entry.name, entry.decodedBodySize])); // a poll counts once

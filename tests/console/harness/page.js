@@ -67,6 +67,11 @@ export async function waitForPage(page) {
   await page.locator("main:has(h1):not(:has(.loading))").waitFor();
 }
 
+/** Waits for the overview's good news, or for the warning that replaces it if this machine's disk is really filling up. */
+export async function waitForAllWell(page, text = /^All is well$/) {
+  await page.getByText(text).or(page.getByText(/^The disk of n\d is/)).first().waitFor();
+}
+
 async function watchForProblems(context, origin, expectFailures) {
   const problems = new Set();
   context.on("weberror", (event) => problems.add(`uncaught: ${event.error().stack || event.error()}`));

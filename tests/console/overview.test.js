@@ -17,7 +17,7 @@ test("an empty server shows commands that send and receive a first message", asy
   await checkAccessibility(page);
 
   const commands = await page.locator(".steps code").allTextContents();
-  await page.getByRole("button", { name: "Copy the command" }).first().click();
+  await page.locator(".steps").getByRole("button", { name: "Copy the command" }).first().click();
   await eventually(async () => assert.equal(await page.evaluate(() => navigator.clipboard.readText()), commands[0]));
 
   const [create, produce, consume] = commands.map((line) => {

@@ -44,6 +44,7 @@ var messageChecks = map[string]check{
 	"Q-33": func(p *probe) {
 		headersShown(p)
 		headersRejected(p)
+		headerTypesShown(p)
 	},
 	"Q-40": messageIDs,
 	"Q-13": expiry,
@@ -77,6 +78,22 @@ func headersShown(p *probe) {
 	p.ask(s, line, "1", keyed, "Narad-Header-A: 1", "Narad-Header-B: 2", trace).is(202, "")
 	p.ask(s, line, "1", keyed, "Narad-Header-B: 2", "Narad-Header-A: 1").is(202, "")
 	p.ask(s, line, "1", keyed, "Narad-Header-A: 1").is(409, "idempotency key was already used for a different message")
+}
+
+// headerTypesShown sends a message through the SQS API, because only its attributes have types.
+func headerTypesShown(p *probe) {
+	if p.suite.external != nil { // which may want signed requests
+		return
+	}
+	s := p.open()
+	topic := p.newTopic(s)
+	sent := p.ask(s, "POST /", `{"QueueUrl":"`+s.base.JoinPath("000000000000", topic).String()+`","MessageBody":"1","MessageAttributes":{`+
+		`"count":{"DataType":"Number","StringValue":"7"},"text":{"DataType":"String","StringValue":"a"}}}`,
+		"X-Amz-Target: AmazonSQS.SendMessage", "Content-Type: application/x-amz-json-1.0")
+	if sent.status != 200 {
+		sent.fatalf("want status 200")
+	}
+	p.ask(s, "GET /v1/topics/"+topic+"/consume?wait=10s", "").says(200, `"header_types":{"count":"Number"}`)
 }
 
 func headersRejected(p *probe) {

@@ -275,6 +275,8 @@ func (l *lost) dead() {
 	p.show("P-15", func(p *probe) { p.produce(l.s, l.topic, fmt.Sprint("?partition=", l.gone), "1") })
 	p.show("C-18", l.fromOthers)
 	p.show("Q-38", l.incomplete)
+	p.statsSay(l.s, l.topic, `{"node":"`+l.victim.ID+`","reason":"dead"}`)
+	p.statsSay(l.s, l.topic, `"partial":true`)
 }
 
 // leaderless: only the asked node is left.

@@ -393,6 +393,7 @@ var notAlone = []unshown{
 	{`^Topic\.(replicas|min_in_sync)$|^PartitionStats\.(replicas|in_sync|epoch)$`, "needs several nodes to hold copies"},
 	{`^Member\.zone$`, "needs nodes that were given one"},
 	{`^(TopicDetails|ListedTopic)\.partial$|\.missing_partitions$|^PartitionStats\.owner_liveness$`, "needs a node that does not answer"},
+	{`^MissingNode\.|^StatsRow\.partial$`, "needs a node that does not answer"},
 }
 
 // unshown is documented and not seen, by the names that unseen gives.

@@ -175,6 +175,7 @@ var remoteChildChecks = map[string]check{
 		if first := c.Partitions[0]; c.LagMessages != 1 || c.Remote.PausedBy != m.source.user || *first.NextOffset != 0 || *first.HighWatermark != 1 || !c.SourceDrained {
 			p.Errorf("%+v", c)
 		}
+		p.statsSay(m.source, m.child, `"remote":true`)
 		reader := p.newUser(m.source, grant("consume", "conformance-*"))
 		for _, line := range []string{childrenLine("GET", m.topic), childrenLine("GET", m.topic) + "?confirmed=true", "GET /v1/topics/" + m.child} {
 			if a := p.ask(reader, line, "").is(200, "…"); strings.Contains(a.body, `_by"`) || strings.Contains(a.body, "start_offset") {

@@ -7,7 +7,13 @@ import (
 	"github.com/narad-mq/narad/client"
 )
 
-var statsChecks = map[string]check{"Q-50": topicHistory, "Q-51": statsPages}
+var statsChecks = map[string]check{
+	"Q-50": func(p *probe) {
+		topicHistory(p)
+		statsFlags(p)
+	},
+	"Q-51": statsPages,
+}
 
 func (p *probe) stats(s *server, query string) (page client.Stats) {
 	p.ask(s, "GET /v1/stats?"+query, "").is(200, "").decode(&page)
@@ -17,6 +23,33 @@ func (p *probe) stats(s *server, query string) (page client.Stats) {
 func (p *probe) topicStats(s *server, topic string) (got client.TopicStats) {
 	p.ask(s, "GET /v1/topics/"+topic+"/stats", "").is(200, "").decode(&got)
 	return got
+}
+
+// statsSay waits until the statistics of a topic contain text.
+func (p *probe) statsSay(s *server, topic, text string) {
+	p.Helper()
+	p.eventually(func() bool {
+		return strings.Contains(p.ask(s, "GET /v1/topics/"+topic+"/stats", "").is(200, "").body, text)
+	}, "the statistics of "+topic+" to contain "+text)
+}
+
+// statsFlags shows the fields that only some topics have. RC-8 and the scenario of a lost leader show the rest.
+func statsFlags(p *probe) {
+	s := p.server()
+	parent, child := p.pair(s)
+	p.statsSay(s, child, `"parent":"`+parent+`"`)
+	p.statsSay(s, p.newTopic(s, `"paused":true`), `"paused":true`)
+
+	from := p.filled(s, "1")
+	p.redriven(s, from, `{"to":"`+parent+`"}`)
+	p.statsSay(s, from, `"redriven":true`)
+
+	full := p.newTopic(s, `"visibility_timeout_ms":600000`, `"max_in_flight_per_partition":1`)
+	for range 2 {
+		p.produce(s, full, "?partition=0", "1")
+	}
+	p.take(s, full, "")
+	p.statsSay(s, full, `"blocked_by":"max_in_flight_per_partition"`)
 }
 
 func topicHistory(p *probe) {

@@ -170,7 +170,7 @@ func TestListMembers(t *testing.T) {
 		t.Errorf("detail that was not asked for: %s", got.body)
 	}
 	s.do(t, "GET", "/v1/cluster/members?detail=yes", "").expect(t, 400, "invalid argument: detail")
-	s.do(t, "GET", "/v1/cluster/members?detail=true", "").expect(t, 200, `"status_error":"`+peer.ErrUnreached.Error())
+	s.do(t, "GET", "/v1/cluster/members?detail=true", "").expect(t, 200, `"status_error":"no connection to the member`)
 }
 
 func TestFG10UnreachableMembersAreMarked(t *testing.T) {
@@ -250,6 +250,19 @@ func TestListMembersDetailOfOneThatTakesNoRequests(t *testing.T) {
 	}
 	s := serveRoster(t, &nodes{status: map[string]func(context.Context) (peer.NodeStatus, error){"h1:7942": busy, "h2:7942": busy, "h3:7942": busy}})
 	s.do(t, "GET", "/v1/cluster/members?detail=true", "").expect(t, 200, `"status_error":"the member takes no requests now: it is stopping or busy"`)
+}
+
+func TestListMembersDetailOfOneThatWasKilled(t *testing.T) {
+	fails := func(err error) func(context.Context) (peer.NodeStatus, error) {
+		return func(context.Context) (peer.NodeStatus, error) { return peer.NodeStatus{}, err }
+	}
+	lost := fails(errors.New("Application error 0x3 (local): no pong"))
+	s := serveRoster(t, &nodes{status: map[string]func(context.Context) (peer.NodeStatus, error){
+		"h1:7942": lost, "h2:7942": lost, "h3:7942": fails(&peer.StatusError{Status: 503, Text: "its own words"}),
+	}})
+	got := s.do(t, "GET", "/v1/cluster/members?detail=true", "")
+	got.expect(t, 200, `"status_error":"no connection to the member: it is down or cannot be reached"`)
+	got.expect(t, 200, `"status_error":"its own words"`)
 }
 
 // What another node tells at a member's address is not told of the member.

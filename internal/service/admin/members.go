@@ -151,7 +151,7 @@ func askStatus(ctx context.Context, nodes Nodes, list []Member) {
 	for i := range list {
 		wg.Go(func() {
 			status, err := nodes.NodeStatus(ctx, list[i].Addr)
-			switch {
+			switch _, responded := errors.AsType[*peer.StatusError](err); {
 			case err == nil && status.Node != list[i].ID: // the member moved, and another took its address
 				list[i].StatusError = "another member answers at its address"
 			case err == nil:
@@ -162,8 +162,10 @@ func askStatus(ctx context.Context, nodes Nodes, list []Member) {
 				list[i].StatusError = "no answer within " + statusWait.String()
 			case errors.Is(err, peer.ErrNotAccepting):
 				list[i].StatusError = "the member takes no requests now: it is stopping or busy"
-			default:
+			case responded:
 				list[i].StatusError = err.Error()
+			default: // the transport's text means nothing to an operator
+				list[i].StatusError = "no connection to the member: it is down or cannot be reached"
 			}
 		})
 	}

@@ -16,6 +16,10 @@ func TestQ51StatsWithAnOlderAndALostMember(t *testing.T) {
 	n1, n2, n3 := c.nodes[0], c.nodes[1], c.nodes[2]
 	n1.Binary, n2.Binary, n3.Binary = current, current, testutil.ReleaseBinary(t, testutil.ReleaseFormat2)
 	c.start(c.nodes...)
+	testutil.Eventually(t, patience, func() bool { // otherwise partitions might move to a member that comes late
+		members, err := c.leader().client().Members(t.Context(), false)
+		return err == nil && len(members) == len(c.nodes) && !slices.ContainsFunc(members, func(m client.Member) bool { return m.Status != "alive" })
+	}, "every member to be alive")
 	testutil.Eventually(t, patience, func() bool {
 		_, err := n1.client().EnsureTopic(t.Context(), client.CreateTopic{Name: topic, Partitions: partitions})
 		return err == nil
@@ -31,7 +35,7 @@ func TestQ51StatsWithAnOlderAndALostMember(t *testing.T) {
 				return false
 			}
 		}
-		return err == nil
+		return err == nil && led[n1.ID]+led[n2.ID]+led[n3.ID] == partitions
 	}, "the members of this release to report their disk space")
 
 	older := client.MissingNode{Node: n3.ID, Reason: "no_rates"}

@@ -52,7 +52,8 @@ var sessionChecks = map[string]check{
 		if lifetime := time.UnixMilli(s.ExpiresAt).Add(-12 * time.Hour); s.Username != user.user || lifetime.Before(before.Add(-time.Minute)) || lifetime.After(time.Now().Add(time.Minute)) {
 			p.Errorf("signed in as %s until %d; want %s, for 12 hours", s.Username, s.ExpiresAt, user.user)
 		}
-		for _, node := range everyNode(root) { // a change, which most nodes forward to the Raft leader
+		p.askEverywhere(root, s, "GET /v1/session", 200, "") // until every node knows the user
+		for _, node := range everyNode(root) {               // a change, which most nodes forward to the Raft leader
 			name := p.name()
 			p.ask(node, "POST /v1/topics", fmt.Sprintf(`{"name":%q}`, name), s.header()).is(201, "").mentions(`"owner":"`+user.user+`"`, 1)
 			p.ask(node, "DELETE /v1/topics/"+name, "", s.header()).is(204, "")

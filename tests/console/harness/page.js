@@ -146,6 +146,7 @@ export async function screenshots(page, name) {
   const [viewport, scheme] = [page.viewportSize(), await currentScheme(page)];
   for (const [width, size] of directory ? [["wide", WIDE], ["narrow", NARROW]] : []) {
     await page.setViewportSize(size);
+    await page.evaluate(() => scrollTo(0, 0)); // or the sticky top bar is drawn in the middle of the image
     for (const colorScheme of ["light", "dark"]) {
       await page.emulateMedia({ colorScheme });
       await page.screenshot({ path: path.join(directory, `${name}-${width}-${colorScheme}.png`), fullPage: true });

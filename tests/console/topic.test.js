@@ -239,6 +239,8 @@ test("pause, resume, purge, seek and delete ask first and name the topic", async
   await hasDepth(0, 0);
 
   await ask("Seek");
+  await dialog(page).getByLabel("How long ago").fill(" ");
+  await rejected(page, "Seek", /How long ago must be/);
   await dialog(page).getByLabel("How long ago").fill("1d");
   await screenshots(page, "topic-seek");
   await submit(page, "Seek");

@@ -80,8 +80,10 @@ export function purge(topic) {
  */
 function seekTarget(form) {
   const to = text(form, "to");
-  if (to === "ago") return new Date(Math.max(0, Date.now() - duration("How long ago", text(form, "ago")))).toISOString();
-  return to === "time" ? new Date(text(form, "time")).toISOString() : to;
+  if (to !== "ago") return to === "time" ? new Date(text(form, "time")).toISOString() : to;
+  const ago = duration("How long ago", text(form, "ago"));
+  if (ago === 0) throw new Error("How long ago must be more than 0, such as 15m or 2h.");
+  return new Date(Math.max(0, Date.now() - ago)).toISOString();
 }
 
 /** @param {Topic} topic */

@@ -349,7 +349,8 @@ test("a user with few grants is offered only what the grants allow", async (t) =
   await node.produce("mail", 1);
   await node.createTopic("inbox", { parent: "mail" });
   await node.createTopic("secret");
-  const user = await node.createUser("ann", [{ action: "read", patterns: ["mail"] }, { action: "produce", patterns: ["inbox"] }]);
+  await node.deadLetters("texts", ["too long"]);
+  const user = await node.createUser("ann", [{ action: "read", patterns: ["mail", "texts-dlq"] }, { action: "produce", patterns: ["inbox"] }]);
   const page = await openPage(t, node, "#/topics/mail", { user, expectFailures: [/403.*\/v1\/topics\/secret$/] });
   const offered = () => page.locator(".page-header").getByRole("button").allTextContents();
 
@@ -363,6 +364,14 @@ test("a user with few grants is offered only what the grants allow", async (t) =
     await page.getByText(text).waitFor();
     assert.equal(await page.locator(".topic-panel button").count(), 0);
   }
+
+  await showTab(page, "Settings");
+  await page.locator(".topic-settings").getByText("mail-dlq").waitFor();
+  assert.equal(await page.locator(".topic-settings a").count(), 0);
+
+  await page.goto(`${node.url}/console/#/topics/texts-dlq`);
+  await matches(await open(rows(page).filter({ hasText: "too long" })), /Died intexts, partition/);
+  assert.equal(await rows(page).getByRole("link").count(), 0);
 
   await page.goto(`${node.url}/console/#/topics/inbox`);
   await page.getByText("That needs a read or consume grant on inbox.").waitFor();

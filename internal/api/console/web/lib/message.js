@@ -4,6 +4,7 @@ import { describeError, get, url } from "./api.js";
 import { h, render } from "./dom.js";
 import { formatBytes, formatDuration, formatTime } from "./format.js";
 import { decodePayload, hex, HEX_BYTES_MAX, showPayload } from "./payload.js";
+import { hasGrant } from "./session.js";
 import { button, copyButton, facts, topicLink } from "./ui.js";
 
 /** Opening more messages than this closes the one that was opened first. */
@@ -209,7 +210,7 @@ function messageFacts(m) {
   if (m.id) rows.push(["Id", h("span", { class: "mono break" }, m.id)]);
   if (m.key) rows.push([m.key_encoding ? "Key (base64)" : "Key", h("span", { class: "mono break" }, m.key)]);
   rows.push(["Position", `partition ${m.partition}, offset ${m.offset}`], ["Stored", formatTime(m.timestamp * 1000)], ["Deliveries", String(deliveries(m))]);
-  if (source) rows.push(["Died in", h("span", {}, topicLink(source), `, partition ${dead["narad-source-partition"]}, offset ${dead["narad-source-offset"]}`)]);
+  if (source) rows.push(["Died in", h("span", {}, hasGrant(source) ? topicLink(source) : source, `, partition ${dead["narad-source-partition"]}, offset ${dead["narad-source-offset"]}`)]);
   if (!Number.isNaN(diedAt)) rows.push(["Died", formatTime(diedAt)]);
   if (m.last_reason && dead["narad-reason"]) rows.push(["Died of", h("span", { class: "break" }, dead["narad-reason"])]);
   return facts(rows);

@@ -35,6 +35,14 @@ export function can(action, topic) {
 }
 
 /**
+ * Reports whether the user has any grant on a topic, which is enough to open its page.
+ * @param {string} topic
+ */
+export function hasGrant(topic) {
+  return can("read", topic) || can("produce", topic) || can("create", topic);
+}
+
+/**
  * Reports whether the user may do action on some topic.
  * @param {Action} action
  */

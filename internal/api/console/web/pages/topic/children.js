@@ -3,9 +3,8 @@
 import { get, url } from "../../lib/api.js";
 import { h } from "../../lib/dom.js";
 import { formatCount, formatDuration } from "../../lib/format.js";
-import { canManage } from "../../lib/session.js";
+import { canManage, hasGrant } from "../../lib/session.js";
 import { card, command, emptyState, topicLink } from "../../lib/ui.js";
-import { hasGrant } from "./form.js";
 
 /**
  * @typedef {import("./types.js").Topic} Topic

@@ -1,7 +1,6 @@
 // What the forms of a topic's page share.
 
 import { parseDuration } from "../../lib/format.js";
-import { can } from "../../lib/session.js";
 
 /**
  * Returns a field of a submitted form, as it was typed.
@@ -40,6 +39,3 @@ export function checkJSON(label, typed) {
 
 /** The attributes of an input for names and values, which a phone must not correct. */
 export const VERBATIM = { autocomplete: "off", autocapitalize: "off", spellcheck: "false" };
-
-/** @param {string} topic */
-export const hasGrant = (topic) => can("read", topic) || can("produce", topic) || can("create", topic);

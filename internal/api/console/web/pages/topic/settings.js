@@ -4,6 +4,7 @@ import { patch, url } from "../../lib/api.js";
 import { confirmDialog, formDialog } from "../../lib/dialog.js";
 import { h } from "../../lib/dom.js";
 import { durationInput, formatCount, formatDuration, formatTime } from "../../lib/format.js";
+import { hasGrant } from "../../lib/session.js";
 import { toast } from "../../lib/toast.js";
 import { field, topicLink } from "../../lib/ui.js";
 import { duration, text, VERBATIM } from "./form.js";
@@ -63,7 +64,7 @@ const GROUPS = [
     countSetting("max_deliveries", "Max deliveries", "Then a message becomes a dead letter.", "No limit"),
     {
       name: "dead_letter_topic", label: "Dead-letter topic", hint: "Takes messages that fail or expire.",
-      show: (topic) => (topic.dead_letter_topic ? topicLink(topic.dead_letter_topic) : "None"),
+      show: ({ dead_letter_topic: name }) => (name && hasGrant(name) ? topicLink(name) : name || "None"),
       typed: (topic) => topic.dead_letter_topic ?? "",
       parse: (typed) => typed,
     },

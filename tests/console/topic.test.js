@@ -310,7 +310,7 @@ test("settings and the schema are shown and changed", async (t) => {
   await input("JSON Schema").fill(`{"title":"${MARKUP}","type":"integer","maximum":12345678901234567891}`);
   await submit(page, "Save");
   await matches(page.locator(".topic-schema"), /"maximum": 12345678901234567891/);
-  await button(page, "Edit schema").click();
+  await button(page, "Edit").click();
   await input("JSON Schema").fill('{"type":"string"}');
   await rejected(page, "Save", /compatib/);
   await input("JSON Schema").fill('{"type":["integer","string"]}');
@@ -321,7 +321,7 @@ test("settings and the schema are shown and changed", async (t) => {
   await input("Version").selectOption("1");
   await matches(dialog(page).locator("pre"), /data-injected/);
   await submit(page, "Close");
-  await button(page, "Remove schema").click();
+  await button(page, "Remove").click();
   await submit(page, "Remove");
   await page.getByText("No schema").waitFor();
 });

@@ -77,7 +77,7 @@ export function messagesTab(page) {
         shown && deadLetters
           ? h("a", { href: href(`/dead-letters/${encodeURIComponent(deadLetters)}`) }, "Group by reason and redrive")
           : shown && h("span", { class: "muted small" }, "Looking at a message does not lease it.")),
-      shown && chosen.state === "dead" && h("p", { class: "topic-note muted small" }, `Those that died in ${topic.name}. The count is of all messages in ${deadLetters}.`),
+      shown && chosen.state === "dead" && h("p", { class: "topic-note muted small" }, `These messages died in ${topic.name}. The count covers all of ${deadLetters}, which other topics may share.`),
       shown ? shown.element : unavailable(topic));
   }
 

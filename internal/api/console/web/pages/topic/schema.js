@@ -77,8 +77,8 @@ export function schemaCard(topic, after) {
   const actions = [
     schema ? copyButton(schema, "Copy the schema") : null,
     topic.schema_version > 1 ? button("Versions", () => historyDialog(topic).catch(toastError), { small: true }) : null,
-    manage && schema ? button("Remove schema", () => after(removeDialog(topic)), { small: true }) : null,
-    manage ? button(schema ? "Edit schema" : "Add a schema", () => after(editDialog(topic)), { small: true }) : null,
+    manage && schema ? button("Remove", () => after(removeDialog(topic)), { small: true }) : null,
+    manage ? button(schema ? "Edit" : "Add a schema", () => after(editDialog(topic)), { small: true }) : null,
   ];
   return card({ title: schema ? `Schema, version ${topic.schema_version}` : "Schema", actions },
     schema ? h("pre", { class: "code topic-schema", tabindex: "0" }, schema) : emptyState("No schema", "A payload can be any bytes."));

@@ -55,7 +55,10 @@ test("messages are listed by state, with markup shown as text", async (t) => {
 
   await hasCount(rows(page), 2);
   for (const [label, value] of [["Ready", "2"], ["Leased", "1"], ["Delayed", "1"], ["Dead", "3"]]) await hasText(figure(page, label), value);
-  await hasCount(page.locator("figure"), 2);
+  for (const chart of ["Depth", "Rates"]) {
+    assert.equal(await page.getByRole("slider", { name: `${chart} over time` }).getAttribute("aria-valuemax"), "119", "the chart opens with its history");
+  }
+  await matches(page.locator("figure").first(), /Ready\s*2\s*Leased\s*1\s*Delayed\s*1/);
   const first = await open(rows(page).first());
   await hasText(first.locator("pre"), MARKUP);
   await hasText(first.locator(".message-key"), MARKUP);
@@ -197,6 +200,11 @@ test("a test message is sent with its key, headers and delay", async (t) => {
   await input("Payload").fill("/wAB");
   await submit(page, "Send");
   await matches(rows(page), /binary ff 00 01/);
+
+  await button(page, "Send a message").click();
+  await input("Payload").fill(" two\nlines ");
+  await submit(page, "Send");
+  await hasText((await open(rows(page).filter({ hasText: "lines" }))).locator("pre"), " two\nlines ");
 });
 
 test("pause, resume, purge, seek and delete ask first and name the topic", async (t) => {
@@ -252,6 +260,17 @@ test("pause, resume, purge, seek and delete ask first and name the topic", async
     await submit(page, "Seek");
     await hasDepth(ready, 0);
   }
+
+  await ask("Seek");
+  await dialog(page).getByLabel("Deliver from").selectOption("newest");
+  await dialog(page).getByLabel("Partition").selectOption("1");
+  await submit(page, "Seek");
+  await hasDepth(4, 0);
+  await ask("Purge");
+  await dialog(page).getByLabel("from disk").check();
+  const [purge] = await Promise.all([page.waitForRequest(/\/purge\?/), submit(page, "Purge")]);
+  assert.equal(new URL(purge.url()).searchParams.get("storage"), "true");
+  await hasDepth(0, 0);
 
   await ask("Delete");
   assert.ok(await button(dialog(page), "Delete").isDisabled());
@@ -316,6 +335,8 @@ test("settings and the schema are shown and changed", async (t) => {
   await input("JSON Schema").fill('{"type":["integer","string"]}');
   await submit(page, "Save");
   await page.getByRole("heading", { name: "Schema, version 2" }).waitFor();
+  await button(page, "Copy the schema").click();
+  await eventually(async () => assert.deepEqual(JSON.parse(await page.evaluate(() => navigator.clipboard.readText())), { type: ["integer", "string"] }));
   await screenshots(page, "topic-schema");
   await button(page, "Versions").click();
   await input("Version").selectOption("1");
@@ -324,6 +345,50 @@ test("settings and the schema are shown and changed", async (t) => {
   await button(page, "Remove").click();
   await submit(page, "Remove");
   await page.getByText("No schema").waitFor();
+});
+
+test("an owner changes a topic, and an emptied setting gets the value that its field shows", async (t) => {
+  const user = await node.createUser("olga", [{ action: "create", patterns: ["own*"] }, { action: "produce", patterns: ["own"] }]);
+  const limits = { retention_ms: 86_400_000, max_age_ms: 86_400_000, delay_ms: 1000, dedup_window_ms: 60_000, max_deliveries: 3, retry_backoff_ms: [1000], min_in_sync: 1 };
+  const defaults = ["visibility_timeout_ms", "max_in_flight_per_partition", "max_acked_ahead_per_partition"];
+  await node.api("POST", "/v1/topics", { name: "own", ...limits, ...Object.fromEntries(defaults.map((name) => [name, 7000])) }, { as: user });
+  const fresh = await node.createTopic("untouched");
+  const page = await openPage(t, node, "#/topics/own/settings", { user });
+  await button(page, "Edit settings").click();
+  assert.deepEqual(await page.locator(".page-header button").allTextContents(), ["Send a message", "Pause", "Seek", "Purge", "Delete"]);
+  const unset = [...Object.keys(limits), "dead_letter_topic"];
+  for (const name of [...unset, ...defaults]) await dialog(page).locator(`[name=${name}]`).clear();
+  await submit(page, "Save");
+  const saved = await describe("own");
+  assert.deepEqual(unset.filter((name) => saved[name]), []);
+  assert.deepEqual(defaults.map((name) => saved[name]), defaults.map((name) => fresh[name]));
+});
+
+test("a dead-letter topic that is in use is not deleted, and its page stays current", async (t) => {
+  await node.deadLetters("sms", ["no signal"]);
+  const page = await openPage(t, node, "#/topics/sms-dlq", { expectFailures: [/409.*\/v1\/topics\/sms-dlq$/] });
+  await button(page, "Delete").click();
+  await dialog(page).getByRole("textbox").fill("sms-dlq");
+  await rejected(page, "Delete", /dead-letter topic/);
+  await submit(page, "Cancel");
+  await node.deadLetters("sms", ["no credit"]);
+  await hasText(figure(page, "Ready"), "2");
+});
+
+test("a remote child shows where it sends, and its lag", async (t) => {
+  const west = await startNode(t, { secured: true });
+  const env = { NARAD_REMOTES_ALLOW_ADDRESSES: "127.0.0.1/32", NARAD_REMOTES_ALLOWED_PORTS: new URL(west.url).port };
+  const east = await startNode(t, { secured: true, env });
+  await Promise.all([east, west].map((each) => each.createTopic("orders")));
+  const user = await west.createUser("replication-from-east", [{ action: "produce", patterns: ["orders"] }]);
+  await east.api("POST", "/v1/remotes", { name: "west", url: west.url, ...user });
+  await eventually(() => east.api("POST", "/v1/topics/orders/children", { child: "orders-west", remote: "west", remote_topic: "orders" }));
+  await west.kill();
+  await east.produce("orders", 12);
+  const page = await openPage(t, east, "#/topics/orders-west");
+  await page.getByText("Sends the messages of orders to orders on the remote west").waitFor();
+  await matches(page.getByRole("list", { name: "Children" }), /^12 behindorders-westto orders on the remote west/);
+  await screenshots(page, "topic-remote");
 });
 
 test("children are drawn with their lag", async (t) => {

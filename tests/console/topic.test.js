@@ -276,4 +276,7 @@ test("partitions show their leader and replicas, and a lost node is stated", asy
   await showTab(page, "Partitions");
   await page.getByText("Leader unavailable").first().waitFor();
   await screenshots(page, "topic-node-lost");
+  await page.setViewportSize({ width: 360, height: 740 });
+  const overflowing = (badges) => badges.filter((badge) => badge.getBoundingClientRect().right > badge.closest("td").getBoundingClientRect().right + 1).length;
+  await eventually(async () => assert.equal(await page.locator("td .badge").evaluateAll(overflowing), 0));
 });

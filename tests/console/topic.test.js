@@ -268,10 +268,13 @@ test("partitions show their leader and replicas, and a lost node is stated", asy
     const leaders = (await n1.api("GET", "/v1/topics/single")).partition_stats.map((p) => p.owner_node);
     return nodes.slice(1).find(({ id }) => leaders.includes(id)) ?? assert.fail("n1 leads every partition");
   });
+  const kept = (await n1.api("GET", "/v1/topics/single")).partition_stats.find((p) => p.owner_node !== lost.id);
+  await n1.produce("single", [{ payload: "later", partition: kept.index, delay_ms: 3_600_000 }]);
   await lost.kill();
   await page.getByText(`No response from ${lost.id}.`).waitFor();
   await page.getByText("This list is incomplete").waitFor();
   await hasText(figure(page, "Ready"), "?");
+  await hasText(figure(page, "Delayed"), "≥ 1");
   assert.equal(await page.getByText("No message is waiting").count(), 0);
   await showTab(page, "Partitions");
   await page.getByText("Leader unavailable").first().waitFor();

@@ -53,7 +53,7 @@ export function problems(topic, stats) {
 export function depth(topic, state) {
   const count = topic.messages[state];
   if (!topic.partial) return formatCount(count);
-  return count > 0 ? `${formatCount(count)}+` : "?";
+  return count > 0 ? `≥ ${formatCount(count)}` : "?";
 }
 
 /**
@@ -64,7 +64,7 @@ export function deadCount(topic, stats) {
   if (!topic.dead_letter_topic) return "–";
   if (stats?.dead === undefined) return "?";
   if (!stats.missing.some(({ reason }) => reason !== "no_rates")) return formatCount(stats.dead);
-  return stats.dead > 0 ? `${formatCount(stats.dead)}+` : "?";
+  return stats.dead > 0 ? `≥ ${formatCount(stats.dead)}` : "?";
 }
 
 /**

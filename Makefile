@@ -5,8 +5,10 @@ ROUNDS ?= 10
 # Which Go benchmarks to run, as a regular expression, and in which packages.
 BENCH ?= .
 PACKAGES ?= ./...
+# Flags for bench/peers; ARGS=-h lists them.
+ARGS ?=
 
-.PHONY: build test lint bench soak
+.PHONY: build test lint bench microbench soak
 
 build:
 	CGO_ENABLED=0 go build -buildvcs=true -o narad ./cmd/narad
@@ -20,7 +22,13 @@ lint:
 	.ci/staticcheck
 	go test ./internal/testing/lint
 
+# Narad beside Redis and JetStream; needs redis-server. Standard output has only the tables.
 bench:
+	@CGO_ENABLED=0 go build -o bench/peers/bin/ ./cmd/narad
+	@CGO_ENABLED=0 go build -C bench/peers -o bin/ . tool
+	@bench/peers/bin/peers -narad bench/peers/bin/narad -nats bench/peers/bin/nats-server $(ARGS)
+
+microbench:
 	go test -p 1 -timeout 0 -run '^$$' -bench '$(BENCH)' $(PACKAGES)
 
 soak:

@@ -35,5 +35,6 @@ var fileUsers = map[string]string{}
 
 // removers are the files outside internal/queue/reclaim and tests that call os.RemoveAll.
 var removers = map[string]string{
+	"bench/peers/servers.go":                      "a scratch directory it made itself, of servers it ran itself",
 	"cmd/narad/internal/devcluster/devcluster.go": "a scratch directory it made itself, of nodes it ran itself",
 }

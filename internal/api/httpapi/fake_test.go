@@ -232,7 +232,7 @@ func serveWith(t testing.TB, edit func(*config.HTTP), secured bool) *server {
 		t.Fatal(err)
 	}
 	s.addr = l.Addr().String()
-	srv := httpserver.New(s.api, cfg, s.api.log)
+	srv := httpserver.New(s.api, cfg, s.api.log, nil)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

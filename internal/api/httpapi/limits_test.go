@@ -252,7 +252,7 @@ func (*timeoutError) Temporary() bool { return true }
 func TestServerSettings(t *testing.T) {
 	cfg := config.Default().HTTP
 	a := New(Options{Config: cfg, Clock: clock.Real(), Logger: telemetry.Discard()})
-	srv := httpserver.New(a, cfg, a.log)
+	srv := httpserver.New(a, cfg, a.log, nil)
 	if srv.ReadHeaderTimeout != 5*time.Second || srv.ReadTimeout != 10*time.Second || srv.WriteTimeout != 30*time.Second || srv.IdleTimeout != 2*time.Minute {
 		t.Fatalf("timeouts %v %v %v", srv.ReadHeaderTimeout, srv.WriteTimeout, srv.IdleTimeout)
 	}
@@ -260,7 +260,7 @@ func TestServerSettings(t *testing.T) {
 		t.Fatalf("a change may take %v", cfg.ChangeTimeout())
 	}
 	cfg.MaxHeaderBytes, cfg.MaxConsumeWait = 4096, 0
-	if srv := httpserver.New(a, cfg, a.log); srv.MaxHeaderBytes < 1 {
+	if srv := httpserver.New(a, cfg, a.log, nil); srv.MaxHeaderBytes < 1 {
 		t.Fatalf("MaxHeaderBytes %d means the library's own default", srv.MaxHeaderBytes)
 	}
 	if most := queue.New(queue.Options{Config: cfg}).MaxWait(); most != 30*time.Second {

@@ -144,9 +144,9 @@ func TestTLS3FilesThatCannotBeUsedAreRefused(t *testing.T) {
 
 // Else a long poll over TLS would count as a connection at rest, and be closed for another.
 func TestRequestsFindTheirConnectionUnderTLS(t *testing.T) {
-	limited := &limitConn{}
+	limited, s := &limitConn{Conn: &scripted{}}, start(t, echo, nil)
 	for _, conn := range []net.Conn{limited, tls.Server(limited, nil)} {
-		if withConn(t.Context(), conn).Value(connKey{}) != limited {
+		if limitedOf(s.connected(t.Context(), conn)) != limited {
 			t.Errorf("not found in a %T", conn)
 		}
 	}

@@ -2,9 +2,8 @@ package httpserver
 
 import (
 	"context"
-	"crypto/tls"
+	"math"
 	"net"
-	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,7 +25,7 @@ const idlePoll = 50 * time.Millisecond
 // listener closes it.
 func LimitListener(l net.Listener, n int, clk clock.Clock) net.Listener {
 	if n <= 0 {
-		return l
+		n = math.MaxInt
 	}
 	return &limitListener{
 		Listener: l, clock: clk, start: clk.Now(), max: n, open: map[*limitConn]struct{}{}, freed: make(chan struct{}, 1), closed: make(chan struct{}),
@@ -133,6 +132,9 @@ type limitConn struct {
 	host   string       // the client's
 	since  atomic.Int64 // when it became idle; 0 while a request is served
 	before int64        // the value of since before the current request; only its handler uses it
+
+	deadlineMu sync.Mutex // guards readBy
+	readBy     time.Time
 }
 
 // markIdle marks the connection as idle, unless it already is.
@@ -150,49 +152,48 @@ func (c *limitConn) Close() error {
 
 // CloseWrite lets net/http end a response before it closes the connection, so that
 // a client that is still sending its body reads the error and not a reset.
-func (c *limitConn) CloseWrite() error {
-	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+func (c *limitConn) CloseWrite() error { return closeWrite(c.Conn) }
+
+func closeWrite(conn net.Conn) error {
+	if half, ok := conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()
 	}
 	return nil
 }
 
-type connKey struct{}
-
-// withConn lets the requests of a connection find it.
-func withConn(ctx context.Context, conn net.Conn) context.Context {
-	if secure, ok := conn.(*tls.Conn); ok {
-		conn = secure.NetConn()
-	}
-	if c, ok := conn.(*limitConn); ok {
-		return context.WithValue(ctx, connKey{}, c)
-	}
-	return ctx
+// SetReadDeadline records the deadline, which the fast path keeps for a request that net/http began to read.
+func (c *limitConn) SetReadDeadline(t time.Time) error {
+	c.deadlineMu.Lock()
+	c.readBy = t
+	c.deadlineMu.Unlock()
+	return c.Conn.SetReadDeadline(t)
 }
 
-// trackBusy marks the connection as busy while a handler runs. It counts as idle while headers arrive slowly,
-// and while the remainder of a rejected body does.
-type trackBusy struct{ http.Handler }
+func (c *limitConn) readDeadline() time.Time {
+	c.deadlineMu.Lock()
+	defer c.deadlineMu.Unlock()
+	return c.readBy
+}
 
-func (n trackBusy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if c, ok := r.Context().Value(connKey{}).(*limitConn); ok {
-		c.before = c.since.Swap(0)
-		defer c.markIdle()
+// limitedOf returns the connection of a request, or nil.
+func limitedOf(ctx context.Context) *limitConn {
+	if c, ok := ctx.Value(clientKey{}).(*client); ok {
+		return c.limited
 	}
-	n.Handler.ServeHTTP(w, r)
+	return nil
 }
 
 // Stranger marks the request of ctx as unauthenticated. Its connection counts as idle throughout, and
 // may be evicted even while the response is written. The request's handler calls it.
 func Stranger(ctx context.Context) {
-	if c, ok := ctx.Value(connKey{}).(*limitConn); ok {
+	if c := limitedOf(ctx); c != nil {
 		c.since.Store(c.before)
 	}
 }
 
 // Authenticated undoes Stranger, for a request that could only be authenticated after its body.
 func Authenticated(ctx context.Context) {
-	if c, ok := ctx.Value(connKey{}).(*limitConn); ok {
+	if c := limitedOf(ctx); c != nil {
 		c.since.Store(0)
 	}
 }

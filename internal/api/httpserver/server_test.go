@@ -11,7 +11,7 @@ import (
 // Without an idle timeout of its own, net/http would close idle connections after the read timeout.
 func TestIdleTimeoutIsTheConfiguredOne(t *testing.T) {
 	cfg := config.HTTP{ReadTimeout: time.Second, IdleTimeout: 2 * time.Minute}
-	if got := New(nil, cfg, slog.New(slog.DiscardHandler)).IdleTimeout; got != cfg.IdleTimeout {
+	if got := New(nil, cfg, slog.New(slog.DiscardHandler), nil).IdleTimeout; got != cfg.IdleTimeout {
 		t.Errorf("%v, want %v", got, cfg.IdleTimeout)
 	}
 }

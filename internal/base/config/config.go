@@ -32,6 +32,7 @@ type HTTP struct {
 	ShutdownDelay             time.Duration // how long a stop keeps serving with /readyz at 503
 	ShutdownGrace             time.Duration
 	MaxConsumeWait            time.Duration // 0 = a ceiling of 30 s
+	FastPath                  bool          // hot requests bypass net/http
 	MaxHeaderBytes            int
 	MaxConnections            int   // 0 = no cap
 	MaxConsumeInFlightPerID   int   // 0 = no cap
@@ -169,7 +170,7 @@ func Default() Config {
 			Addr: ":7942", ReadTimeout: 10 * time.Second, WriteTimeout: 30 * time.Second,
 			IdleTimeout: 2 * time.Minute, ShutdownGrace: 10 * time.Second, MaxConsumeWait: consumeWaitDefault,
 			MaxHeaderBytes: 64 << 10, MaxConnections: 4096, MaxConsumeInFlightPerID: 1024,
-			MaxBatchBodyBytesInFlight: 256 << 20,
+			MaxBatchBodyBytesInFlight: 256 << 20, FastPath: true,
 		},
 		Cluster: Cluster{
 			NodeID: host, Addr: ":7943",
@@ -218,6 +219,7 @@ func (c *Config) keys() []key {
 		{"http.max_consume_in_flight_per_identity", "NARAD_HTTP_MAX_CONSUME_IN_FLIGHT_PER_IDENTITY", &c.HTTP.MaxConsumeInFlightPerID},
 		{"http.max_produce_in_flight_per_identity", "NARAD_HTTP_MAX_PRODUCE_IN_FLIGHT_PER_IDENTITY", &c.HTTP.MaxProduceInFlightPerID},
 		{"http.max_batch_body_bytes_in_flight", "NARAD_HTTP_MAX_BATCH_BODY_BYTES_IN_FLIGHT", &c.HTTP.MaxBatchBodyBytesInFlight},
+		{"http.fast_path", "NARAD_HTTP_FAST_PATH", &c.HTTP.FastPath},
 		{"http.metrics_addr", "NARAD_HTTP_METRICS_ADDR", &c.HTTP.MetricsAddr},
 		{"http.metrics_unauthenticated", "NARAD_HTTP_METRICS_UNAUTHENTICATED", &c.HTTP.MetricsUnauthenticated},
 		{"http.pprof_addr", "NARAD_HTTP_PPROF_ADDR", &c.HTTP.PprofAddr},

@@ -36,7 +36,7 @@ func (n *Node) listen(context.Context) error {
 	if err != nil {
 		return err
 	}
-	n.listeners = &listeners{log: n.log, clock: n.clk, fail: n.fail, cert: cert}
+	n.listeners = &listeners{log: n.log, clock: n.clk, reg: n.reg, fail: n.fail, cert: cert}
 	port := apiPort{API: n.api, sqs: n.sqs}
 	if n.cfg.Console.Enabled {
 		port.console = console.New()

@@ -26,3 +26,9 @@ func (p apiPort) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.API.ServeHTTP(w, r)
 	}
 }
+
+// Hot implements httpserver.Handler. Every SQS call that is a POST is hot, because the Query protocol names
+// its action in the body.
+func (p apiPort) Hot(r *http.Request) bool {
+	return p.API.Hot(r) || r.Method == http.MethodPost && p.sqs.Handles(r)
+}

@@ -10,6 +10,8 @@ import (
 	"net/http/pprof"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/narad-mq/narad/internal/api/httpserver"
 	"github.com/narad-mq/narad/internal/base/clock"
 	"github.com/narad-mq/narad/internal/base/config"
@@ -20,10 +22,18 @@ import (
 type listeners struct {
 	log     *slog.Logger
 	clock   clock.Clock
+	reg     prometheus.Registerer
 	fail    func(error)             // called by a listener that fails
 	cert    *httpserver.Certificate // of the API; nil without TLS
 	api     net.Listener
-	servers []*http.Server
+	servers []server
+}
+
+// server is the server of one port.
+type server interface {
+	Serve(net.Listener) error
+	Shutdown(context.Context) error
+	Close() error
 }
 
 // bindTries is how many system-chosen API ports to try, in case the UDP port with the same number is taken.
@@ -56,7 +66,7 @@ func (l *listeners) open(api apiPort, cfg config.HTTP, listenRPC func(addr strin
 	if l.cert != nil {
 		clients = l.cert.Listener(clients)
 	}
-	l.serve("http.addr", clients, httpserver.New(api, cfg, l.log))
+	l.serve("http.addr", clients, httpserver.New(api, cfg, l.log, l.reg))
 	return nil
 }
 
@@ -94,7 +104,7 @@ func (l *listeners) listen(key, addr string, s *http.Server) error {
 	return nil
 }
 
-func (l *listeners) serve(key string, bound net.Listener, s *http.Server) {
+func (l *listeners) serve(key string, bound net.Listener, s server) {
 	l.servers = append(l.servers, s)
 	go func() {
 		if err := s.Serve(bound); !errors.Is(err, http.ErrServerClosed) {

@@ -12,7 +12,8 @@ const form = "Content-Type: application/x-www-form-urlencoded"
 
 // pipelineChecks are PIPE and CSRF.
 var pipelineChecks = map[string]check{
-	"PIPE-1": headerCap,
+	"PIPE-1":  headerCap,
+	"PIPE-12": fastPath,
 	"PIPE-4": rows(
 		row{"POST /v1/nowhere", "", 415, textCrossSite, []string{bare}},
 		row{"PUT /healthz", "", 415, textCrossSite, []string{bare}},

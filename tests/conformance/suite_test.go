@@ -79,8 +79,9 @@ func checks() map[string]check {
 // suite is one run: what it asks, and what came of it.
 type suite struct {
 	t        *testing.T
-	external *server // from the environment, or nil
-	cluster  bool    // asks a node that neither owns nor leads
+	external *server  // from the environment, or nil
+	cluster  bool     // asks a node that neither owns nor leads
+	env      []string // settings of every single node that it starts
 
 	// A cluster takes many seconds to form. A scenario, whose nodes' timers run, must not wait for that
 	// to record a result.
@@ -116,6 +117,7 @@ func TestConformance(t *testing.T) {
 	one.run(t, all)
 	if one.external == nil {
 		t.Run("cluster", cluster.runCluster)
+		t.Run("standard", runWithoutFastPath)
 	}
 }
 
@@ -308,7 +310,7 @@ func (p *probe) own(env ...string) *testutil.Node {
 	p.Helper()
 	p.ownOnly()
 	n := testutil.NewNode(p, p.TempDir())
-	n.Env = env
+	n.Env = slices.Concat(p.suite.env, env)
 	return n
 }
 
@@ -356,7 +358,7 @@ func (p *probe) form(lent *lender, env ...string) *server {
 		return p.formBystander(lent, env...)
 	}
 	node := testutil.NewNode(lent, lent.TempDir())
-	node.Env = env
+	node.Env = slices.Concat(p.suite.env, env)
 	node.Start()
 	if slices.Contains(env, secure()[0]) {
 		return p.asRoot(node, rootPassword)

@@ -142,7 +142,9 @@ func (r *Router) gather(ctx context.Context, to *route, req model.ConsumeRequest
 	now := r.now()
 	fills := req.Terms.Or(time.Duration(to.view.VisibilityTimeoutMS)*time.Millisecond) >= shortestLeaseToFill(&req) && now >= to.fillDue.Load()
 	skip := make([]bool, 1+len(to.others))
-	skip[self] = local == nil
+	if skip[self] = local == nil; local != nil { // a probe does not trust tokens: it is their fallback
+		r.tokens.skipEmpty(&req, to, skip[self+1:])
+	}
 	var leasedAt int64 // no lease of the batch is older
 	for ; room(got, req.Max) > 0 && ctx.Err() == nil; now = r.now() {
 		if len(got) == 0 {

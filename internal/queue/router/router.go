@@ -8,7 +8,7 @@
 // A consume from any partition asks the topic's leaders, including this node, in rotation and without
 // waiting. If none has a message, the consumer parks in the broker's queue and this node registers a token
 // with each other leader. A token asks that leader to notify this node when it has a record (WAIT-1 to
-// WAIT-5).
+// WAIT-5). While a fresh token is unused, further consumes that wait do not ask its leader.
 //
 // Inbound serves the requests of other nodes, and never forwards them again.
 package router

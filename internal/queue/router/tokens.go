@@ -57,7 +57,10 @@ type waiting struct {
 
 // sent is a registration at one leader. It exists from just before it is sent until the leader uses the
 // token.
-type sent struct{ at, till time.Time }
+type sent struct {
+	at, till  time.Time
+	confirmed bool // the leader has responded, so it holds the token
+}
 
 func newTokens(r *Router) *tokens {
 	return &tokens{
@@ -182,7 +185,7 @@ func (t *tokens) renewDue() (wait time.Duration, some bool) {
 	wait, some = max(earlier(t.round, t.early).Sub(now), time.Millisecond), len(t.topics) > 0
 	t.mu.Unlock()
 	for owner, list := range todo {
-		t.r.workers.Go(func() { t.register(owner, list) })
+		t.r.workers.Go(func() { t.register(owner, list, now) })
 	}
 	for _, topic := range probing {
 		t.r.Local.Refer(topic, "")
@@ -330,9 +333,9 @@ func (t *tokens) holders(topic string, w *waiting) []Target {
 	return t.r.Table.route(view).others
 }
 
-// register sends tokens to a leader. Failed registrations are retried in the next round, unless the leader
-// rejected them.
-func (t *tokens) register(owner string, list []peer.Token) {
+// register sends a leader the tokens that were marked as sent at the given time. Failed registrations are
+// retried in the next round, unless the leader rejected them.
+func (t *tokens) register(owner string, list []peer.Token, at time.Time) {
 	err := t.r.Peers.RegisterTokens(t.r.stopping, t.r.Table.member(owner).Addr, t.r.Table.member(t.r.Table.node).Addr, list)
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -344,6 +347,7 @@ func (t *tokens) register(owner string, list []peer.Token) {
 		break
 	}
 	if err == nil {
+		t.confirm(owner, list, at)
 		return
 	}
 	var answer *peer.StatusError

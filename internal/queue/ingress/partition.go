@@ -28,7 +28,7 @@ func (in *Ingress) choosePartition(view *model.TopicView, m Message) (int, error
 	}
 	together := time.Duration(0)
 	if view.Copies() > 1 {
-		together = stickyFor
+		together = min(max(stickyFor, time.Duration(in.accepting.Load())*stickyPerProduce), stickyMax)
 	}
 	now := in.clock.Now()
 	p := in.turns.next(view.Name, view.Partitions, now, together)
@@ -38,9 +38,15 @@ func (in *Ingress) choosePartition(view *model.TopicView, m Message) (int, error
 	return p, nil
 }
 
-// stickyFor is how long keyless messages of a replicated topic go to the same partition. Producers wait
-// for each commit, which costs a sync on several nodes however many messages share it.
-const stickyFor = 5 * time.Millisecond
+// Keyless messages of a replicated topic go to the same partition for a while (ACC-5). Producers wait for each
+// commit, which costs a sync on several nodes however many messages share it. Every change of partition splits
+// the waiting producers over more commits, so the time grows with their number. It does not depend on the
+// partition, or a slow one would get more than its share.
+const (
+	stickyFor        = 5 * time.Millisecond // at least
+	stickyPerProduce = time.Millisecond     // for each produce in progress on this node
+	stickyMax        = 50 * time.Millisecond
+)
 
 // rotationsMax limits the topics whose round-robin position is remembered. Recently used topics are kept.
 const rotationsMax = 4096

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/quic-go/quic-go"
+
+	"github.com/narad-mq/narad/internal/base/workers"
 )
 
 // Limits of the server side of a stream.
@@ -218,6 +220,7 @@ func (st *serverStream) request(r io.Reader, head frameHead) error {
 	st.requests[head.id] = cancel
 	st.mu.Unlock()
 	st.running.Go(func() {
+		workers.GrowStack()
 		st.serve(ctx, head, Op(body[0]), body[1:])
 		cancel()
 		st.buffers.put(buf)

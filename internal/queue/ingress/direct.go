@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/base/workers"
 	"github.com/narad-mq/narad/internal/queue/commit"
 )
 
@@ -180,6 +181,7 @@ func (d *direct) forget() {
 
 // run sends one commit after another until no batch waits.
 func (d *direct) run(key model.PartitionKey, l *lane) {
+	workers.GrowStack()
 	for batch := d.take(l); len(batch) > 0; batch = d.take(l) {
 		var recs []model.Record
 		for _, c := range batch {

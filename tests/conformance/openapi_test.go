@@ -188,7 +188,7 @@ func (d *document) response(where string, response map[string]any, a *answer) {
 		d.problem("%s has a body of type %q, which is not documented", where, media)
 		return
 	}
-	if media != "application/json" {
+	if media != "application/json" && media != "application/x-ndjson" { // a stream is observed line by line
 		return
 	}
 	v, err := decodeExact(a.body)

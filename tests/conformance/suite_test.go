@@ -62,7 +62,7 @@ func checks() map[string]check {
 		deliveryCountChecks,
 		pauseChecks, redriveChecks,
 		retryChecks,
-		orderChecks,
+		orderChecks, streamChecks,
 		schedulingChecks,
 		statsChecks,
 	} {

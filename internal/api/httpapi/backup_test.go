@@ -30,6 +30,6 @@ func TestBK3AStopEndsABackupThatNobodyReads(t *testing.T) {
 	}
 	defer resp.Body.Close()
 	s.api.Stop()
-	testutil.Eventually(t, streamStallMax/2, func() bool { return strings.Contains(s.log.String(), `"event":"cluster.backup",`) }, "the backup to end")
+	testutil.Eventually(t, backupStallMax/2, func() bool { return strings.Contains(s.log.String(), `"event":"cluster.backup",`) }, "the backup to end")
 	s.do(t, "POST", "/v1/cluster/backup", "").expect(t, 503, "shutting_down")
 }

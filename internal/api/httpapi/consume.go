@@ -15,25 +15,32 @@ import (
 // always sent (CB-4).
 const batchResponseMax = 8 << 20
 
-var consumeParams = [...]string{"wait", "partition", "offset", "max", "since", "lease", "visibility_timeout"}
+var consumeParams = [...]string{"wait", "partition", "offset", "max", "since", "lease", "visibility_timeout", "ack", "stream", "window"}
 
 // Indexes in consumeParams.
-const paramOffset, paramMax, paramSince, paramLength, paramLengthAlias = 2, 3, 4, 5, 6
+const (
+	paramWait, paramOffset, paramMax, paramSince, paramLength, paramLengthAlias = 0, 2, 3, 4, 5, 6
+	paramAck, paramStream, paramWindow                                          = 7, 8, 9
+)
 
 // consumeQuery is the query of a consume.
 type consumeQuery struct {
 	model.ConsumeRequest
 	offset int64  // of a replay
 	since  *int64 // replay from this time instead of offset
+	window int    // of a stream; 0 = none
 }
 
-// consume serves GET /v1/topics/{topic}/consume (C-1 to C-27).
+// consume serves GET /v1/topics/{topic}/consume (C-1 to C-36).
 func (a *API) consume(c *call, be *Backends) error {
 	var p [len(consumeParams)]param
 	paramsErr := onceEach(c.query, consumeParams[:], p[:])
 	batch, replay := p[paramMax].set, p[paramOffset].set || p[paramSince].set
 	if batch && c.req.Header.Get(clientHeader) == "" {
 		return errBatchHeader
+	}
+	if p[paramStream].value == "true" && c.req.Header.Get(clientHeader) == "" && fromBrowser(c.req) {
+		return errStreamHeader
 	}
 	if c.req.Method == "HEAD" {
 		return errMethod // it would lease messages and throw them away (CSRF-6, C-7a)
@@ -44,8 +51,18 @@ func (a *API) consume(c *call, be *Backends) error {
 	}
 	defer consumer.Close()
 	q, err := parseConsume(&p)
-	if err := cmp.Or(paramsErr, err); err != nil {
+	var one [1]model.Settlement
+	acks, acksErr := parseAcks(one[:0], p[paramAck])
+	switch err := cmp.Or(paramsErr, err, acksErr); {
+	case err != nil:
 		return err
+	case len(acks) > 0 && replay:
+		return request.Invalid("ack excludes offset and since: use POST /v1/topics/{topic}/ack")
+	case len(acks) > 0:
+		c.ackFirst(&consumer, acks)
+	}
+	if q.window > 0 {
+		return a.stream(c, be, &consumer, q)
 	}
 	if most := be.Queue.MaxWait(); q.Wait > most {
 		c.resp.Header().Set("X-Narad-Wait-Clamped", most.String())
@@ -70,7 +87,10 @@ func (a *API) consume(c *call, be *Backends) error {
 
 // parseConsume checks the values of the query.
 func parseConsume(p *[len(consumeParams)]param) (q consumeQuery, err error) {
-	wait, partition, offset, most := p[0], p[1], p[paramOffset], p[paramMax]
+	wait, partition, offset, most := p[paramWait], p[1], p[paramOffset], p[paramMax]
+	if q.window, err = parseStream(p); err != nil {
+		return q, err
+	}
 	if q.Max, err = intParam("max", most, 1, 1, model.ScanMessagesMax); err != nil {
 		return q, err
 	}

@@ -53,7 +53,7 @@ var guesses = [...]guess{
 	{[]string{"produce", "consume"}, stemsLease, "", adviceLease},
 	{[]string{"produce", "consume", "ack", "nack", "extend"}, stemsDead, valuesOff, adviceDead},
 
-	{[]string{"consume"}, "ack autoack noack delete autodelete", valuesOff, "a consume only leases; ack each message with POST /v1/topics/{topic}/ack"},
+	{[]string{"consume"}, "autoack noack delete autodelete", valuesOff, "a consume only leases; ack each message with POST /v1/topics/{topic}/ack, or put its receipt_handle in ack on the next consume"},
 	{[]string{"consume"}, "ackmode requeue", "", "a consume only leases; follow it with POST /v1/topics/{topic}/ack or /nack"},
 	{[]string{"consume"}, "waittime timeout polltimeout longpoll maxwait block", valuesOff, "to wait for a message, use wait with a duration such as 10s"},
 	{[]string{"consume"}, "maxnumberofmessages maxmessages maxrecords limit count batch batchsize prefetch prefetchcount", "1", "to get a batch, use max"},

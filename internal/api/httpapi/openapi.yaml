@@ -1144,7 +1144,7 @@ paths:
       - $ref: "#/components/parameters/topic"
     get:
       operationId: consume
-      summary: Lease the next message or batch, or read one message by offset
+      summary: Lease the next message, a batch or a stream, or read one message by offset
       description: A leased message is hidden from other consumers until it is acked or nacked, or the visibility timeout ends. With partition and offset, the message is read without a lease. HEAD returns 405.
       parameters:
         - name: wait
@@ -1182,17 +1182,39 @@ paths:
             maximum: 100
         - $ref: "#/components/parameters/lease"
         - $ref: "#/components/parameters/visibilityTimeout"
+        - name: ack
+          in: query
+          description: Up to 100 receipt handles, with commas between them, to ack before the consume. X-Narad-Ack has the outcomes, also in an error response; an ack that fails does not fail the consume. Cannot be used with offset or since.
+          schema:
+            type: string
+        - name: stream
+          in: query
+          description: Keep the response open and write each message as one line of JSON. Cannot be used with wait, max, offset or since.
+          schema:
+            type: boolean
+        - name: window
+          in: query
+          description: The most messages of the stream that are leased at a time, 100 if absent. An ack, a nack or an expiry makes room for the next. Requires stream.
+          schema:
+            type: integer
+            format: int32
+            minimum: 1
+            maximum: 1000
         - name: X-Narad-Client
           in: header
-          description: Any text, such as the name of your program. Required with max.
+          description: Any text, such as the name of your program. Required with max, and for a stream from a browser.
           schema:
             type: string
             minLength: 1
             default: openapi
       responses:
         "200":
-          description: One message, or a batch if max is set.
+          description: One message, or a batch if max is set. With stream, one line for each message, empty lines that keep the connection alive, and a last line that says why the stream has ended.
           headers:
+            X-Narad-Ack:
+              description: For each handle in ack, in order and with commas between them, the status that the ack route would have returned, such as 204,410. Absent if no ack was tried.
+              schema:
+                type: string
             X-Narad-Wait-Clamped:
               description: The wait that the node used, if the requested one exceeds its limit.
               schema:
@@ -1203,9 +1225,18 @@ paths:
                 oneOf:
                   - $ref: "#/components/schemas/Message"
                   - $ref: "#/components/schemas/MessageBatch"
+            application/x-ndjson:
+              schema:
+                oneOf:
+                  - $ref: "#/components/schemas/Message"
+                  - $ref: "#/components/schemas/StreamEnd"
         "204":
           description: No message arrived within wait, or the offset is at or past the end.
           headers:
+            X-Narad-Ack:
+              description: Same as for 200.
+              schema:
+                type: string
             X-Narad-Wait-Clamped:
               description: Same as for 200.
               schema:
@@ -4149,6 +4180,26 @@ components:
           type: integer
           format: int32
           description: 1 for the first delivery. Omitted when read by offset.
+        payload_text:
+          type: string
+          description: Only in a stream, for a JSON payload with line breaks inside, which are spaces in payload. The exact text of the JSON value.
+    StreamEnd:
+      description: The last line of a consume stream.
+      type: object
+      required: [end]
+      properties:
+        end:
+          description: The error that a consume would have got as its response.
+          type: object
+          required: [status, code, error]
+          properties:
+            status:
+              type: integer
+              format: int32
+            code:
+              type: string
+            error:
+              type: string
     MessageBatch:
       type: object
       required: [messages]

@@ -28,7 +28,7 @@ const metricsPath = "/metrics"
 // routes is the table. Matching goes from the top: the most frequent routes come first.
 var routes = [...]route{
 	{method: "POST", path: "/v1/topics/{topic}/produce", op: "produce", handle: (*API).produce, params: []string{"key", "partition", "committed", "idempotency_key", "ttl", "delay", "deliver_at"}, body: messageBody},
-	{method: "GET", path: "/v1/topics/{topic}/consume", op: "consume", handle: (*API).consume, noHead: true, params: []string{"wait", "partition", "offset", "max", "since", "lease", "visibility_timeout"}},
+	{method: "GET", path: "/v1/topics/{topic}/consume", op: "consume", handle: (*API).consume, noHead: true, params: []string{"wait", "partition", "offset", "max", "since", "lease", "visibility_timeout", "ack", "stream", "window"}},
 	{method: "POST", path: "/v1/topics/{topic}/ack", op: "ack", handle: (*API).ack, params: []string{"receipt_handle", "extend", "lease", "visibility_timeout", "retry_after", "reason", "dead"}, body: jsonBody},
 	{method: "POST", path: "/v1/topics/{topic}/produce/batch", op: "produce", handle: (*API).produceBatch, params: []string{"key", "partition", "committed", "idempotency_key"}, body: messageBody},
 	{method: "POST", path: "/v1/topics/{topic}/nack", op: "nack", handle: (*API).nack, params: []string{"receipt_handle", "retry_after", "reason", "dead"}, body: jsonBody},

@@ -67,10 +67,11 @@ const (
 	OpChangeQueue         Op = 66
 	OpAccessKey           Op = 67
 	OpTopicStats          Op = 68
+	OpAwaitLeases         Op = 69
 )
 
 // opCount is one past the highest operation.
-const opCount = 69
+const opCount = 70
 
 // opNames are the metric labels, by operation.
 var opNames = [opCount]string{
@@ -90,7 +91,7 @@ var opNames = [opCount]string{
 	OpRelease: "release", OpCopy: "copy", OpChangeReplicas: "change_replicas",
 	OpRebalance: "rebalance", OpDecommission: "decommission", OpFind: "find", OpAcceptForwarded: "take_on",
 	OpChangePartition: "change_partition", OpUnreachable: "unreachable", OpPending: "pending", OpRaiseFormat: "raise_format",
-	OpRedrive: "redrive", OpChangeQueue: "change_queue", OpTopicStats: "topic_stats",
+	OpRedrive: "redrive", OpChangeQueue: "change_queue", OpTopicStats: "topic_stats", OpAwaitLeases: "await_leases",
 	OpReadBacklog: "read_backlog", OpReadExtent: "read_extent", OpReadFrames: "read_frames", OpReadCopy: "read_copy",
 }
 
@@ -135,7 +136,7 @@ func laneOf(o Op) lane {
 	switch o {
 	case OpCommitProduce, OpCommitProduceBatch, OpCommitOnce, OpCopy, OpReadBacklog, OpReadFrames, OpReadCopy:
 		return laneProduce
-	case OpConsume:
+	case OpConsume, OpAwaitLeases:
 		return laneConsume
 	case OpAck, OpExtendAck, OpNack, OpAckBatch, OpRelease:
 		return laneAck

@@ -15,7 +15,7 @@ func TestOpNames(t *testing.T) {
 		"token_notify", "ack_batch", "node_status", "forget_server", "remote_write", "remote_check", "release", "copy", "change_replicas",
 		"rebalance", "decommission", "find", "take_on", "change_partition", 46: "peek", "offset_at", "purge_queue", "seek",
 		52: "read_backlog", "read_extent", "read_frames", "read_copy",
-		56: "pause_child", "resume_child", "skip_record", "count_backlog", "unreachable", "pending", "raise_format", "commit_once", "redrive", "cancel", "change_queue", "access_key", "topic_stats"}
+		56: "pause_child", "resume_child", "skip_record", "count_backlog", "unreachable", "pending", "raise_format", "commit_once", "redrive", "cancel", "change_queue", "access_key", "topic_stats", "await_leases"}
 	if len(want) != opCount {
 		t.Fatalf("%d operations, want %d", opCount-1, len(want)-1)
 	}
@@ -33,7 +33,7 @@ func TestOpNames(t *testing.T) {
 }
 
 func TestLanes(t *testing.T) {
-	want := map[Op]lane{10: laneProduce, 11: laneProduce, 38: laneProduce, 52: laneProduce, 54: laneProduce, 55: laneProduce, 63: laneProduce, 2: laneConsume,
+	want := map[Op]lane{10: laneProduce, 11: laneProduce, 38: laneProduce, 52: laneProduce, 54: laneProduce, 55: laneProduce, 63: laneProduce, 2: laneConsume, 69: laneConsume,
 		3: laneAck, 18: laneAck, 19: laneAck, 32: laneAck, 37: laneAck}
 	for o := Op(1); o < opCount; o++ {
 		l, ok := want[o]

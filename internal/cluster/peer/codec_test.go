@@ -107,6 +107,16 @@ func dataMessages() []message {
 			golden: str("t") + "00000002" + str("1:2:3") + str("0:0:1"),
 		},
 		{
+			name: "await leases",
+			encode: func(e *noderpc.Encoder) error {
+				leasesMessage{"t", 999*time.Millisecond + 1, []model.Handle{{Partition: 1, Offset: 2, Nonce: 3}}}.encode(e)
+				return nil
+			},
+			decode: func(d *noderpc.Decoder) (any, error) { return decodeLeases(d) },
+			want:   leasesMessage{"t", time.Second, []model.Handle{{Partition: 1, Offset: 2, Nonce: 3}}},
+			golden: str("t") + "000003e8" + "00000001" + "00000001" + "0000000000000002" + "0000000000000003",
+		},
+		{
 			name:   "results",
 			encode: func(e *noderpc.Encoder) error { appendResults(e, []error{nil, model.ErrNoLease}); return nil },
 			decode: func(d *noderpc.Decoder) (any, error) {

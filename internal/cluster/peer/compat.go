@@ -42,6 +42,7 @@ const (
 	featureCommitOnce                          // CommitOnce
 	featureTerms                               // the lease terms of a consume
 	featureDetails                             // the details of an AckBatch
+	featureLeases                              // AwaitLeases
 )
 
 // featureSince is the release that added each feature.
@@ -52,6 +53,7 @@ var featureSince = [...]model.ReleaseLevel{
 	featurePurgeIncarnation: model.Level30,
 	featureIdentity:         math.MaxUint8, featureRelease: math.MaxUint8, featureZone: math.MaxUint8, featureSources: math.MaxUint8, // in none of the older releases
 	featureStepOrder: math.MaxUint8, featureSecured: math.MaxUint8, featureCommitOnce: math.MaxUint8, featureTerms: math.MaxUint8, featureDetails: math.MaxUint8,
+	featureLeases: math.MaxUint8,
 }
 
 // featureOf returns the feature that an operation requires, or 0 if it requires none.
@@ -69,6 +71,8 @@ func featureOf(op noderpc.Op) feature {
 		return featureSources
 	case noderpc.OpCommitOnce:
 		return featureCommitOnce
+	case noderpc.OpAwaitLeases:
+		return featureLeases
 	}
 	return 0
 }

@@ -134,6 +134,7 @@ func (n *Node) servePeers() {
 	s.ServeReplicaChanges(n.store.Propose)
 	s.ServeFormat(n.store.Propose)
 	s.ServeQueue(queue)
+	s.ServeLeases(queue.AwaitLeases)
 	s.ServeTokens(queue)
 	s.ServeStats(queue, n.broker)
 	s.ServeTopicStats(n.broker.Stats)

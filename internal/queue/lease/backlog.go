@@ -197,6 +197,7 @@ func (t *Table) Purge(now, oldest, hwm int64) int64 {
 func (t *Table) Restart(offset int64) {
 	old := *t
 	*t = *New(t.caps, model.Position{Committed: offset - 1}, t.nonce)
-	t.onDying, t.wall, t.changes.notify = old.onDying, old.wall, old.changes.notify
+	t.onDying, t.wall, t.changes.notify, t.watches = old.onDying, old.wall, old.changes.notify, old.watches
+	t.WakeWatches()
 	t.changed(offset)
 }

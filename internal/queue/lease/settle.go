@@ -141,6 +141,7 @@ func (t *Table) Jump(oldest int64) (from int64, moved bool, ev Event) {
 		return from, false, Event{}
 	}
 	maps.DeleteFunc(t.leases, func(offset int64, _ lease) bool { return offset < oldest })
+	t.WakeWatches()
 	t.waiting.cut(0, oldest, nil)
 	t.unread = slices.DeleteFunc(t.unread, func(a deferredStretch) bool { return a.End <= oldest })
 	for i := range t.unread {
@@ -207,7 +208,7 @@ func (t *Table) expire(now int64) bool {
 			continue
 		}
 		l := t.leases[d.offset]
-		delete(t.leases, d.offset)
+		t.end(d.offset)
 		t.releaseFollowers(d.offset)
 		t.giveBack(now, d.offset, l, 0)
 		t.noteExpiration(d.expires)
@@ -253,7 +254,7 @@ func single(offset int64, count int, after int64) stretch {
 
 // drop ends a lease and leaves a stale deadline behind.
 func (t *Table) drop(offset int64) {
-	delete(t.leases, offset)
+	t.end(offset)
 	t.compact()
 }
 

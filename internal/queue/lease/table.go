@@ -114,6 +114,7 @@ type Table struct {
 	onDying    func()
 	wall       wallTime
 	changes    changeLog
+	watches    []*Watch
 
 	gate *gate // nil = not ordered
 

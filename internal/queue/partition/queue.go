@@ -57,6 +57,7 @@ func (s *queue) Written() { s.written() }
 func (s *queue) drop() {
 	s.mu.Lock()
 	s.gone = true
+	s.table.WakeWatches()
 	s.mu.Unlock()
 	s.tracked.Forget()
 }

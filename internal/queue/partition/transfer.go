@@ -45,6 +45,7 @@ func (p *Partition) setTransferState(f transferState) *lease.State {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.transferState = f; f.frozen == nil {
+		s.table.WakeWatches()
 		return nil
 	}
 	state := s.table.State(p.opts.Now())

@@ -57,15 +57,18 @@ func (h *capShare) extend(weight int) int {
 }
 
 // release returns the whole share. It is idempotent.
-func (h *capShare) release() {
-	if h.weight == 0 {
+func (h *capShare) release() { h.lower(0) }
+
+// lower brings the share down to weight.
+func (h *capShare) lower(weight int) {
+	if h.weight <= weight {
 		return
 	}
 	k := h.cap
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if k.held[h.id] -= h.weight; k.held[h.id] == 0 {
+	if k.held[h.id] -= h.weight - weight; k.held[h.id] == 0 {
 		delete(k.held, h.id)
 	}
-	h.weight = 0
+	h.weight = weight
 }

@@ -16,6 +16,7 @@ type Consumer struct {
 	topic  string
 	replay bool
 	share  capShare
+	capped bool // the cap has cut the last Poll short
 }
 
 // AdmitConsume checks the caller's grant and in-flight cap. With replay the read grant is enough, and
@@ -24,7 +25,7 @@ func (s *Service) AdmitConsume(by request.Caller, topic string, replay bool) (Co
 	if err := by.MayConsume(topic); err != nil && (!replay || by.MayPeek(topic) != nil) {
 		return Consumer{}, err
 	}
-	c := Consumer{s, by, topic, replay, capShare{cap: &s.consumeCap, id: by.LimitKey}}
+	c := Consumer{s: s, by: by, topic: topic, replay: replay, share: capShare{cap: &s.consumeCap, id: by.LimitKey}}
 	err := c.share.raise(1)
 	return c, err
 }
@@ -54,17 +55,41 @@ func (c *Consumer) Poll(ctx context.Context, req model.ConsumeRequest) ([]model.
 	if err != nil || len(got) == 0 {
 		return nil, err
 	}
-	if err = ctx.Err(); err == nil && req.Wait > 0 { // the password or the grant may have been revoked meanwhile
-		caller, authErr := c.by.Reauthenticate()
-		err = cmp.Or(authErr, caller.MayConsume(c.topic))
+	if err = ctx.Err(); err == nil && req.Wait > 0 {
+		err = c.stillAllowed()
 	}
 	if err != nil {
 		c.Release(ctx, got)
 		return nil, err
 	}
 	n := c.share.extend(len(got))
+	c.capped = n < len(got)
 	c.Release(ctx, got[n:])
 	return got[:n], nil
+}
+
+// stillAllowed checks the caller again, because the password or the grant may have been revoked during a wait.
+func (c *Consumer) stillAllowed() error {
+	caller, err := c.by.Reauthenticate()
+	return cmp.Or(err, caller.MayConsume(c.topic))
+}
+
+// Ack applies the acks that come with a consume, and appends the outcome of each to errs. None of them keeps the
+// consume from going on (C-30).
+func (c *Consumer) Ack(ctx context.Context, errs []error, acks []model.Settlement) []error {
+	settler, err := c.s.AdmitSettle(c.by, c.topic)
+	if err == nil && len(acks) == 1 {
+		err = settler.One(ctx, acks[0])
+	} else if err == nil {
+		var each []error
+		if each, err = settler.Many(ctx, acks); err == nil {
+			return append(errs, each...)
+		}
+	}
+	for range acks {
+		errs = append(errs, err)
+	}
+	return errs
 }
 
 // Release returns deliveries that did not reach the client. They are delivered again as if nobody had

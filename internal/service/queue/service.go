@@ -47,6 +47,7 @@ type Router interface {
 	Release(ctx context.Context, topic string, ds []model.Delivery)
 	Settle(ctx context.Context, topic string, s model.Settlement) error
 	SettleMany(ctx context.Context, topic string, list []model.Settlement) ([]error, error)
+	AwaitLeases(ctx context.Context, topic string, held []router.Held, length time.Duration, until time.Time) ([]router.Held, error)
 	CountRejected(reason string)
 	Peek(ctx context.Context, view *model.TopicView, partition int, from router.PageCursor, q model.PeekRequest) (router.Page, error)
 	Offsets(ctx context.Context, view *model.TopicView, partition int, at int64) (router.Offsets, error)
@@ -61,7 +62,7 @@ type Options struct {
 	Directory Directory
 	Ingress   Ingress
 	Router    Router
-	Memory    *memory.Pool // for the bodies of produce requests; nil = unlimited
+	Memory    *memory.Pool // for the bodies of produce requests, and what streams are writing; nil = unlimited
 	Clock     clock.Clock
 	Logger    *slog.Logger
 	Registry  prometheus.Registerer // nil = metrics are not exported
@@ -84,6 +85,7 @@ type Service struct {
 	unverifiedBodies       topicPools   // by access key id
 	batchBytes             atomic.Int64 // taken from the budget for large batch bodies (LIM-10)
 	batchRejections        prometheus.Counter
+	streams                streams
 }
 
 // New returns a service.
@@ -92,12 +94,16 @@ func New(o Options) *Service {
 		opts:            o,
 		consumeCap:      identityCap{max: o.Config.MaxConsumeInFlightPerID, what: "consume", held: map[string]int{}},
 		produceCap:      identityCap{max: o.Config.MaxProduceInFlightPerID, what: "produce", held: map[string]int{}},
+		streams:         newStreams(o),
 		batchRejections: telemetry.Counter(o.Registry, "narad_http_batch_body_budget_rejections_total", "Batch bodies over 1 MiB rejected for lack of budget."),
 	}
 }
 
 // MaxWait is the longest time that a consume waits for a message (SRV-4).
 func (s *Service) MaxWait() time.Duration { return s.opts.Config.LongestWait() }
+
+// WriteTimeout is how long the client of a stream may take to read one write (C-32).
+func (s *Service) WriteTimeout() time.Duration { return s.opts.Config.WriteTimeout }
 
 func (s *Service) topic(name string) (*model.TopicView, error) {
 	view, ok := s.opts.Directory.Topic(name)

@@ -3,6 +3,7 @@ package httpserver
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"log/slog"
@@ -41,13 +42,17 @@ func (h testHandler) Connected(ctx context.Context, _ string) context.Context {
 }
 
 func start(t testing.TB, h http.HandlerFunc, edit func(*config.HTTP)) *testServer {
+	return startBehind(t, func(l net.Listener) net.Listener { return l }, h, edit)
+}
+
+func startBehind(t testing.TB, wrap func(net.Listener) net.Listener, h http.HandlerFunc, edit func(*config.HTTP)) *testServer {
 	cfg := config.Default().HTTP
 	if edit != nil {
 		edit(&cfg)
 	}
 	s := &testServer{arrivals: newReturnListener()}
 	s.Server = New(testHandler{h, &s.connections}, cfg, slog.New(slog.DiscardHandler), nil)
-	go func() { _ = s.Serve(LimitListener(s.arrivals, cfg.MaxConnections, clock.Real())) }()
+	go func() { _ = s.Serve(wrap(LimitListener(s.arrivals, cfg.MaxConnections, clock.Real()))) }()
 	t.Cleanup(func() { _ = s.Close() })
 	return s
 }
@@ -398,6 +403,37 @@ func TestTheSweepStopsWhileRequestsAreParked(t *testing.T) {
 		s.warm(t).send(post("/hot?20s", ""))
 		if pass(3 * sweepEvery); s.fast.sweeping.Load() {
 			t.Error("the sweep still runs")
+		}
+	})
+}
+
+func TestTLSOnBothPaths(t *testing.T) {
+	cert, err := LoadCertificate(certificateUntil(t, time.Now().Add(time.Hour)), clock.Real(), slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		s := startBehind(t, cert.Listener, func(w http.ResponseWriter, r *http.Request) {
+			if waiting()(w, r); r.TLS == nil {
+				w.WriteHeader(400)
+			}
+		}, nil)
+		ours, theirs := net.Pipe()
+		defer ours.Close()
+		s.arrivals.conns <- theirs
+		secure := tls.Client(ours, &tls.Config{InsecureSkipVerify: true})
+		c := &testClient{secure, t, bufio.NewReader(secure)}
+		for _, request := range []string{getHot, post("/hot?1s", "x"), getCold, post("/hot?1s", "x") + getHot, getCold} {
+			c.send(request)
+			for range strings.Count(request, "HTTP/1.1") {
+				if resp, _ := c.receive(); resp.StatusCode != 200 {
+					t.Errorf("%q: status %d", request, resp.StatusCode)
+				}
+			}
+			pass(s.IdleTimeout - time.Second)
+		}
+		if n := promtest.ToFloat64(s.fastRequests); n != 4 {
+			t.Errorf("the fast path served %v requests, want 4", n)
 		}
 	})
 }

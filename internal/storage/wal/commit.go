@@ -1,6 +1,7 @@
 package wal
 
 import (
+	"errors"
 	"fmt"
 
 	"github.com/narad-mq/narad/internal/base/workers"
@@ -26,25 +27,40 @@ type tail struct {
 	growing bool   // zeros ahead of the tail are not wanted, or could not be written
 }
 
-// commitLoop is the committer goroutine. It waits only on its wake channel and needs no timer: a batch is
-// staged before its wake-up is sent, and after every wake-up the loop takes batches until none is left.
+// commitLoop is the committer while the log is under load. Each wake-up hands it that role, which it keeps
+// until no work is left.
 func (l *Log) commitLoop() {
-	for {
-		b, last := l.stage.take()
-		if b != nil {
-			l.stage.finish(b, l.commit(b))
-			continue
+	for range l.signals.committer {
+		for !l.stage.resign() {
+			switch b, last := l.stage.take(); {
+			case b != nil:
+				l.stage.finish(b, l.commit(b))
+			case last:
+				return
+			case l.stage.takeRotation():
+				l.rotateDone()
+			}
 		}
-		if l.signals.rotate.Swap(false) && !last {
-			l.rotateDone()
-			continue
-		}
-		if last {
-			return
-		}
-		<-l.signals.committer
 	}
 }
+
+// commitOwn commits the open batch on the goroutine of an append that became the committer.
+func (l *Log) commitOwn() {
+	b, _ := l.stage.take()
+	err := errCommitPanicked
+	defer func() { // the caller may recover from a panic, and other appends must not hang then
+		if err == errCommitPanicked {
+			err = l.latch(err)
+		}
+		l.stage.finish(b, err)
+		if !l.stage.resign() {
+			workers.Wake(l.signals.committer)
+		}
+	}()
+	err = l.commit(b)
+}
+
+var errCommitPanicked = errors.New("a group commit panicked")
 
 // commit writes a batch, with one write per segment that it spans. A batch that would use the disk reserve
 // is rejected as a whole. After an error, the earlier writes remain durable.

@@ -51,8 +51,7 @@ func (l *Log) retire(now time.Time) (again time.Time) {
 		l.opt.Logger.Warn("ingress WAL: a dispatched segment could not be removed", "dir", l.opt.Dir, "err", err)
 		return now.Add(retryEvery)
 	}
-	if l.check.synced == l.next.Load() && l.catalog.activeEnd() > rotateBytes {
-		l.signals.rotate.Store(true)
+	if l.check.synced == l.next.Load() && l.catalog.activeEnd() > rotateBytes && l.stage.askRotation() {
 		workers.Wake(l.signals.committer)
 	}
 	return time.Time{}

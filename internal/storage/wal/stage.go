@@ -32,7 +32,8 @@ type batch struct {
 // staged is the end of an append's entries in its batch.
 type staged struct {
 	*batch
-	end int
+	end     int
+	commits bool // the log was idle, so this append is the committer
 }
 
 // wait blocks until the batch is finished and returns the result of the append.
@@ -46,12 +47,18 @@ func (s staged) wait() error {
 
 // stage collects the next batch. Its lock is held for encoding only, never across
 // I/O or a wait.
+//
+// It also decides who the committer is: the one goroutine that may use the log's tail. An append that finds
+// no committer commits its own batch, which saves a lone producer two hand-offs between goroutines. Work
+// that arrives meanwhile passes to the commit loop, so no append waits for a later group than its own.
 type stage struct {
 	mu      sync.Mutex // guards all below
 	open    *batch     // being filled
 	writing *batch     // taken by the committer; nil between groups
 	free    []byte     // the other buffer, while no batch uses it
 	staged  int        // bytes of open and writing
+	busy    bool       // there is a committer
+	rotate  bool       // maintenance asks for a new segment
 	closed  bool
 }
 
@@ -95,7 +102,38 @@ func (s *stage) try(es []Entry, total int, failed func() *failure) (at staged, f
 		return at, nil, err
 	}
 	s.staged += total
-	return staged{s.open, len(s.open.entries)}, nil, nil
+	return staged{s.open, len(s.open.entries), s.claim()}, nil, nil
+}
+
+// claim makes the caller the committer if there is none. The caller holds mu.
+func (s *stage) claim() bool {
+	was := s.busy
+	s.busy = true
+	return !was
+}
+
+// resign ends the committer's role, unless there is more work. It reports whether it did.
+func (s *stage) resign() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.busy = len(s.open.buf) > 0 || s.rotate || s.closed
+	return !s.busy
+}
+
+// askRotation requests a new segment. If it returns true, the caller must wake the commit loop.
+func (s *stage) askRotation() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.rotate = true
+	return s.claim()
+}
+
+// takeRotation reports whether a new segment was requested, and clears the request.
+func (s *stage) takeRotation() (asked bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	asked, s.rotate = s.rotate, false
+	return asked
 }
 
 // encode appends the frames of es to the batch, all or, on an error or a panic of
@@ -154,9 +192,11 @@ func (s *stage) finish(b *batch, err error) {
 	close(b.done)
 }
 
-// close rejects further appends. Records that are already staged are still written.
-func (s *stage) close() {
+// close rejects further appends. Records that are already staged are still written. If it returns true,
+// the caller must wake the commit loop.
+func (s *stage) close() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true
+	return s.claim()
 }

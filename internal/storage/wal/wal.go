@@ -57,14 +57,14 @@ type Options struct {
 	// anything is written. 0 = off.
 	ReserveBytes int64
 	// OnDurable, if set, receives every group of records once it is synced, in seq order and before their
-	// appends return: entries[i] has seq first+i. It runs on the committer goroutine and must not block.
+	// appends return: entries[i] has seq first+i. It runs on the committer (see stage) and must not block.
 	// It may keep the slice.
 	OnDurable func(first uint64, entries []Entry)
 }
 
 // Log is the ingress write-ahead log of one node. All methods are safe for
-// concurrent use. Two goroutines belong to it: the committer, which alone writes
-// the active segment and starts the next one, and maintenance, which stores the
+// concurrent use. Two goroutines belong to it: the commit loop, which writes the
+// groups that no append writes itself, and maintenance, which stores the
 // checkpoint, retires segments and watches the free space.
 type Log struct {
 	opt     Options
@@ -87,10 +87,9 @@ type Log struct {
 
 // signals are how the log's goroutines are woken.
 type signals struct {
-	committer   chan struct{} // capacity 1, see wake
+	committer   chan struct{} // capacity 1; makes the commit loop the committer
 	maintenance chan struct{} // capacity 1, see wake
 	stop        chan struct{} // closed to end maintenance
-	rotate      atomic.Bool   // maintenance asks the committer for a new segment
 }
 
 // failure is the permanent error of a failed log.
@@ -187,7 +186,9 @@ func (l *Log) append(ctx context.Context, es []Entry) error {
 	if err != nil {
 		return err
 	}
-	workers.Wake(l.signals.committer)
+	if at.commits {
+		l.commitOwn()
+	}
 	return at.wait()
 }
 
@@ -233,8 +234,9 @@ func (l *Log) Close() error {
 }
 
 func (l *Log) close() error {
-	l.stage.close()
-	workers.Wake(l.signals.committer)
+	if l.stage.close() {
+		workers.Wake(l.signals.committer)
+	}
 	close(l.signals.stop)
 	l.running.Wait()
 

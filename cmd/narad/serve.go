@@ -36,6 +36,7 @@ func serve(ctx context.Context, cfg config.Config, io stdio) error {
 	}
 	signal.Ignore(syscall.SIGHUP, syscall.SIGPIPE)
 	setMemoryLimit(log)
+	keepGCHeadroom()
 	if err := node.Lock(cfg.Storage.DataDir); err != nil {
 		return err
 	}

@@ -158,7 +158,7 @@ func (n *Node) openIngress(context.Context) (err error) {
 		FS: disk.OS{}, Dir: path.Join(n.dataDir(), datadir.WAL), Node: n.cfg.Cluster.NodeID,
 		Clock: n.clk, Logger: n.log, Registry: n.reg, Directory: n.store, Schemas: n.schemas,
 		Placement: n.router, Confirmer: n.store, Growing: !s.IngressWALPrealloc, ReserveBytes: reserve,
-		Draining: n.members.Draining, Forward: n.forwardToMember, Memory: n.memory.Dispatch,
+		Draining: n.members.Draining, Forward: n.forwardToMember, Memory: n.memory.Dispatch, Waiting: n.broker.Waiting,
 	})
 	return err
 }

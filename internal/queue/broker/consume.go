@@ -86,6 +86,9 @@ func (c *Consumer) Take(ctx context.Context) ([]model.Delivery, error) {
 		}
 		c.topic, c.seq = t, t.seq.Load()
 		if err = c.scan(t, v); !errors.Is(err, model.ErrLogClosed) {
+			if len(c.got) == 0 {
+				t.noteRanDry()
+			}
 			return c.got, err
 		}
 	}
@@ -267,6 +270,7 @@ func (c *Consumer) Referral() *Referral { return c.referral }
 
 // fetch reads the records that the pump reserved and fills the rest of the batch.
 func (c *Consumer) fetch(pt *partition.Partition, leases []lease.Lease) (got []model.Delivery, again bool, err error) {
+	c.topic.noteRanDry()
 	c.got, err = pt.Fetch(c.got, leases, &c.budget)
 	if errors.Is(err, model.ErrLogClosed) || err == nil && len(c.got) == 0 {
 		return nil, true, nil // closed, or no record could be read

@@ -34,6 +34,7 @@ type topic struct {
 	waiters waiters
 	seq     atomic.Uint64 // the wake sequence; see the package comment
 	queued  atomic.Bool   // in the pump's queue
+	ranDry  atomic.Int64  // monotonic ns until which a consumer counts as waiting; see Broker.Waiting
 	deaths  atomic.Uint64 // see Broker.Deaths
 	rotate  rotation
 	waits   *waitMetrics

@@ -56,7 +56,7 @@ func withoutIndex(err error) error {
 	return err
 }
 
-// Accept makes one message durable in this node's WAL and returns. After a nil return the message will be
+// Accept makes one message durable on this node, normally in its WAL, and returns. After a nil return the message will be
 // committed to its partition at least once, even if this process crashes. If the topic is replicated or
 // ordered, or the message has an idempotency key, Accept behaves like Commit: the commit happens before it returns and
 // does not depend on this node's WAL surviving.
@@ -65,7 +65,7 @@ func withoutIndex(err error) error {
 // (`partition out of range`, or a payload that violates the topic's schema), ErrTooLarge, ErrSchemaBusy,
 // ErrDiskReserve, ErrOverloaded, ErrNodeDraining, ErrUnavailable, ErrHeldBack, and the context's error
 // before the message was staged. After model.ErrWALFailed the outcome is unknown: the record may be
-// delivered after a restart.
+// delivered after a restart. It is also unknown after model.ErrCommitUnknown; see afterShortcut.
 func (in *Ingress) Accept(ctx context.Context, topic string, m Message) error {
 	in.accepting.Add(1)
 	defer in.accepting.Add(-1)
@@ -86,7 +86,15 @@ func (in *Ingress) Accept(ctx context.Context, topic string, m Message) error {
 		return err
 	}
 	defer in.admission.release(t)
-	return in.log.Append(ctx, &records[0])
+	in.noteDemand(view, records)
+	r := &records[0]
+	if r.demand == demandNow {
+		if _, ok := in.tryShortcut(ctx, view, r); ok {
+			return nil
+		}
+	}
+	tried := r.tried // once appended, r belongs to the dispatcher
+	return afterShortcut(tried, in.log.Append(ctx, r))
 }
 
 // AcceptMany makes a batch durable, with one accept time and one topic id. A plain batch is stored all or
@@ -113,6 +121,7 @@ func (in *Ingress) AcceptMany(ctx context.Context, topic string, ms []Message) e
 		return err
 	}
 	defer in.admission.release(t)
+	in.noteDemand(view, records)
 	return in.log.AppendMany(ctx, byPartition(records, view.Partitions))
 }
 

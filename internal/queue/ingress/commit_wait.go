@@ -244,6 +244,14 @@ func (in *Ingress) commit(ctx context.Context, view *model.TopicView, ms []Messa
 	if err != nil || len(left) == 0 {
 		return places, err
 	}
+	tried := false
+	if len(records) == 1 && view.Copies() == 1 {
+		if at, ok := in.tryShortcut(ctx, view, &records[0]); ok {
+			places[0] = at
+			return places, nil
+		}
+		tried = records[0].tried
+	}
 	w := newWaiter(len(left))
 	waiting := make([]awaited, len(left))
 	entries := make([]wal.Entry, len(left))
@@ -253,7 +261,7 @@ func (in *Ingress) commit(ctx context.Context, view *model.TopicView, ms []Messa
 	}
 	if err := in.log.AppendMany(ctx, entries); err != nil {
 		in.waits.end(w, err) // some records may be durable and registered already
-		return nil, err
+		return nil, afterShortcut(tried, err)
 	}
 	late, err := in.await(ctx, w)
 	if errors.Is(err, model.ErrCommitUnknown) && view.Copies() == 1 {

@@ -29,6 +29,7 @@ type dispatcher struct {
 	memory    *memory.Pool
 	reported  int64 // bytes charged to the memory pool
 	group     group // the fresh records that are being enqueued
+	gathering gathering
 
 	results chan result
 	answers chan answer
@@ -81,7 +82,7 @@ func (d *dispatcher) run() {
 		d.sched.load.throttled = d.admission.throttled() > 0
 		d.collect(now)
 		d.sched.tick(now)
-		more = d.feed(now)
+		more = d.feedOrGather(now)
 		for f := d.sched.launch(now); f != nil; f = d.sched.launch(now) {
 			d.start(f)
 		}
@@ -98,7 +99,11 @@ func (d *dispatcher) run() {
 func (d *dispatcher) sleep(timer clock.Timer) bool {
 	var fire <-chan time.Time
 	now := d.clock.Now()
-	if at := d.sched.wakeAt(now); !at.IsZero() {
+	at := d.sched.wakeAt(now)
+	if until := d.gathering.until; !until.IsZero() && (at.IsZero() || until.Before(at)) {
+		at = until
+	}
+	if !at.IsZero() {
 		timer.ResetAt(at)
 		fire = timer.C()
 	}

@@ -7,6 +7,8 @@
 //     (WAL) and returns. A nil return is the guarantee behind a 202 response. The dispatcher commits
 //     the record in the background (accept.go). Commit and CommitMany also wait for that commit
 //     (commit_wait.go).
+//   - On a quiet node, a single such message that a consumer or its producer waits for is committed
+//     without the WAL, if this node leads its partition (shortcut.go).
 //   - A produce to a replicated topic returns only after the commit, so it normally bypasses the WAL
 //     and the dispatcher. Concurrent producers share a commit. Records that cannot be committed this
 //     way go into the WAL, and the producer waits for the dispatcher (direct.go).
@@ -30,7 +32,8 @@
 // The dispatcher's loop is one goroutine. It owns the scheduler without a lock and never waits for a disk
 // or a node. Each task, which is a commit or a WAL read or re-append, runs on its own goroutine; at most
 // 16 run at once, not counting hung commits. The freshQueue is a bounded queue that passes newly synced
-// records to the loop, so that they need not be read back from disk.
+// records to the loop, so that they need not be read back from disk. A steady stream of records that nobody
+// waits for gathers there for a few milliseconds (demand.go).
 //
 // # Back-pressure
 //

@@ -1,13 +1,14 @@
 package ingress
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/narad-mq/narad/internal/base/workers"
 	"github.com/narad-mq/narad/internal/storage/wal"
 )
 
-// freshQueue passes newly synced records from the WAL's sync goroutine to the dispatcher in memory. It is
+// freshQueue passes newly synced records from the WAL's committer to the dispatcher in memory. It is
 // bounded: when it is full, new records are dropped and read from the file later, so nothing blocks and
 // nothing is lost.
 //
@@ -24,6 +25,9 @@ type freshQueue struct {
 	next    uint64 // where the next group has to start
 	end     uint64 // first seq not known to be durable
 	closed  bool
+
+	gatherBytes int64 // records without demand wake nobody until this much is queued; 0 = they do
+	demanded    bool  // another kind of record has arrived since takeDemanded
 }
 
 // group is a run of fresh records with consecutive seqs.
@@ -52,7 +56,7 @@ func (h *freshQueue) start(next uint64) {
 
 // push is the WAL's OnDurable: it never blocks.
 func (h *freshQueue) push(first uint64, entries []wal.Entry) {
-	bytes := sizeOf(entries)
+	bytes, demanded := sizeOf(entries), slices.ContainsFunc(entries, inDemand)
 	h.mu.Lock()
 	h.end = first + uint64(len(entries))
 	fits := h.records+len(entries) <= freshQueueRecordsMax && h.bytes+bytes <= h.bytesMax
@@ -62,8 +66,47 @@ func (h *freshQueue) push(first uint64, entries []wal.Entry) {
 		h.bytes += bytes
 		h.next = h.end
 	}
+	h.demanded = h.demanded || demanded
+	if demanded || h.next != h.end || h.bytes >= h.gatherBytes {
+		h.gatherBytes = 0
+		workers.Wake(h.wake)
+	}
 	h.mu.Unlock()
-	workers.Wake(h.wake)
+}
+
+// inDemand reports whether anybody may be waiting for an entry.
+func inDemand(e wal.Entry) bool {
+	r, ok := e.(*record)
+	return !ok || r.demand != demandNone
+}
+
+// takeDemanded reports whether a record in demand has arrived since the last call.
+func (h *freshQueue) takeDemanded() (demanded bool) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	demanded, h.demanded = h.demanded, false
+	return demanded
+}
+
+// gather lets up to bytes of records without demand arrive without a wake-up, and reports whether it does.
+// It does not if there are records from frontier on.
+func (h *freshQueue) gather(frontier uint64, bytes int64) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.end == frontier {
+		h.gatherBytes = bytes
+	}
+	return h.gatherBytes > 0
+}
+
+// keepGathering ends the gathering unless keep is set, and reports whether it goes on.
+func (h *freshQueue) keepGathering(keep bool) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !keep {
+		h.gatherBytes = 0
+	}
+	return h.gatherBytes > 0
 }
 
 // take returns the group that contains seq frontier. If there is none, the records from frontier up to

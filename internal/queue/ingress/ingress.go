@@ -64,6 +64,10 @@ type Options struct {
 	// Directory lacks may still exist. nil means always caught up.
 	CaughtUp func() bool
 
+	// Waiting reports whether a consumer of the topic has run out of messages on this node. It is called for
+	// each produce. If it is nil, no message takes the shortcut and none gathers.
+	Waiting func(topic string) bool
+
 	// Draining reports whether this node rejects produces because it is being decommissioned or was
 	// removed. It is nil on a node that is not part of a cluster.
 	Draining func() bool
@@ -82,8 +86,11 @@ type Ingress struct {
 	clock     clock.Clock
 	dir       Directory
 	schemas   Schemas
-	draining  func() bool // see Options.Draining
-	caughtUp  func() bool // see Options
+	draining  func() bool             // see Options.Draining
+	caughtUp  func() bool             // see Options
+	waiting   func(topic string) bool // see Options
+	node      string
+	opened    time.Time
 	log       *wal.Log
 	metrics   *metrics
 	turns     *rotations
@@ -92,6 +99,7 @@ type Ingress struct {
 	dedupIDs  *dedupIDs
 	commits   commit.Client
 	direct    *direct
+	shortcut  shortcut
 	admission *admission
 
 	requireFormat func(context.Context, model.DataFormat) error
@@ -124,7 +132,7 @@ func Open(o Options) (*Ingress, error) {
 	in := &Ingress{
 		clock: o.Clock, dir: o.Directory, schemas: o.Schemas, draining: o.Draining, caughtUp: o.CaughtUp, log: log,
 		metrics: newMetrics(), turns: newRotations(), waits: waits, dedupIDs: newDedupIDs(), admission: adm,
-		requireFormat: o.RequireFormat, format: o.Format,
+		requireFormat: o.RequireFormat, format: o.Format, waiting: o.Waiting, node: o.Node, opened: o.Clock.Now(),
 	}
 	in.direct = &direct{in: in, lanes: map[model.PartitionKey]*lane{}}
 	in.commits = commit.Client{Placement: o.Placement, Clock: o.Clock, Go: in.direct.begin}

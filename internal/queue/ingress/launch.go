@@ -206,7 +206,8 @@ func (s *scheduler) finishTask(r *result, now time.Time) {
 	f.at.noteResult(o, f.launched, now)
 	f.owner.failing = o == failed
 	if o == committed {
-		f.owner.measured(r.ended.Sub(f.launched), f.urgent || s.load.throttled || d.queue.runs > 0 || len(f.items) >= queueMin, now)
+		lone := s.track.open == 1 && f.items[0].rec.demand == demandNow
+		f.owner.measured(r.ended.Sub(f.launched), lone || f.urgent || s.load.throttled || d.queue.runs > 0 || len(f.items) >= queueMin, now)
 		s.waits.committed(f.items, f.at.partition, r.receipt)
 		for _, it := range f.items {
 			s.done(it)

@@ -14,6 +14,7 @@ type metrics struct {
 	deleted    prometheus.Counter
 	recreated  prometheus.Counter
 	damaged    prometheus.Counter
+	shortcuts  prometheus.Counter
 	committed  prometheus.Histogram
 }
 
@@ -35,6 +36,8 @@ func newMetrics() *metrics {
 			"Accepted records dropped because the Raft leader confirmed that their topic is deleted.", "reason"),
 		damaged: telemetry.Counter(nil, "narad_ingress_damaged_records_total",
 			"Accepted records that could not be read from the ingress WAL in two attempts; their remains are in *.damaged files in the WAL's directory."),
+		shortcuts: telemetry.Counter(nil, "narad_ingress_wal_bypassed_total",
+			"Messages of unreplicated topics that were committed without the ingress WAL, because the node was quiet and somebody waited for them."),
 		committed: prometheus.NewHistogram(prometheus.HistogramOpts{
 			Name: "narad_produce_commit_wait_seconds",
 			Help: "Time that produces waited for the commit of their messages.", Buckets: telemetry.BucketsWait,
@@ -48,7 +51,7 @@ func newMetrics() *metrics {
 // collectors are the series and the gauges, which are read at collection.
 func (in *Ingress) collectors() []prometheus.Collector {
 	return []prometheus.Collector{
-		in.metrics.rejections, in.metrics.rerouted, in.metrics.discarded, in.metrics.damaged, in.metrics.committed,
+		in.metrics.rejections, in.metrics.rerouted, in.metrics.discarded, in.metrics.damaged, in.metrics.shortcuts, in.metrics.committed,
 		telemetry.GaugeFunc("narad_ingress_dispatch_backlog_records", "Durable next sequence minus stored checkpoint: what a restart would replay.",
 			func() float64 { return float64(in.Backlog()) }),
 		telemetry.GaugeFunc("narad_ingress_dispatch_oldest_age_seconds", "Age of the oldest accepted record that is not done, 0 when there is none.", in.oldestAge),

@@ -71,7 +71,8 @@ func (o *owner) full() bool {
 func (o *owner) clogged() bool { return o.troubled() && o.full() }
 
 // measured records a commit that took d and ended now. No cooldown follows an urgent commit, which means
-// that a producer waited for it or that the dispatcher is behind.
+// that a producer waited for it, that the dispatcher is behind, or that a consumer waited for the only record
+// that the dispatcher had.
 func (o *owner) measured(d time.Duration, urgent bool, now time.Time) {
 	d = max(d, 1)
 	if o.latency == 0 {

@@ -25,6 +25,7 @@ type record struct {
 	model.Record
 	topic     string // the topic record's own string, never a request buffer
 	partition int32
+	demand    demand
 	urgent    bool // a producer waits for its commit; not known of one that was read from the WAL
 	asFirst   bool // see Message.AsFirst; such a record never enters the WAL
 	tried     bool // a commit of it failed, but may have stored it

@@ -8,6 +8,7 @@ import (
 
 	"github.com/narad-mq/narad/client"
 	"github.com/narad-mq/narad/internal/testing/testutil"
+	"github.com/narad-mq/narad/tests/ledger"
 )
 
 // killAt is the injection that kills the process as a thread enters its n-th such call.
@@ -128,4 +129,32 @@ func TestF6KilledInRecovery(t *testing.T) {
 	if deaths < 10 {
 		t.Errorf("recovery was killed %d times only: the run proves little", deaths)
 	}
+}
+
+// F1 F2 with O1 O2 O3 O5: the node dies while messages bypass the WAL for a waiting consumer (ACC-6).
+func TestACC6KilledWhileMessagesBypassTheWAL(t *testing.T) {
+	testutil.NeedStrace(t)
+	l := newLoad(t, t.TempDir())
+	l.boot()
+	l.create(client.CreateTopic{})
+	l.run(0)
+	l.wg.Add(1)
+	go l.consume(0)
+	sent := 0
+	send := func() error {
+		sent++
+		return l.send(l.client(), fmt.Sprint("m-", sent), ledger.BodyMin, client.AnyPartition)
+	}
+	for _, call := range []string{"fdatasync", "write"} {
+		testutil.Eventually(t, patience, func() bool {
+			backlog, _ := l.node.Metric("narad_ingress_dispatch_backlog_records")
+			return backlog == 0 && send() == nil && l.metric("narad_ingress_wal_bypassed_total") >= 3
+		}, "messages to bypass the WAL")
+		l.node.Trace(killAt(call, 5)...)
+		testutil.Eventually(t, patience, func() bool { return send() != nil }, "the node to die")
+		l.exited()
+		l.boot()
+	}
+	l.halt()
+	l.drain()
 }

@@ -9,11 +9,35 @@ import (
 	"time"
 
 	"github.com/narad-mq/narad/client"
+	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
 // The window of a stream opens for acks through other nodes, and follows its leases to their next leader.
 func TestC31AWindowOpensThroughAnyNode(t *testing.T) {
-	c := form(t, 3, "NARAD_TOPIC_DEFAULT_REPLICAS=3", "NARAD_TOPIC_DEFAULT_VISIBILITY_TIMEOUT_MS=3600000")
+	streamAcrossNodes(t, form(t, 3, streamEnv...))
+}
+
+func TestC31AWindowOpensAtLeadersOfTheRelease(t *testing.T) {
+	c := newCluster(t, 3, streamEnv...)
+	c.copied = true
+	for _, n := range c.initial {
+		n.Binary = testutil.ReleaseBinary(t, testutil.ReleaseFormat2)
+		n.released.Store(true)
+	}
+	c.start(c.initial...)
+	upgraded := c.initial[0]
+	c.stop(upgraded)
+	upgraded.Binary = testutil.Binary(t)
+	upgraded.released.Store(false)
+	c.start(upgraded)
+	streamAcrossNodes(t, c)
+}
+
+// No lease expires during a test, so only acks open the window.
+var streamEnv = []string{"NARAD_TOPIC_DEFAULT_REPLICAS=3", "NARAD_TOPIC_DEFAULT_VISIBILITY_TIMEOUT_MS=3600000"}
+
+// streamAcrossNodes streams through the first node and acks through the second, while the third stops.
+func streamAcrossNodes(t *testing.T, c *cluster) {
 	if _, err := c.leader().client().CreateTopic(t.Context(), client.CreateTopic{Name: "orders", Partitions: 3}); err != nil {
 		t.Fatal(err)
 	}

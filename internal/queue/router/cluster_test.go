@@ -170,6 +170,7 @@ func (c *cluster) start(m *member) {
 	server := peer.Server{RPC: ops}
 	server.ServeQueue(r.Inbound())
 	server.ServeQueueManager(b)
+	server.ServeLeases(r.Inbound().AwaitLeases)
 	server.ServeTokens(r.Inbound())
 	server.ServeStats(r.Inbound(), b)
 	c.wire.mu.Lock()

@@ -81,10 +81,12 @@ func streamAcrossNodes(t *testing.T, c *cluster) {
 			c.stop(stopping)
 		}
 		if len(held) == window {
-			ack := send(acking, "POST", "ack?receipt_handle="+held[0])
-			if held = held[1:]; ack.Body.Close() != nil || ack.StatusCode != http.StatusNoContent {
-				t.Logf("ack %d: %s", got, ack.Status) // a transfer that times out ends the leases
-			}
+			testutil.Eventually(t, time.Minute, func() bool {
+				ack := send(acking, "POST", "ack?receipt_handle="+held[0])
+				defer ack.Body.Close()
+				return ack.StatusCode == http.StatusNoContent || ack.StatusCode == http.StatusGone // a failover ends the leases
+			}, "the ack")
+			held = held[1:]
 		}
 	}
 }

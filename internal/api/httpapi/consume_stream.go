@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/narad-mq/narad/internal/api/httpserver"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/rawjson"
 	"github.com/narad-mq/narad/internal/service/queue"
@@ -58,9 +59,11 @@ func (a *API) stream(c *call, be *Backends, consumer *queue.Consumer, q consumeQ
 	if a.stopping.Err() != nil {
 		return errStreamStopped
 	}
+	c.resp.Header().Set("Connection", "close") // no other request may inherit DropIfStalled
 	ctx, cancel := context.WithCancelCause(c.req.Context())
 	defer cancel(nil)
 	defer context.AfterFunc(a.stopping, func() { cancel(errStreamStopped) })()
+	httpserver.DropIfStalled(ctx, 2*be.Queue.WriteTimeout()) // a blocked write reaches its deadline first
 	w := lineWriter{out: c.longResponse(typeJSONLines, be.Queue.WriteTimeout()), form: a.formFor(c.req)}
 	err := consumer.Stream(ctx, q.ConsumeRequest, q.window, &w)
 	if c.status == 0 {
@@ -94,7 +97,6 @@ func (w *lineWriter) WriteDeliveries(ds []model.Delivery) (n int, err error) {
 		w.began = c.api.clock.Now()
 		c.resp.Header().Set("X-Accel-Buffering", "no") // or nginx would hold the lines back
 		c.resp.Header().Set("X-Content-Type-Options", "nosniff")
-		c.resp.Header().Set("Connection", "close") // a stop must not leave it open for a next request
 	} else if len(ds) == 0 {
 		*buf = append(*buf, '\n')
 	}

@@ -130,6 +130,12 @@ func FuzzRequests(f *testing.F) {
 		if r, err := decodeCopyRead(noderpc.NewDecoder(b)); err == nil && string(r.encode()) != string(b) {
 			t.Fatalf("read %+v", r)
 		}
+		if m, err := decodeLeases(noderpc.NewDecoder(b)); err == nil {
+			var again noderpc.Encoder
+			if m.encode(&again); string(again) != string(b) {
+				t.Fatalf("leases %+v", m)
+			}
+		}
 		for _, r := range releases {
 			for i, decode := range requestDecoders(r.level) {
 				v, again, err := decode(b)

@@ -40,11 +40,15 @@ type streams struct {
 }
 
 func newStreams(o Options) streams {
-	return streams{
+	s := streams{
 		memory: memory.NewPool("streams", o.Memory.Size()/streamsPart),
 		open:   telemetry.Gauge(o.Registry, "narad_consume_streams", "Consume streams that are open."),
 		ended:  telemetry.CounterVec(o.Registry, "narad_consume_streams_ended_total", "Consume streams that have ended.", "reason"),
 	}
+	for _, reason := range [...]string{"stalled", "shutdown", "closed", "denied", "topic_deleted", "error"} { // those of endReason
+		s.ended.WithLabelValues(reason)
+	}
+	return s
 }
 
 // StreamWriter is the front end's side of a stream.

@@ -174,7 +174,7 @@ func TestRS7bHungLeaderLeavesTheSet(t *testing.T) {
 
 func TestRS7bAnyReadThatHangsCounts(t *testing.T) {
 	for name, use := range map[string]func(*node){
-		"for the copies": func(n *node) { _ = n.store(1) },
+		"for the copies": func(n *node) { _ = n.storeFrames(context.Background(), "t") },
 		"for a consumer": func(n *node) {
 			_, _ = n.running().Consume(context.Background(), model.ConsumeRequest{Topic: "t", Partition: 0, Max: 1})
 		},
@@ -278,7 +278,7 @@ func TestRS7bPartitionThatDidNotOpenIsNotTakenBackAtOnce(t *testing.T) {
 	})
 }
 
-// What was just appended is read back for the copies. More partitions hang than there are requests to a node.
+// A commit of several frames is read back for the copies. More partitions hang than there are requests to a node.
 func TestRS7bReadsThatHangHoldUpNoOtherPartition(t *testing.T) {
 	bubble(t, 3, func(t *testing.T, w *world) {
 		w.ledByFirst(20)
@@ -287,11 +287,11 @@ func TestRS7bReadsThatHangHoldUpNoOtherPartition(t *testing.T) {
 		defer close(hang)
 		n0.fs.Fail(disktest.Rule{Op: disktest.OpRead, Path: "data/topics/t1?/p00000/*.log", Hang: hang})
 		for i := range 10 {
-			go n0.storeIn(t.Context(), text("t1%d", i))
+			go n0.storeFrames(t.Context(), text("t1%d", i))
 			synctest.Wait()
 		}
 		stored := make(chan error, 1)
-		go func() { stored <- n0.storeIn(t.Context(), "t5") }()
+		go func() { stored <- n0.storeFrames(t.Context(), "t5") }()
 		if pass(3 * time.Second); len(stored) == 0 {
 			t.Fatal("the commit to a sound partition waits")
 		}

@@ -148,14 +148,14 @@ func TestRS2NoCopyConfirmsWhatItPassedOver(t *testing.T) {
 		w.commit("t", 0, "first")
 		n.fs.Fail(disktest.Rule{Op: disktest.OpRead, Path: "*.log"})
 		time.AfterFunc(time.Second/2, n.fs.ClearRules)
-		w.commit("t", 0, "second")
+		must(t, n.storeFrames(t.Context(), "t"))
 		n.kill(1)
 		defer w.watchKills()()
 		pass(5 * time.Second)
 		n.wipe()
 		n.restart(func() {})
 		got := map[int64]bool{}
-		if w.consumeFor(10, got); len(got) != 2 {
+		if w.consumeFor(10, got); len(got) != 3 {
 			t.Errorf("got %v", got)
 		}
 	})

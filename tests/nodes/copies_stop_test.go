@@ -21,7 +21,7 @@ func TestRUN6StopLeavesAReadForACopyBehind(t *testing.T) {
 		must(t, n0.store(1))
 		pass(3 * time.Second)
 		n0.fs.Fail(disktest.Rule{Op: disktest.OpRead, Path: logDir + "/*.log", Hang: hang})
-		go n0.store(1)
+		go n0.storeFrames(t.Context(), "t")
 		pass(time.Second)
 		n0.fs.ClearRules() // those reads alone hang
 		pass(30 * time.Second)

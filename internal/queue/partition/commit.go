@@ -132,8 +132,7 @@ func (p *Partition) store(recs []commitlog.Record) (first int64, err error) {
 	if err := l.Ready(); err != nil {
 		return 0, err
 	}
-	if first, err = p.log.Append(recs); err != nil {
-		l.Abandon(err)
+	if first, err = l.Append(recs); err != nil {
 		return 0, err
 	}
 	if err = l.Confirm(first + int64(len(recs))); errors.Is(err, model.ErrLogClosed) {

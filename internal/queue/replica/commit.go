@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/narad-mq/narad/internal/base/model"
+	"github.com/narad-mq/narad/internal/storage/commitlog"
 )
 
 // CheckMinInSync returns ErrNotEnoughReplicas while too few replicas are in sync (RS-6). It does not block.
@@ -63,14 +64,27 @@ func (l *Leader) awaitCommitted() error {
 	}
 }
 
+// Append writes and syncs the records of the commit that Ready started. The followers may get them during the fsync.
+// After an error, another leader may still commit them.
+func (l *Leader) Append(recs []commitlog.Record) (first int64, err error) {
+	if first, err = l.log.AppendEarly(recs, l.sendEarly); err != nil {
+		l.abandon(err)
+	}
+	return first, err
+}
+
 // Confirm sends the appended records to the followers, and waits until they are committed up to end. After an error,
 // the records may or may not be committed later.
 func (l *Leader) Confirm(end int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lead.End, l.commitFailure = l.log.End(), commitFailure{}
+	l.early.noteSynced()
+	defer func() { l.early.chunk = commitlog.Chunk{} }()
 	for _, f := range l.followers {
-		f.schedule()
+		if !f.hasAll(l.lead.End) {
+			f.schedule()
+		}
 	}
 	l.reconcile()
 	for l.lead.Committed < end {

@@ -46,9 +46,9 @@ type commitFailure struct {
 	offers int // leadership transfers tried since the last successful commit
 }
 
-// Abandon ends a commit that Ready started and that failed locally. If the disk caused the failure, the leader tries a
+// abandon ends a commit that Ready started and that failed locally. If the disk caused the failure, the leader tries a
 // leadership transfer, which unlike a failover keeps the leases.
-func (l *Leader) Abandon(err error) {
+func (l *Leader) abandon(err error) {
 	if errors.Is(err, model.ErrInvalid) || errors.Is(err, model.ErrLogClosed) {
 		return
 	}
@@ -56,6 +56,7 @@ func (l *Leader) Abandon(err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.commitFailure.at = l.now()
+	l.retractEarly()
 	l.reconcile()
 }
 

@@ -13,9 +13,10 @@ import (
 type logEndState uint8
 
 const (
-	endOpen    logEndState = iota // a follower may have more records
-	endGrowing                    // a follower has more, and they are being fetched
-	endFixed                      // a commit or a duplicate lookup relies on the end
+	endOpen      logEndState = iota // a follower may have more records
+	endGrowing                      // a follower has more, and they are being fetched
+	endFixed                        // a commit or a duplicate lookup relies on the end
+	endRetracted                    // a follower may have records whose local fsync failed, and must truncate them
 )
 
 // endsAt reports whether a follower at position p has exactly this log. If the local log has lost its end, the position
@@ -27,6 +28,9 @@ func (l *Leader) endsAt(p commitlog.LogEnd) bool { return p == l.log.LogEnd() &&
 // leader. locate may wait for the disk and for the follower.
 func (f *follower) locate(a *peer.AppendResponse) (cut *commitlog.LogEnd, err error) {
 	l := f.l
+	if to, ok := l.awaitEarlySync(a.LogEnd); ok {
+		return &to, nil
+	}
 	l.locating <- struct{}{}
 	defer func() { <-l.locating }()
 	mine, err := l.segmentsTo(a.Segments)
@@ -139,7 +143,15 @@ func (l *Leader) finishFetch(from int64, node string) {
 
 // endKnown reports whether no in-sync follower can have more records than this log. Caller holds mu.
 func (l *Leader) endKnown() bool {
-	return !l.lostEnd && (l.endState == endFixed || l.endState == endOpen && !l.anyUnprobed(l.lead.Set.InSync))
+	switch {
+	case l.lostEnd:
+		return false
+	case l.endState == endOpen:
+		return !l.anyUnprobed(l.lead.Set.InSync)
+	case l.endState == endRetracted:
+		return !slices.ContainsFunc(l.followers, func(f *follower) bool { return f.confirmed < 0 && f.inSyncOrPending() })
+	}
+	return l.endState == endFixed
 }
 
 // segmentsTo lists the local segments, newest first, back to the oldest segment that a follower reported.

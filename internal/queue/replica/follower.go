@@ -30,6 +30,7 @@ type follower struct {
 	truncateTo       *commitlog.LogEnd   // the position that it must truncate to first
 	confirmed        int64               // confirmed log end; -1 = none in this term
 	targetEnd        int64               // the leader's log end when the request in flight was built
+	retractions      int                 // earlyFrame.retractions at that time
 	nearEnd          bool                // its last request reached targetEnd; see awaited
 	waitingSince     time.Time           // since when a confirmation is outstanding; zero = none is
 	sidecarVersion   int                 // the Leader.sidecarVersion that it has
@@ -82,31 +83,49 @@ func (f *follower) inSyncOrPending() bool {
 // is one round trip behind could never catch up while commits continue. Caller holds the leader's lock.
 func (f *follower) awaited() bool { return f.nearEnd && !f.l.timedOut(f.volume) || f.inSyncOrPending() }
 
-// planRequest chooses the follower's next append request, and returns a function that reads it from the disk, or nil if
-// there is nothing to send. Only the link that owns the follower may call either function.
-func (f *follower) planRequest() (read func() (peer.AppendRequest, error)) {
+// wantedEnd returns the offset up to which the follower can be sent records. Caller holds the leader's lock.
+func (f *follower) wantedEnd() int64 {
+	if f.l.early.continues(f.place) {
+		return f.l.early.chunk.Next
+	}
+	return f.l.log.End()
+}
+
+// releaseIfIdle takes the follower from the link if there is nothing to send, and reports whether it did. Caller holds
+// the leader's lock, and is the link that owns the follower.
+func (f *follower) releaseIfIdle() bool {
 	l := f.l
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	end, news := l.log.End(), l.sidecarVersion
-	behind := f.place.End < end
 	// A follower that lost confirmed records is sent nothing while it may become leader. Once partly refilled, it could
 	// no longer detect its loss.
 	ousting := f.lacks() && (f.mayLead() || f.inSyncOrPending())
-	if l.ended != nil || f.removed || ousting || f.hasAll(end) {
-		f.busy, f.waitingSince, f.failures = false, time.Time{}, failures{}
-		if !f.inSync() {
-			l.reconcile() // no confirmation is outstanding any more
-		}
-		l.stateChanged.Broadcast()
-		return nil
+	if l.ended == nil && !f.removed && !ousting && !f.hasAll(f.wantedEnd()) {
+		return false
 	}
+	f.busy, f.waitingSince, f.failures = false, time.Time{}, failures{}
+	if !f.inSync() {
+		l.reconcile() // no confirmation is outstanding any more
+	}
+	l.stateChanged.Broadcast()
+	return true
+}
+
+// planRequest chooses the follower's next append request; ok is false if there is nothing to send. If the request needs
+// the disk, read is not nil and returns it. Only the link that owns the follower may call either function.
+func (f *follower) planRequest() (_ peer.AppendRequest, read func() (peer.AppendRequest, error), ok bool) {
+	l := f.l
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if f.releaseIfIdle() {
+		return peer.AppendRequest{}, nil, false
+	}
+	end, news := f.wantedEnd(), l.sidecarVersion
+	behind := f.place.End < end
 	s := peer.AppendRequest{
 		Topic: l.key.Topic, Partition: l.key.Partition, Incarnation: l.id, Epoch: l.lead.Set.Epoch, Volume: f.volume.Instance,
 		At: f.place, Committed: l.lead.Committed, Oldest: l.log.OldestOffset(), Recovered: l.lead.Set.Recovered,
 	}
 	f.targetEnd, f.sendingVersion = end, f.sidecarVersion // unless the request carries the files
-	f.sendingJournal = nil
+	f.sendingJournal, f.retractions = nil, l.early.retractions
 	journal := f.journal
 	most, bare := chunkMax, !f.placed || f.truncateTo != nil
 	switch {
@@ -115,15 +134,21 @@ func (f *follower) planRequest() (read func() (peer.AppendRequest, error)) {
 		s.Cut, s.To = f.probeCondition()
 	case f.truncateTo != nil:
 		s.Cut, s.To = true, *f.truncateTo
+	case l.early.continues(f.place):
+		s.Chunk, behind = l.early.chunk, false
+		if f.sidecarVersion == news && l.marked.Load() >= s.Recovered {
+			return s, nil, true
+		}
 	case f.awaited():
 		most = liveMax
 	}
-	return func() (peer.AppendRequest, error) {
-		if err := l.markRecovered(s.Recovered); err != nil || bare {
-			return s, err
+	planned := s // only this copy escapes to the heap
+	return s, func() (peer.AppendRequest, error) {
+		if err := l.markRecovered(planned.Recovered); err != nil || bare {
+			return planned, err
 		}
-		return f.fill(s, news, journal, behind, most)
-	}
+		return f.fill(planned, news, journal, behind, most)
+	}, true
 }
 
 // fill adds data to a request: the sidecar files if the follower lacks version news, and up to most bytes of frames if
@@ -169,6 +194,10 @@ func (f *follower) applyResponse(a *peer.AppendResponse, cut *commitlog.LogEnd) 
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	defer l.reconcile()
+	if f.retractions != l.early.retractions { // the response may confirm records that this log has dropped since
+		f.sums = nil
+		return false
+	}
 	f.nearEnd = a.Status == peer.AppendDone && a.LogEnd.End >= f.targetEnd
 	if a.Status != peer.AppendDone {
 		f.sums = nil // the follower did not store the files

@@ -43,6 +43,7 @@ type Leader struct {
 	minInSync           int       // the configured minimum; see requiredInSync
 	termStart           time.Time // start of the leader term
 	endState            logEndState
+	early               earlyFrame
 	followers           []*follower
 	proposed            *model.ReplicaSet // proposed and not yet decided
 	transferring        bool              // a leadership transfer is starting
@@ -229,7 +230,10 @@ func (l *Leader) lacks(v model.Volume) bool {
 // Caller holds mu.
 func (l *Leader) timedOut(v model.Volume) bool {
 	f := l.follower(v)
-	return f != nil && !f.waitingSince.IsZero() && (l.now().Sub(f.waitingSince) >= followerTimeout || !f.hasAll(l.log.End()) && f.link.down())
+	if f == nil || f.waitingSince.IsZero() || f.owesOnlyUnsynced() {
+		return false
+	}
+	return l.now().Sub(f.waitingSince) >= followerTimeout || !f.hasAll(l.log.End()) && f.link.down()
 }
 
 // reconcile advances the high watermark as far as allowed, and proposes the next change of the replica set if one is

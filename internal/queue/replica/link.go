@@ -39,8 +39,9 @@ type link struct {
 
 // queue holds the followers that are due for a request.
 type queue struct {
-	waiting []*follower
-	running int // RPCs in flight
+	waiting  []*follower
+	running  int  // RPCs in flight
+	starting bool // one of them has yet to take its followers, and takes those that are queued until then
 }
 
 // push queues a follower. Caller holds its leader's lock.
@@ -52,8 +53,8 @@ func (k *link) push(f *follower) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	q.waiting = append(q.waiting, f)
-	if q.running < most && k.n.workers.Go(func() { k.run(q) }) {
-		q.running++
+	if (!q.starting || len(q.waiting) > peer.AppendRequestsMax) && q.running < most && k.n.workers.Go(func() { k.run(q) }) {
+		q.running, q.starting = q.running+1, true
 	}
 }
 
@@ -61,6 +62,7 @@ func (k *link) push(f *follower) {
 func (k *link) take(q *queue) []*follower {
 	k.mu.Lock()
 	defer k.mu.Unlock()
+	q.starting = false
 	most := peer.AppendRequestsMax
 	if q == &k.catchUp {
 		most = catchUpFollowersMax
@@ -112,15 +114,15 @@ func (n *Node) catchUpPause(began time.Time, bytes int) (rest time.Duration) {
 // readMax is how long one RPC waits for the local disk, however many append requests it carries.
 const readMax = time.Second
 
-// nextRequest builds a follower's next append request, which reads from the disk. If the read misses the deadline, the
+// nextRequest builds a follower's next append request, which may read from the disk. If the read misses the deadline, the
 // follower is queued again when the read ends, so that it delays no other follower.
 func (k *link) nextRequest(f *follower, until time.Time) (s peer.AppendRequest, ok bool, err error) {
 	if s, ok = f.takeOverdue(); ok {
 		return s, true, nil
 	}
-	read := f.planRequest()
+	s, read, ok := f.planRequest()
 	if read == nil {
-		return s, false, nil
+		return s, ok, nil
 	}
 	type step struct {
 		peer.AppendRequest
@@ -257,11 +259,13 @@ func (k *link) call(steps []peer.AppendRequest) ([]peer.AppendResponse, error) {
 	return answers, err
 }
 
-// requeue queues followers for which there may be more to send.
+// requeue queues those of the followers for which there is more to send.
 func (k *link) requeue(fs []*follower) {
 	for _, f := range fs {
 		f.l.mu.Lock()
-		k.push(f)
+		if f.overdue != nil || !f.releaseIfIdle() {
+			k.push(f)
+		}
 		f.l.mu.Unlock()
 	}
 }

@@ -89,7 +89,7 @@ func (w *fleet) commit(topic int) error {
 	if err := l.Ready(); err != nil {
 		return err
 	}
-	first, err := l.log.Append([]commitlog.Record{{Content: model.Content{Payload: []byte("x")}}})
+	first, err := l.Append([]commitlog.Record{{Content: model.Content{Payload: []byte("x")}}})
 	if err != nil {
 		return err
 	}

@@ -37,7 +37,7 @@ func (f *follower) probeCondition() (anyRecord bool, behind commitlog.LogEnd) {
 	case !f.mayLead() || !l.lostEnd && f.confirmed >= 0:
 		return false, behind
 	case l.lostEnd || l.lead.Began == 0:
-		return true, commitlog.LogEnd{End: l.log.Held()}
+		return true, commitlog.LogEnd{End: max(l.log.Held(), l.early.highest)}
 	default:
 		return false, l.log.LogEnd()
 	}

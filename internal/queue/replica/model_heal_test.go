@@ -80,7 +80,7 @@ func (m *machine) isWell(w *world, t trouble) bool {
 func (m *machine) heals(w *world, s *step, t trouble) bool {
 	a, b := int(s.a), int(s.b)
 	switch s.deed {
-	case commits, sees, proposes, handsOver:
+	case syncs, commits, sees, proposes, handsOver:
 		return a != t.dead
 	case applies:
 		return true

@@ -41,6 +41,9 @@ func (m *machine) leadOf(w *world, n *member, least int) *replicaset.Lead {
 	m.at = n
 	l.Set, l.Self, l.MinInSync = &m.sets[w.sets[n.epoch]].ReplicaSet, volumeOf(n.volume), least
 	l.End, l.Began, l.Committed = int64(n.log.end()), int64(n.stint.began), int64(n.committed)
+	if !m.countsUnsynced {
+		l.End -= int64(n.stint.unsynced)
+	}
 	l.Pending, l.Undecided = volumesOf(n.stint.pending), n.stint.undecided
 	return l
 }
@@ -63,9 +66,58 @@ func (m *machine) append(w *world, i int) {
 			n.stint.salt = t.records
 		}
 		n.log[end+count] = entryOf(n.stint.salt, t.records, count > 0)
+		if m.failedSyncs > 0 {
+			n.stint.unsynced = count + 1
+		}
 		u := t
 		m.emit(&u, "", appends, i, int(count+1))
 	}
+}
+
+// sync ends a leader's fsync. If it fails, the leader drops the records, which followers may have.
+func (m *machine) sync(w *world, i int) {
+	unsynced := w.members[i].stint.unsynced
+	if unsynced == 0 {
+		return
+	}
+	t := *w
+	n := &t.members[i]
+	n.stint.unsynced = 0
+	u := t
+	m.emit(&u, "", syncs, i, int(unsynced))
+	if t.failedSyncs == m.failedSyncs {
+		return
+	}
+	t.failedSyncs++
+	end := n.log.end()
+	for o := end - unsynced; o < end; o++ {
+		n.stint.retracted |= n.log[o].bit()
+		n.log[o] = 0
+	}
+	if !m.reusesSegment {
+		n.stint.salt = 0
+	}
+	if !m.keepsConfirmations {
+		clear(n.stint.confirmed[:])
+	}
+	m.emit(&t, "", failsSync, i, int(unsynced))
+}
+
+// lookUp has a leader report the records whose fsync failed as not stored, once no follower that
+// is in sync, or proposed to be, can have them.
+func (m *machine) lookUp(w *world, i int) {
+	n := &w.members[i]
+	if n.stint.retracted&^w.denied == 0 || n.committed < n.log.end() || !m.leadOf(w, n, m.mins[0]).Commits() {
+		return
+	}
+	for _, v := range volumesOf((m.sets[w.sets[n.epoch]].inSync | n.stint.pending) &^ (1 << n.volume)) {
+		if n.stint.confirmed[numberOf(v)] == 0 && !m.looksUpAtOnce {
+			return
+		}
+	}
+	t := *w
+	t.denied |= n.stint.retracted
+	m.emit(&t, "", looksUp, i, int(n.stint.retracted))
 }
 
 func (m *machine) commit(w *world, i int) {
@@ -115,8 +167,8 @@ func (m *machine) copy(w *world, i, f int) {
 		copy(r.add[:], w.members[i].log[from:from+count])
 		t := *w
 		ok, bad := m.take(&t.members[f], &r)
-		for k, old := range t.late { // a copy refuses all that was overtaken; only of cuts does that matter here
-			if old.cut && old.node == r.node && old.epoch == r.epoch && !m.unordered {
+		for k, old := range t.late { // a copy refuses all that was overtaken; that matters of cuts, and of records whose fsync fails
+			if (old.cut || m.failedSyncs > 0 && !m.lateAppends) && old.node == r.node && old.epoch == r.epoch && !m.unordered {
 				t.late[k] = request{}
 			}
 		}
@@ -145,6 +197,9 @@ func (m *machine) copy(w *world, i, f int) {
 func (m *machine) adopt(w *world, i, f int) {
 	n, o := &w.members[i], &w.members[f]
 	r, _, _ := n.wants(f, o)
+	if set := &m.sets[w.sets[n.epoch]]; n.stint.retracted != 0 || w.failedSyncs > 0 && (set.inSync|set.eligible)>>o.volume&1 == 0 {
+		return // a lookup may have reported the record as not stored
+	}
 	if end := n.log.end(); n.stint.salt == 0 && r.cut && r.to == end && o.log[end] != gone {
 		t := *w
 		t.members[i].log[end], t.members[i].stint.began = o.log[end], end+1

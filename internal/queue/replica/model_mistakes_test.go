@@ -47,6 +47,12 @@ type mistakes struct {
 	marksAnyhow bool // a copy that stands elsewhere takes the high watermark
 	eager       bool // a commit begins before the one before it is committed
 	resumes     bool // who proposed a hand-over goes on by itself
+
+	countsUnsynced     bool // a leader commits records whose fsync is running
+	keepsConfirmations bool // confirmations of records whose fsync failed still count
+	reusesSegment      bool // a leader goes on in the segment whose fsync failed
+	lateAppends        bool // a copy takes records that a later request has overtaken
+	looksUpAtOnce      bool // a lookup does not wait until the followers have dropped those records
 }
 
 // nextWith makes a leader want changes by what it takes for true.
@@ -65,6 +71,9 @@ func TestRS1ToRS9AreEachNeeded(t *testing.T) {
 	move := setup{inSync: "a", wish: "b", mins: []int{1}, records: 2, crashes: 1}
 	crash, late, wipe, lowered, more := three, one, three, three, two
 	crash.crashes, late.late, wipe.wipes, lowered.mins, more.records = 1, 1, 1, []int{1, 2}, 2
+	failing := setup{inSync: "ab", wish: "ab", mins: []int{1}, records: 3, failedSyncs: 1}
+	failingLate := failing
+	failingLate.late = 1
 	for _, c := range []struct {
 		name string
 		setup
@@ -78,6 +87,11 @@ func TestRS1ToRS9AreEachNeeded(t *testing.T) {
 		}},
 		{"RS2 confirmations outlive a stint", more, func(m *machine) { m.oldAnswers = true }},
 		{"RS2 a stint outlives another leader", two, func(m *machine) { m.jumps = true }},
+		{"RS2 a leader does not wait for its own fsync", failing, func(m *machine) { m.countsUnsynced = true }},
+		{"RS2b confirmations outlive a failed fsync", failing, func(m *machine) { m.keepsConfirmations = true }},
+		{"RS2b a segment outlives a failed fsync", failing, func(m *machine) { m.reusesSegment = true }},
+		{"RS2b a lookup does not wait for the followers", failing, func(m *machine) { m.looksUpAtOnce = true }},
+		{"RS2b retracted records arrive late", failingLate, func(m *machine) { m.lateAppends = true }},
 		{"RS2a who is taken in is not waited for", move, func(m *machine) {
 			m.commitWith(func(l *replicaset.Lead, _ *model.ReplicaSet) { l.Pending = nil })
 		}},

@@ -16,6 +16,8 @@ type setup struct {
 	mins         []int    // min_in_sync; of more than one, every decision is made with any
 
 	records, consumed, crashes, wipes, late, changes uint8
+
+	failedSyncs uint8 // above 0, a leader's fsync is a step of its own, and so many fail
 }
 
 // machine makes the steps.
@@ -51,6 +53,9 @@ type deed uint8
 
 const (
 	appends deed = iota
+	syncs
+	failsSync
+	looksUp
 	commits
 	takes
 	takesUnheard
@@ -138,6 +143,8 @@ func (m *machine) next(w *world) []step {
 	for i := range w.members {
 		if w.members[i].stint.leads {
 			m.append(w, i)
+			m.sync(w, i)
+			m.lookUp(w, i)
 			m.commit(w, i)
 			for f := range w.members {
 				if set := &m.sets[w.sets[w.members[i].epoch]]; f != i && set.copies>>f&1 != 0 {
@@ -243,7 +250,7 @@ func (m *machine) fail(w *world, i int) {
 	end := n.log.end()
 	synced := end
 	if n.stint.leads {
-		synced = max(n.committed, n.stint.began)
+		synced = min(max(n.committed, n.stint.began), end-n.stint.unsynced)
 	}
 	for ; w.crashes < m.crashes && synced <= end; synced++ {
 		t := *w

@@ -113,6 +113,7 @@ var tales = [...]string{
 	appends: "%s appends %d", commits: "%s commits up to %d", takes: "%s takes what %s sends", takesUnheard: "%s takes what %s sends, its answer is lost",
 	delays: "what %s sends to %s is late", takesLate: "%s takes late request %d", proposes: "%s proposes", handsOver: "%s stops and proposes the leader wished",
 	stops: "%s stops and proposes %s", applies: "what %s proposed is applied", takesOver: "%s takes over", rewishes: "copies are wished elsewhere", givesUp: "%s gives record %d up",
+	syncs: "%s syncs %d", failsSync: "%s fails to sync %d", looksUp: "%s reports records %d as not stored",
 	adopts: "%s fetches a record of %s", sees: "%s sees a record %d newer", restarts: "%s starts again", goesBlank: "%s starts again, blank",
 }
 
@@ -144,6 +145,8 @@ var setups = map[string]setup{
 	"a blank volume":         {inSync: "abc", wish: "abc", mins: []int{2}, records: 4, crashes: 1, wipes: 1, late: 1},
 	"old records given up":   {inSync: "abc", wish: "abc", mins: []int{2}, records: 5, consumed: 3, crashes: 1, wipes: 1, late: 1},
 	"two copies, one counts": {inSync: "ab", wish: "ab", mins: []int{1}, records: 4, consumed: 2, crashes: 2, late: 1},
+	"fsyncs fail":            {inSync: "abc", wish: "abc", mins: []int{2}, records: 5, crashes: 2, late: 2, failedSyncs: 2},
+	"fsyncs fail in a move":  {inSync: "ab", wish: "abc", wishes: []string{"bc", "a"}, mins: []int{1, 2}, records: 4, crashes: 1, late: 1, changes: 2, failedSyncs: 2},
 	"a move":                 {inSync: "a", wish: "b", wishes: []string{"a", "b", "c"}, mins: []int{1}, records: 4, crashes: 2, late: 1, changes: 3},
 	"moves of three copies":  {inSync: "abc", wish: "abc", wishes: []string{"bca", "ab", "cb"}, mins: []int{2}, records: 4, crashes: 1, wipes: 1, late: 1, changes: 3},
 	"more and fewer copies":  {inSync: "a", wish: "abc", wishes: []string{"a", "bc", "abc"}, mins: []int{1, 2}, records: 4, crashes: 2, late: 1, changes: 4},
@@ -151,6 +154,7 @@ var setups = map[string]setup{
 
 // near are setups with little in them: a search goes through all that may happen in some steps.
 var near = []setup{
+	{inSync: "ab", wish: "ab", mins: []int{1}, records: 2, crashes: 1, late: 1, failedSyncs: 1},
 	{inSync: "abc", wish: "abc", mins: []int{2}, records: 1, crashes: 1},
 	{inSync: "ab", wish: "abc", mins: []int{2}, records: 1},
 	{inSync: "ab", wish: "ab", mins: []int{1}, records: 2, crashes: 1},

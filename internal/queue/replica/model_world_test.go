@@ -11,7 +11,7 @@ import (
 // The protocol of DESIGN.md as a machine of small states: one partition on three nodes. What is
 // decided in it, rules.go decides. A node that is dead, slow or cut off is one that takes no step,
 // so a takeover may come at any time. What a node does it has synced, or never did: all but what a
-// leader appended, which may be on its way before.
+// leader appended, which may be on its way before, and whose fsync may fail.
 //
 // Not in it: leases, and what else lies beside a log: see model_queue_test.go. Nothing here runs at
 // the same time, so the race detector has nothing to find.
@@ -40,6 +40,7 @@ func entryOf(salt, number uint8, continues bool) entry {
 const gone entry = 0xff
 
 func (e entry) salt() uint8     { return uint8(e >> 4) }
+func (e entry) bit() uint8      { return 1 << (e >> 1 & 7) } // of its number
 func (e entry) continues() bool { return e&1 != 0 }
 
 type entries [logMax]entry
@@ -111,6 +112,8 @@ type stint struct {
 	undecided bool           // as in Lead
 	salt      uint8          // of its segment; 0 = it appended nothing yet
 	began     uint8          // where its log ended at first
+	unsynced  uint8          // records at the end of its log whose fsync is running
+	retracted uint8          // records whose fsync failed, as bits
 	pending   uint8          // volumes whose taking-in is proposed
 	confirmed [volumes]uint8 // the end that a volume told, + 1
 }
@@ -142,8 +145,9 @@ type world struct {
 	late      [lateMax]request
 	committed entries // what ever was: no part of the protocol, but its judge
 	consumed  uint8   // so many may be gone
+	denied    uint8   // records that a duplicate lookup reported as not stored, as bits
 
-	records, crashes, wipes, changes uint8 // that happened
+	records, crashes, wipes, changes, failedSyncs uint8 // that happened
 }
 
 // known is a replica set, its volumes as bits, and the nodes that are copied to.
@@ -212,6 +216,9 @@ func (w *world) tidy() {
 func (m *machine) judge(w *world) string {
 	end := w.committed.end()
 	set := &m.sets[w.sets[w.newest]]
+	if slices.ContainsFunc(w.committed[:end], func(e entry) bool { return w.denied&e.bit() != 0 }) {
+		return "a record is committed that a lookup reported as not stored"
+	}
 	kept := false
 	for i := range w.members {
 		n := &w.members[i]

@@ -122,7 +122,7 @@ func (p *pair) commit(n int) {
 	for i := range recs {
 		recs[i].Payload = fmt.Appendf(nil, "%0100d", i)
 	}
-	first, err := p.log.Append(recs)
+	first, err := p.leader.Append(recs)
 	p.must(err)
 	p.must(p.leader.Confirm(first + int64(n)))
 }

@@ -15,7 +15,7 @@ import (
 func (l *Log) Commit(recs []Record) (first int64, err error) {
 	l.write.Lock()
 	defer l.write.Unlock()
-	if first, err = l.append(recs); err == nil {
+	if first, err = l.append(recs, nil); err == nil {
 		l.advance(first + int64(len(recs)))
 	}
 	return first, err
@@ -26,10 +26,19 @@ func (l *Log) Commit(recs []Record) (first int64, err error) {
 // records once at the same offsets, or else the log is poisoned.
 //
 // The caller keeps ownership of recs. Their CommittedAt is raised to the value that was stored.
-func (l *Log) Append(recs []Record) (first int64, err error) {
+func (l *Log) Append(recs []Record) (first int64, err error) { return l.AppendEarly(recs, nil) }
+
+// AppendEarly is like Append, but calls send between the write and the fsync, so that other replicas can sync the
+// records at the same time. send gets the log end that the chunk continues, and may keep the chunk. It runs under
+// the write lock. If the append fails after that call, the log is poisoned and never appends to that segment
+// again, so the chunk's salt and offsets never name other records.
+//
+// send is called only for a single frame that continues a segment. A power loss leaves such a frame whole or not
+// at all, never as a gap.
+func (l *Log) AppendEarly(recs []Record, send func(at LogEnd, c Chunk)) (first int64, err error) {
 	l.write.Lock()
 	defer l.write.Unlock()
-	return l.append(recs)
+	return l.append(recs, send)
 }
 
 // Advance raises the high watermark to the given offset, capped at End, and calls Options.Changed. It
@@ -57,7 +66,7 @@ func (l *Log) Begin(epoch uint64, fresh bool) {
 	l.tail.leaderEpoch, l.tail.fresh = epoch, fresh
 }
 
-func (l *Log) append(recs []Record) (first int64, err error) {
+func (l *Log) append(recs []Record, send func(LogEnd, Chunk)) (first int64, err error) {
 	if err := l.writable(); err != nil {
 		return 0, err
 	}
@@ -89,7 +98,13 @@ func (l *Log) append(recs []Record) (first int64, err error) {
 		l.tail.id, *buf = h.identity(), append(*buf, b[:]...)
 	}
 	*buf = l.encode(*buf, recs, first)
-	if err := l.persist(*buf); err != nil {
+	var written func()
+	if send != nil && l.tail.end > 0 && l.tail.released && size <= framePayloadMax { // released: only the fsync can still fail
+		written = func() {
+			send(LogEnd{l.tail.id.salt, first}, Chunk{Header: l.tail.id.encode(), Frames: slices.Clone(*buf), Next: first + int64(len(recs))})
+		}
+	}
+	if err := l.persist(*buf, written); err != nil {
 		return 0, fmt.Errorf("commit to %s at offset %d: %w", l.opt.Dir, first, err)
 	}
 	l.publish(*buf, recs)
@@ -227,8 +242,9 @@ func clampCommitTimes(recs []Record, floor int64) {
 }
 
 // persist writes buf at the end of the active segment and fsyncs it. It then empties the high watermark
-// file, which may hold an older value. On failure the write is truncated away.
-func (l *Log) persist(buf []byte) error {
+// file, which may hold an older value. On failure the write is truncated away. written, if not nil, is
+// called before the fsync.
+func (l *Log) persist(buf []byte, written func()) error {
 	base := l.activeBase()
 	if !l.tail.fileDurable {
 		if err := l.create(base); err != nil {
@@ -243,6 +259,9 @@ func (l *Log) persist(buf []byte) error {
 	began := l.opt.Clock.Now()
 	if _, err = h.f.WriteAt(buf, l.tail.end); err == nil {
 		l.series.flushed(l.opt.Clock.Now().Sub(began), len(buf))
+		if written != nil {
+			written()
+		}
 		err = l.sync(h.f)
 	}
 	if err == nil && !l.tail.released {

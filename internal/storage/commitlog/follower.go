@@ -92,7 +92,7 @@ func (l *Log) store(c Chunk, id identity) error {
 		*b = append(append((*b)[:0], c.Header[:]...), c.Frames...)
 		buf, l.tail.id = *b, id
 	}
-	if err := l.persist(buf); err != nil {
+	if err := l.persist(buf, nil); err != nil {
 		return fmt.Errorf("take into %s up to offset %d: %w", l.opt.Dir, c.Next, err)
 	}
 	l.publish(buf, nil)

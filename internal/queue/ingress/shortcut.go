@@ -88,5 +88,6 @@ func afterShortcut(tried bool, err error) error {
 	if err == nil || !tried || errors.Is(err, model.ErrWALFailed) {
 		return err
 	}
-	return fmt.Errorf("%w: the partition did not confirm the message, and the WAL rejected it: %v", model.ErrCommitUnknown, err)
+	why := err.Error() // only the text: the error must not match a rejection
+	return fmt.Errorf("%w: the partition did not confirm the message, and the WAL rejected it: %s", model.ErrCommitUnknown, why)
 }

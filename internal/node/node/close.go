@@ -55,6 +55,7 @@ func (n *Node) Close() error {
 	closePart(&c, "stop routing", n.router)
 	closePart(&c, "stop purge broadcasts", n.purges)
 	closePart(&c, "stop fan-out", n.fanout) // commits in flight end before their logs close
+	closePart(&c, "stop emptying the trash", n.trash)
 	closePart(&c, "stop reclaiming", n.reclaimer)
 	closePart(&c, "close partitions", n.broker) // acks, then the high watermark of each log
 	closePart(&c, "stop replication", n.copies)

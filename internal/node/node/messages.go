@@ -12,6 +12,7 @@ import (
 	"github.com/narad-mq/narad/internal/base/config"
 	"github.com/narad-mq/narad/internal/base/model"
 	"github.com/narad-mq/narad/internal/base/schema"
+	"github.com/narad-mq/narad/internal/base/telemetry"
 	"github.com/narad-mq/narad/internal/cluster/catalog"
 	"github.com/narad-mq/narad/internal/cluster/replicaset"
 	"github.com/narad-mq/narad/internal/queue/broker"
@@ -26,6 +27,7 @@ import (
 	"github.com/narad-mq/narad/internal/storage/commitlog"
 	"github.com/narad-mq/narad/internal/storage/datadir"
 	"github.com/narad-mq/narad/internal/storage/disk"
+	"github.com/narad-mq/narad/internal/storage/trash"
 	"github.com/narad-mq/narad/internal/storage/wal"
 )
 
@@ -89,6 +91,15 @@ func (h localReplicas) RetireReplica(topic string, id model.Incarnation, p int, 
 	return h.n.broker.RetireReplica(topic, id, p, confirmed)
 }
 
+func (n *Node) openTrash(context.Context) error {
+	n.trash = trash.Open(trash.Options{
+		FS: disk.OS{}, Dir: path.Join(n.dataDir(), datadir.Trash), Reserve: max(n.cfg.Storage.ReserveBytes, 0),
+		Clock: n.clk, Logger: n.log,
+	})
+	return n.reg.Register(telemetry.GaugeFunc("narad_trash_bytes", "Bytes of removed files whose space is not free yet.",
+		func() float64 { return float64(n.trash.Bytes()) }))
+}
+
 func (n *Node) openBroker(context.Context) error {
 	s := n.cfg.Storage
 	codec, err := commitlog.NewCodec(s.Codec, s.CompressionLevel)
@@ -101,7 +112,7 @@ func (n *Node) openBroker(context.Context) error {
 		Unreachable: n.Unreachable,
 	})
 	n.broker, err = broker.Open(broker.Options{
-		FS: disk.OS{}, DataDir: n.dataDir(), Node: n.cfg.Cluster.NodeID, Volume: n.dir.Instance, Topics: n.store, Replicas: n.copies,
+		FS: n.trash, DataDir: n.dataDir(), Node: n.cfg.Cluster.NodeID, Volume: n.dir.Instance, Topics: n.store, Replicas: n.copies,
 		Clock: n.clk, Logger: n.log, Registry: n.reg, Codec: codec, Memory: n.memory, Format: n.Format, History: true,
 		IdleEviction:   time.Duration(s.IdleLogEvictionMS) * time.Millisecond,
 		ColdWalk:       time.Duration(s.ColdRetentionWalkMS) * time.Millisecond,
@@ -119,7 +130,7 @@ func (n *Node) openBroker(context.Context) error {
 	// Ends with the store.
 	n.store.Subscribe(n.broker.TopicChanged)
 	n.reclaimer, err = reclaim.New(reclaim.Options{
-		FS: disk.OS{}, DataDir: n.dataDir(), Topics: n.store, Confirmer: n.store, Retirer: n.broker,
+		FS: n.trash, DataDir: n.dataDir(), Topics: n.store, Confirmer: n.store, Retirer: n.broker,
 		Copies: localReplicas{n}, Node: n.cfg.Cluster.NodeID,
 		Clock: n.clk, Logger: n.log, Registry: n.reg,
 	})

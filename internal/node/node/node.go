@@ -37,6 +37,7 @@ import (
 	"github.com/narad-mq/narad/internal/service/admin"
 	"github.com/narad-mq/narad/internal/service/topics"
 	"github.com/narad-mq/narad/internal/storage/identity"
+	"github.com/narad-mq/narad/internal/storage/trash"
 )
 
 // Secrets are kept apart from the configuration, so that they are never stored or shown.
@@ -88,6 +89,7 @@ type Node struct {
 	copies      *replica.Node // replicates the partitions that this node leads
 	broker      *broker.Broker
 	reclaimer   *reclaim.Reclaimer
+	trash       *trash.Trash // the file system of the broker and the reclaimer
 	fanout      *fanout.Engine
 	deadLetters *deadletter.Mover
 	ingress     *ingress.Ingress
@@ -130,6 +132,7 @@ func Start(ctx context.Context, cfg config.Config, secrets Secrets, build Build,
 		n.openMembership,  // as early as possible: other nodes may be waiting for this node's response
 		n.openAccess,      // users are in the metastore; the first one is created in the background
 		n.openRemotes,     // before whatever sends to them
+		n.openTrash,       // before whatever removes partition logs
 		n.openBroker,      // before whatever brings records to it
 		n.openRouter,      // before fan-out and ingress, which use it to find partition leaders
 		n.openIngress,     // dispatches what the WAL still holds as soon as leaders are known

@@ -25,6 +25,7 @@ const (
 	Metastore = "metastore"       // replicated metadata
 	WAL       = "ingress/produce" // ingress write-ahead log
 	Keys      = "keys"            // scratch files of the index of idempotency keys
+	Trash     = "trash"           // large files that were removed and are being freed
 	topics    = "topics"          // partition logs, by topic
 )
 

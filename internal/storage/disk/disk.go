@@ -63,9 +63,12 @@ type Dir interface {
 	Open(name string, flag int) (File, error)
 	// Remove removes a file or an empty directory inside this directory.
 	Remove(name string) error
+	// MoveOut renames a file inside this directory to the path newname, like FS.Rename. On Windows it
+	// returns errors.ErrUnsupported.
+	MoveOut(name, newname string) error
 	// Sync makes creates, renames and removes in this directory durable. Only the first call opens a
-	// descriptor, so later calls cannot fail for lack of one. Like Close, Sync is not safe for concurrent
-	// use.
+	// descriptor, so later calls cannot fail for lack of one. Sync, MoveOut and Close are not safe
+	// for concurrent use.
 	Sync() error
 	// Stat describes the pinned directory itself.
 	Stat() (Info, error)

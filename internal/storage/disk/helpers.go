@@ -123,3 +123,10 @@ func RemoveIfExists(fsys FS, name string) error {
 	}
 	return nil
 }
+
+// IsExclusive reports whether f is the only way to its content: the file has one name, and no process has
+// another handle on it. The result is false where the system cannot tell, which is everywhere but on Linux.
+func IsExclusive(f File) bool {
+	e, ok := f.(interface{ Exclusive() bool })
+	return ok && e.Exclusive()
+}

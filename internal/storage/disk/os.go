@@ -110,7 +110,7 @@ func (f osFile) Stat() (Info, error) {
 
 type osDir struct {
 	root *os.Root
-	self *os.File // opened by the first Sync
+	self *os.File // opened by the first Sync or MoveOut
 }
 
 func (d *osDir) Open(name string, flag int) (File, error) {
@@ -131,13 +131,28 @@ func (d *osDir) Remove(name string) error {
 	return d.root.Remove(name)
 }
 
-func (d *osDir) Sync() (err error) {
-	if d.self == nil {
-		if d.self, err = d.root.Open("."); err != nil {
-			return err
-		}
+func (d *osDir) MoveOut(name, newname string) error {
+	if !IsElement(name) {
+		return &fs.PathError{Op: "renameat", Path: name, Err: fs.ErrInvalid}
+	}
+	if err := d.openSelf(); err != nil {
+		return err
+	}
+	return renameAt(d.self, name, newname)
+}
+
+func (d *osDir) Sync() error {
+	if err := d.openSelf(); err != nil {
+		return err
 	}
 	return syncDir(d.self)
+}
+
+func (d *osDir) openSelf() (err error) {
+	if d.self == nil {
+		d.self, err = d.root.Open(".")
+	}
+	return err
 }
 
 func (d *osDir) Stat() (Info, error) {

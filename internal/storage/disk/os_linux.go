@@ -46,3 +46,18 @@ func syncData(f *os.File) error {
 	}
 	return nil
 }
+
+// Exclusive implements IsExclusive. The kernel grants a write lease only while no other descriptor or mapping
+// of the file exists, in any process.
+func (f osFile) Exclusive() bool {
+	fd := f.Fd()
+	var st unix.Stat_t
+	if unix.Fstat(int(fd), &st) != nil || st.Nlink != 1 {
+		return false
+	}
+	if _, err := unix.FcntlInt(fd, unix.F_SETLEASE, unix.F_WRLCK); err != nil {
+		return false
+	}
+	_, err := unix.FcntlInt(fd, unix.F_SETLEASE, unix.F_UNLCK)
+	return err == nil
+}

@@ -42,3 +42,10 @@ func space(name string) (Space, error) {
 }
 
 func syncDir(f *os.File) error { return f.Sync() }
+
+func renameAt(dir *os.File, name, newname string) error {
+	if err := unix.Renameat(int(dir.Fd()), name, unix.AT_FDCWD, newname); err != nil {
+		return &os.LinkError{Op: "renameat", Old: name, New: newname, Err: err}
+	}
+	return nil
+}

@@ -1,6 +1,7 @@
 package disk
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"syscall"
@@ -37,3 +38,5 @@ func space(name string) (Space, error) {
 
 // syncDir: NTFS journals directory changes; a directory handle cannot be flushed.
 func syncDir(*os.File) error { return nil }
+
+func renameAt(*os.File, string, string) error { return errors.ErrUnsupported }

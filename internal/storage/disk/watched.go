@@ -99,6 +99,11 @@ func (d watchedDir) Open(name string, flag int) (File, error) {
 	return d.w.file(d.d.Open(name, flag))
 }
 
+func (d watchedDir) MoveOut(name, newname string) error {
+	defer d.w.begin().Add(-1)
+	return d.d.MoveOut(name, newname)
+}
+
 func (d watchedDir) Remove(name string) error { defer d.w.begin().Add(-1); return d.d.Remove(name) }
 func (d watchedDir) Sync() error              { defer d.w.begin().Add(-1); return d.d.Sync() }
 func (d watchedDir) Stat() (Info, error)      { defer d.w.begin().Add(-1); return d.d.Stat() }

@@ -236,36 +236,41 @@ func (s *Sim) Rename(oldname, newname string) error {
 		if err != nil {
 			return err
 		}
-		to, newbase, err := s.parent(newname)
-		if err != nil {
-			return err
-		}
-		n, over := from.entries[oldbase], to.entries[newbase]
-		switch {
-		case oldbase == "" || newbase == "":
-			return syscall.EINVAL
-		case n == nil:
-			return fs.ErrNotExist
-		case over != nil && over.isDir():
-			return fs.ErrExist
-		case n == over:
-			return nil
-		case n.isDir() && inside(clean(newname), clean(oldname)):
-			return syscall.EINVAL
-		case over != nil && n.isDir():
-			return syscall.ENOTDIR
-		}
-		if from == to {
-			s.change(from, entry{newbase, n}, entry{oldbase, nil}) // the file is never without a name
-			return nil
-		}
-		s.move(from, oldbase, to, newbase, n)
-		return nil
+		return s.renameIn(from, oldbase, oldname, newname)
 	})
 	if pe := (*fs.PathError)(nil); errors.As(err, &pe) {
 		return &os.LinkError{Op: pe.Op, Old: oldname, New: newname, Err: pe.Err}
 	}
 	return err
+}
+
+// renameIn renames the entry oldbase of from, whose path is oldname. Caller holds mu.
+func (s *Sim) renameIn(from *node, oldbase, oldname, newname string) error {
+	to, newbase, err := s.parent(newname)
+	if err != nil {
+		return err
+	}
+	n, over := from.entries[oldbase], to.entries[newbase]
+	switch {
+	case oldbase == "" || newbase == "":
+		return syscall.EINVAL
+	case n == nil:
+		return fs.ErrNotExist
+	case over != nil && over.isDir():
+		return fs.ErrExist
+	case n == over:
+		return nil
+	case n.isDir() && inside(clean(newname), clean(oldname)):
+		return syscall.EINVAL
+	case over != nil && n.isDir():
+		return syscall.ENOTDIR
+	}
+	if from == to {
+		s.change(from, entry{newbase, n}, entry{oldbase, nil}) // the file is never without a name
+		return nil
+	}
+	s.move(from, oldbase, to, newbase, n)
+	return nil
 }
 
 func inside(name, dir string) bool { return strings.HasPrefix(name, dir+"/") }

@@ -136,6 +136,13 @@ func (f *simFile) Close() error {
 	return nil
 }
 
+// Exclusive implements disk.IsExclusive.
+func (f *simFile) Exclusive() bool {
+	f.s.mu.Lock()
+	defer f.s.mu.Unlock()
+	return f.n.opens == 1 && f.n.links == 1
+}
+
 // usable is the error a handle answers calls with that count no call.
 func (s *Sim) usable(closed bool) error {
 	if s.crashed {
@@ -185,6 +192,19 @@ func (d *simDir) Remove(name string) error {
 			return fs.ErrInvalid
 		}
 		return d.s.removeIn(d.n, name)
+	})
+}
+
+// MoveOut implements Dir.
+func (d *simDir) MoveOut(name, newname string) error {
+	return d.s.call(OpRename, []string{d.name + "/" + name, newname}, func(verdict) error {
+		if d.closed {
+			return fs.ErrClosed
+		}
+		if !disk.IsElement(name) {
+			return fs.ErrInvalid
+		}
+		return d.s.renameIn(d.n, name, d.name+"/"+name, newname)
 	})
 }
 

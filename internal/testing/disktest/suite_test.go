@@ -9,6 +9,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -419,6 +420,13 @@ func TestDirHandle(t *testing.T) {
 		}
 		wantErr(t, d.Remove("f"), fs.ErrNotExist)
 		wantErr(t, d.Remove("../d/f"), fs.ErrInvalid)
+		if runtime.GOOS != "windows" {
+			wantErr(t, d.MoveOut("f", v.at("out")), fs.ErrNotExist)
+			wantErr(t, d.MoveOut("../d/f", v.at("out")), fs.ErrInvalid)
+			must(t, create(t, v, v.at("aside/f"), "").Close())
+			must(t, d.MoveOut("f", v.at("out")))
+			must(t, v.Remove(v.at("out")))
+		}
 		must(t, v.Remove(v.at("d/f")))
 		must(t, v.Remove(v.at("aside")))
 		_, err = d.Open("late", os.O_RDWR|os.O_CREATE)

@@ -77,6 +77,7 @@ var floors = map[string]floor{
 
 	"internal/storage/identity": {level: 2},
 	"internal/storage/datadir":  {level: 2},
+	"internal/storage/trash":    {level: 2},
 
 	"internal/base/bitset":    {level: 1},
 	"internal/base/memory":    {level: 1},

@@ -153,8 +153,8 @@ var streamChecks = map[string]check{
 		topic := p.newTopic(s)
 		st := p.openStream(s, topic, "&window=1000&partition=0&lease=10m")
 		for _, c := range []struct{ stored, payload, text string }{
-			{"{\r\n \"a\": \"x\\ny\"\n}\n", `{   "a": "x\ny" }`, "{\r\n \"a\": \"x\\ny\"\n}"},
-			{"\n[1]\n", `[1]`, ""},
+			{"{\r\n \"a\": \"x\\ny\"\n}\n", `{   "a": "x\ny" }`, "{\r\n \"a\": \"x\\ny\"\n}\n"},
+			{"\n[1]\n", `[1]`, "\n[1]\n"},
 			{"two\nlines", `"two\nlines"`, ""},
 		} {
 			p.produce(s, topic, "?partition=0", c.stored)

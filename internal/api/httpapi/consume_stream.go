@@ -127,10 +127,8 @@ func appendLine(dst []byte, d *model.Delivery, form messageForm) []byte {
 				line[i] = ' '
 			}
 		}
-		if text := bytes.Trim(d.Payload, " \t\r\n"); hasLineBreak(text) {
-			dst = append(dst[:len(dst)-1], `,"payload_text":`...)
-			dst = append(rawjson.AppendString(dst, text), '}')
-		}
+		dst = append(dst[:len(dst)-1], `,"payload_text":`...)
+		dst = append(rawjson.AppendString(dst, d.Payload), '}')
 	}
 	return append(dst, '\n')
 }

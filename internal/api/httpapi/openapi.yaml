@@ -4182,7 +4182,7 @@ components:
           description: 1 for the first delivery. Omitted when read by offset.
         payload_text:
           type: string
-          description: Only in a stream, for a JSON payload with line breaks inside, which are spaces in payload. The exact text of the JSON value.
+          description: Only in a stream, for a JSON payload with line breaks, which are spaces in payload. The stored text, with any white space around the value.
     StreamEnd:
       description: The last line of a consume stream.
       type: object

@@ -39,7 +39,8 @@ type reply struct {
 	status    int
 	body      []byte
 	messageID string
-	paused    bool // the topic of a consume
+	paused    bool   // the topic of a consume
+	acks      string // the ackHeader of a consume
 	attempts  int
 	uncertain bool // an earlier attempt may have taken effect
 }
@@ -176,7 +177,10 @@ func (c *Client) send(ctx context.Context, base string, r *request) (reply, erro
 	if err != nil {
 		return reply{}, &ConnError{Node: base, Sent: true, Err: fmt.Errorf("read response: %w", err)}
 	}
-	return reply{status: resp.StatusCode, body: b, messageID: resp.Header.Get("Narad-Message-Id"), paused: resp.Header.Get("X-Narad-Paused") == "true"}, nil
+	return reply{
+		status: resp.StatusCode, body: b, messageID: resp.Header.Get("Narad-Message-Id"),
+		paused: resp.Header.Get("X-Narad-Paused") == "true", acks: resp.Header.Get(ackHeader),
+	}, nil
 }
 
 // open sends a request and returns a successful response, whose body the caller must close.
@@ -248,7 +252,7 @@ func readBody(resp *http.Response) ([]byte, error) {
 }
 
 func responseError(resp *http.Response, base string) *Error {
-	e := &Error{Status: resp.StatusCode, Node: base, RetryAfter: retryAfter(resp.Header.Get("Retry-After"))}
+	e := &Error{Status: resp.StatusCode, Node: base, RetryAfter: retryAfter(resp.Header.Get("Retry-After")), acks: resp.Header.Get(ackHeader)}
 	b, err := io.ReadAll(io.LimitReader(resp.Body, errorBytesMax))
 	if err != nil {
 		return e // the status says enough

@@ -13,8 +13,9 @@
 //
 // A received message is leased: other consumers do not get it until the topic's visibility timeout ends.
 // [Client.Consume] runs a handler in a pool of workers, extends the leases, and acks or nacks each message.
-// For manual control use [Client.Receive], [Client.Ack], [Client.Extend] and [Client.Nack]. [Client.Replay]
-// reads stored messages without leasing them.
+// For manual control use [Client.Receive], [Client.Ack], [Client.Extend] and [Client.Nack].
+// [Client.AckAndReceive] and [Client.Stream] need fewer requests. [Client.Replay] reads stored messages without
+// leasing them.
 //
 // Delivery is at least once, so handlers must be idempotent.
 package client
@@ -39,8 +40,9 @@ type Client struct {
 	opt   options
 	auth  string // Authorization header, "" = none
 
-	closed       atomic.Bool
-	noBatchReads atomic.Pointer[time.Time] // when a server last turned out not to support batch reads
+	closed        atomic.Bool
+	noBatchReads  atomic.Pointer[time.Time] // when a server last turned out not to support batch reads
+	noReceiveAcks atomic.Pointer[time.Time] // the same for acks in a receive request
 }
 
 // New returns a client for a comma-separated list of base URLs, such as

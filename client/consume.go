@@ -133,6 +133,11 @@ type consumer struct {
 	base   context.Context // for handlers, acks and nacks; outlives the caller's context
 	cancel context.CancelCauseFunc
 	busy   atomic.Int64 // handlers running
+
+	polling   context.Context // ends when the consumer stops
+	receiving context.Context // for receive requests; ends shortly after polling
+	polls     atomic.Int64    // receive requests of pollers in flight
+	refilling sync.RWMutex    // read-locked during a refill, which adds to work
 }
 
 func newConsumer(c *Client, topic string, h Handler, o ConsumeOptions, settings Topic) *consumer {
@@ -156,6 +161,7 @@ func (k *consumer) run(ctx context.Context) error {
 	receiving, abort := context.WithCancel(k.base)
 	defer abort()
 	context.AfterFunc(polling, func() { time.AfterFunc(receiveGrace, abort) })
+	k.polling, k.receiving = polling, receiving
 
 	var settlers, extending, pollers, workers sync.WaitGroup
 	k.ackers.start(&settlers)
@@ -175,7 +181,9 @@ func (k *consumer) run(ctx context.Context) error {
 		})
 	}
 	pollers.Wait()
+	k.refilling.Lock()
 	close(k.work) // the workers nack what is left
+	k.refilling.Unlock()
 	began := time.Now()
 	drainErr := k.drain(&workers)
 	k.delayed.Wait()
@@ -219,13 +227,11 @@ func (k *consumer) poll(ctx, receiving context.Context) error {
 		if n == 0 {
 			return nil
 		}
+		k.polls.Add(1)
 		ds, err := k.c.Receive(receiving, k.topic, ReceiveOptions{Wait: k.opt.Wait, Max: n, Pin: k.opt.Pin, Lease: k.opt.Lease})
-		now := time.Now()
+		k.polls.Add(-1)
 		k.slots.give(n - len(ds))
-		k.slots.waiting.Add(int64(len(ds)))
-		for _, l := range k.admit(k.leases.add(ds, now)) {
-			k.work <- l // has room for every slot
-		}
+		k.enqueue(ds)
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -240,6 +246,14 @@ func (k *consumer) poll(ctx, receiving context.Context) error {
 				return nil
 			}
 		}
+	}
+}
+
+// enqueue passes messages that were just received, and that have a slot each, to the workers.
+func (k *consumer) enqueue(ds []Delivery) {
+	k.slots.waiting.Add(int64(len(ds)))
+	for _, l := range k.admit(k.leases.add(ds, time.Now())) {
+		k.work <- l // has room for every slot
 	}
 }
 

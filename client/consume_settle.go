@@ -57,7 +57,7 @@ func (s *settler) run() {
 			return
 		}
 		if s.mode == modeAck {
-			s.send(batch)
+			s.send(s.refill(batch))
 		} else {
 			s.sendByOptions(batch)
 		}

@@ -153,6 +153,7 @@ func decodeMessage(p []byte, topic string) (Delivery, error) {
 		key                 string
 		hasKey              bool
 		keyCode, payloadEnc string
+		exact               string // a JSON payload with its line breaks, which a stream replaces in "payload"
 		headers, headerEncs []byte
 	)
 	err := members(p, func(name, value []byte) (err error) {
@@ -175,6 +176,8 @@ func decodeMessage(p []byte, topic string) (Delivery, error) {
 			keyCode, err = text(value)
 		case "payload":
 			d.Raw = value
+		case "payload_text":
+			exact, err = text(value)
 		case "payload_encoding":
 			payloadEnc, err = text(value)
 		case "timestamp":
@@ -201,6 +204,9 @@ func decodeMessage(p []byte, topic string) (Delivery, error) {
 	}
 	if err == nil && hasKey {
 		d.Key, err = decodeText(key, keyCode)
+	}
+	if exact != "" {
+		d.Raw = []byte(exact)
 	}
 	if err == nil {
 		d.Binary = payloadEnc == "base64"

@@ -46,6 +46,7 @@ type Error struct {
 	RetryAfter time.Duration // the server's Retry-After; 0 if there was none
 
 	reasons *[]Blocker // a pointer, so that Error stays comparable
+	acks    string     // the ackHeader of a consume
 }
 
 // Reasons lists why a decommission was rejected, as CheckDecommission does. It is nil for any other
@@ -242,13 +243,14 @@ func safeToRetry(err error, o op, cautious bool) bool {
 
 // Codes the client acts on.
 const (
-	codeAgedOut        = "offset_aged_out"
-	codeUnreadable     = "record_unreadable"
-	codeOutcomeUnknown = "outcome_unknown"
-	codeIncomplete     = "incomplete"
-	codeKeyUnsettled   = "idempotency_key_unsettled"
-	codeOverloaded     = "overloaded"
-	codeTopicNotFound  = "topic_not_found"
+	codeAgedOut         = "offset_aged_out"
+	codeUnreadable      = "record_unreadable"
+	codeOutcomeUnknown  = "outcome_unknown"
+	codeIncomplete      = "incomplete"
+	codeKeyUnsettled    = "idempotency_key_unsettled"
+	codeOverloaded      = "overloaded"
+	codeInvalidArgument = "invalid_argument"
+	codeTopicNotFound   = "topic_not_found"
 )
 
 // aboutNode reports whether an error concerns only the responding node, so that another node may serve the

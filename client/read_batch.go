@@ -17,9 +17,6 @@ const ReadMax = 1000
 const (
 	// singleReadsMax is how many concurrent single reads replace a batch read.
 	singleReadsMax = 16
-	// batchReadRetry is how long single reads are used after a server turned out to have no batch
-	// reads. The cluster may be in the middle of an upgrade.
-	batchReadRetry = time.Minute
 )
 
 // ReadBatch returns up to limit consecutive messages of a partition, starting at offset, without
@@ -31,7 +28,7 @@ const (
 // With a server that has no batch reads it sends several single reads at once.
 func (c *Client) ReadBatch(ctx context.Context, topic string, partition int, offset int64, limit int) ([]Delivery, error) {
 	limit = min(max(limit, 1), ReadMax)
-	if since := c.noBatchReads.Load(); since != nil && time.Since(*since) < batchReadRetry {
+	if since := c.noBatchReads.Load(); since != nil && time.Since(*since) < featureRetry {
 		return c.readEach(ctx, topic, partition, offset, limit)
 	}
 	ds, err := c.readBatch(ctx, topic, partition, offset, limit)

@@ -26,6 +26,11 @@ type ReceiveOptions struct {
 // A message that cannot be decoded is omitted; Receive then returns the other messages together with an error.
 // If a response is lost, its messages stay leased and are redelivered after the visibility timeout.
 func (c *Client) Receive(ctx context.Context, topic string, o ReceiveOptions) ([]Delivery, error) {
+	rep, err := c.do(ctx, o.request(topic))
+	return o.result(topic, rep, err)
+}
+
+func (o ReceiveOptions) request(topic string) *request {
 	q := o.Pin.query()
 	q.Set("max", strconv.Itoa(max(o.Max, 1)))
 	r := request{op: opReceive, method: http.MethodGet, path: topicPath(topic, "/consume"), query: q, want: http.StatusOK, orEmpty: true}
@@ -36,7 +41,11 @@ func (c *Client) Receive(ctx context.Context, topic string, o ReceiveOptions) ([
 		q.Set("wait", o.Wait.String())
 		r.wait = o.Wait + waitMargin
 	}
-	rep, err := c.do(ctx, &r)
+	return &r
+}
+
+// result turns the outcome of o.request into that of Receive.
+func (o ReceiveOptions) result(topic string, rep reply, err error) ([]Delivery, error) {
 	if o.Paused != nil {
 		*o.Paused = rep.paused
 	}

@@ -67,6 +67,9 @@ func (a *API) consume(c *call, be *Backends) error {
 	if most := be.Queue.MaxWait(); q.Wait > most {
 		c.resp.Header().Set("X-Narad-Wait-Clamped", most.String())
 	}
+	if len(acks) > 0 { // the write timeout leaves room for the longest wait, but not for slow acks before it
+		q.Wait = min(q.Wait, max(be.Queue.MaxWait()-a.clock.Now().Sub(c.start), 0))
+	}
 	if replay {
 		return a.replay(c, &consumer, q)
 	}

@@ -79,13 +79,14 @@ func (l *Leader) Confirm(end int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.lead.End, l.commitFailure = l.log.End(), commitFailure{}
-	l.early.noteSynced()
-	defer func() { l.early.chunk = commitlog.Chunk{} }()
 	for _, f := range l.followers {
+		f.discountSync()
 		if !f.hasAll(l.lead.End) {
 			f.schedule()
 		}
 	}
+	l.early.noteSynced()
+	defer func() { l.early.chunk = commitlog.Chunk{} }()
 	l.reconcile()
 	for l.lead.Committed < end {
 		if l.ended != nil {

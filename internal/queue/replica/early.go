@@ -1,6 +1,10 @@
 package replica
 
-import "github.com/narad-mq/narad/internal/storage/commitlog"
+import (
+	"time"
+
+	"github.com/narad-mq/narad/internal/storage/commitlog"
+)
 
 // A leader sends the frame of a commit to its followers while it syncs the frame itself (RS-2b). The frame is no part
 // of the local log until that fsync succeeds, so Lead.End, which bounds the high watermark, does not cover it.
@@ -10,6 +14,7 @@ type earlyFrame struct {
 	at      commitlog.LogEnd // the position that chunk continues
 	chunk   commitlog.Chunk  // of the commit in flight; zero = its frames are read from the log
 	syncing bool             // the fsync of chunk is running
+	began   time.Time        // when it began
 	awaited chan struct{}    // closed when that fsync ends; nil = nobody waits
 	highest int64            // the highest end of any such frame
 
@@ -34,7 +39,7 @@ func (l *Leader) sendEarly(at commitlog.LogEnd, c commitlog.Chunk) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	e := &l.early
-	e.at, e.chunk, e.syncing, e.highest = at, c, true, max(e.highest, c.Next)
+	e.at, e.chunk, e.syncing, e.began, e.highest = at, c, true, l.now(), max(e.highest, c.Next)
 	for _, f := range l.followers {
 		if f.awaited() {
 			f.schedule()
@@ -42,12 +47,23 @@ func (l *Leader) sendEarly(at commitlog.LogEnd, c commitlog.Chunk) {
 	}
 }
 
-// owesOnlyUnsynced reports whether the follower is in sync, and lacks at most the frame that the leader is still
+// owesOnlyUnsynced reports whether the follower is in sync, and lacks no record but the frame that the leader is still
 // syncing. It does not time out meanwhile: if that fsync hangs, the leader is the one to leave InSync, and it would stay
 // eligible to lead if a follower had left first (RS-7b). Caller holds the leader's lock.
 func (f *follower) owesOnlyUnsynced() bool {
 	l := f.l
-	return l.early.syncing && f.inSync() && f.confirmed >= l.early.at.End && f.sidecarVersion == l.sidecarVersion
+	return l.early.syncing && f.inSync() && f.confirmed >= l.early.at.End
+}
+
+// discountSync takes the duration of the leader's fsync, which has just succeeded, off the time for which the follower
+// has been waited for. Otherwise a stall of storage that the replicas share would remove every follower from InSync as
+// soon as the leader's fsync returns. Caller holds the leader's lock.
+func (f *follower) discountSync() {
+	if f.waitingSince.IsZero() || !f.owesOnlyUnsynced() {
+		return
+	}
+	waited := max(f.l.early.began.Sub(f.waitingSince), 0) // before the fsync
+	f.waitingSince = f.l.now().Add(-waited)
 }
 
 // retractEarly takes back a frame whose fsync failed. Other records will get its offsets, so no earlier confirmation

@@ -136,3 +136,40 @@ func TestRS2bProbeDuringTheSyncKeepsTheFrame(t *testing.T) {
 		}
 	})
 }
+
+// Replicas that share storage stall together, and the leader's fsync is the first to return. The follower then has its
+// whole timeout left, whether or not the sidecar files became due during the stall.
+func TestRS2bTheLeadersSyncDoesNotCountAgainstAFollower(t *testing.T) {
+	for name, c := range map[string]struct {
+		sidecars bool
+		later    time.Duration // than the leader
+		inSync   int
+	}{
+		"just in time":      {later: followerTimeout - 1, inSync: 2},
+		"with sidecars due": {sidecars: true, later: followerTimeout - 1, inSync: 2},
+		"too late":          {later: followerTimeout, inSync: 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withFollower(t, func(p *pair, _ *Follower) {
+				stall := make(chan struct{})
+				p.onRequest(func(*peer.AppendRequest) error { <-stall; return nil })
+				finish := p.commitDuringSync()
+				if c.sidecars {
+					p.leader.SidecarChanged()
+				}
+				pass(2 * followerTimeout)
+				p.leader.recheck()
+				done := make(chan error, 1)
+				go func() { done <- finish(false) }()
+				pass(c.later)
+				p.leader.recheck()
+				if synctest.Wait(); len(p.set().InSync) != c.inSync {
+					t.Errorf("want %d in sync: %+v", c.inSync, p.set())
+				}
+				close(stall)
+				p.leader.Update()
+				p.must(<-done)
+			})
+		})
+	}
+}

@@ -79,8 +79,14 @@ var pipelineChecks = map[string]check{
 	"CSRF-6": rows(
 		row{"GET /v1/topics/{t}/consume?max=1", "", 400, "batch consume requires an X-Narad-Client header", []string{bare}},
 		row{"HEAD /v1/topics/{t}/consume?max=1", "", 400, "", []string{bare}},
-		row{"GET /v1/topics/{t}/consume?stream=true", "", 400, "a consume stream from a browser…", []string{bare, "Sec-Fetch-Site: cross-site"}},
-		row{"GET /v1/topics/{t}/consume?stream=true", "", 400, "a consume stream from a browser…", []string{bare, "User-Agent: Mozilla/5.0"}},
+		row{"GET /v1/topics/{t}/consume?stream=true", "", 400, "…from a browser requires…", []string{bare, "Sec-Fetch-Site: cross-site"}},
+		row{"GET /v1/topics/{t}/consume?stream=true", "", 400, "…from a browser requires…", []string{bare, "User-Agent: Mozilla/5.0"}},
+		row{"GET /v1/topics/{t}/consume?ack=0:0:1", "", 400, "…from a browser requires…", []string{bare, "Sec-Fetch-Site: cross-site"}},
+		row{"GET /v1/topics/{t}/consume?ack=0:0:1", "", 400, "…from a browser requires…", []string{bare, "Origin: http://localhost:1"}},
+		row{"GET /v1/topics/{t}/consume?ack=0:0:1", "", 400, "…from a browser requires…", []string{bare, "User-Agent: Mozilla/5.0"}},
+		row{"GET /v1/topics/{t}/consume?ack=0:0:1", "", 204, "", []string{"User-Agent: Mozilla/5.0"}},
+		row{"GET /v1/topics/{t}/consume?ack=0:0:1", "", 204, "", []string{bare}},
+		row{"GET /v1/topics/{t}/consume?ack=false", "", 204, "", []string{bare, "User-Agent: Mozilla/5.0"}},
 	),
 	"CSRF-7": rows(
 		row{"POST /v1/topics/{t}/produce", "x", 415, textCrossSite, []string{"X-Narad-Client:", form}},

@@ -39,9 +39,6 @@ func (a *API) consume(c *call, be *Backends) error {
 	if batch && c.req.Header.Get(clientHeader) == "" {
 		return errBatchHeader
 	}
-	if p[paramStream].value == "true" && c.req.Header.Get(clientHeader) == "" && fromBrowser(c.req) {
-		return errStreamHeader
-	}
 	if c.req.Method == "HEAD" {
 		return errMethod // it would lease messages and throw them away (CSRF-6, C-7a)
 	}
@@ -56,6 +53,8 @@ func (a *API) consume(c *call, be *Backends) error {
 	switch err := cmp.Or(paramsErr, err, acksErr); {
 	case err != nil:
 		return err
+	case (len(acks) > 0 || q.window > 0) && c.req.Header.Get(clientHeader) == "" && fromBrowser(c.req):
+		return errBrowserHeader
 	case len(acks) > 0 && replay:
 		return request.Invalid("ack excludes offset and since: use POST /v1/topics/{topic}/ack")
 	case len(acks) > 0:

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"os"
 	"strconv"
 	"strings"
@@ -25,10 +24,7 @@ const typeJSONLines = "application/x-ndjson"
 // http.write_timeout to read each such part.
 const streamWriteBytes = 64 << 10
 
-var (
-	errStreamStopped = fmt.Errorf("%w: open the stream again, through another node or once this one is back", model.ErrShuttingDown)
-	errStreamHeader  = &apiError{Status: 400, Code: errBatchHeader.Code, Text: "a consume stream from a browser requires an X-Narad-Client header"}
-)
+var errStreamStopped = fmt.Errorf("%w: open the stream again, through another node or once this one is back", model.ErrShuttingDown)
 
 // parseStream returns the window of a stream, or 0 if the query asks for none.
 func parseStream(p *[len(consumeParams)]param) (window int, err error) {
@@ -46,12 +42,6 @@ func parseStream(p *[len(consumeParams)]param) (window int, err error) {
 		return 0, request.Invalid("stream excludes offset and since: GET /v1/topics/{topic}/replay reads stored messages")
 	}
 	return intParam("window", p[paramWindow], queue.StreamWindowDefault, 1, model.StreamWindowMax)
-}
-
-// fromBrowser reports whether a request has a mark that browsers add and that a page cannot remove (CSRF-6).
-// Fetch metadata is sent only to secure origins, so the user agent counts too.
-func fromBrowser(r *http.Request) bool {
-	return r.Header.Get("Sec-Fetch-Site") != "" || r.Header.Get("Origin") != "" || strings.HasPrefix(r.Header.Get("User-Agent"), "Mozilla/")
 }
 
 // stream serves a consume with stream=true (C-31 to C-36).

@@ -28,4 +28,5 @@ var (
 	errPartitionRange = &apiError{Status: 400, Code: request.CodeInvalid, Text: "invalid argument: partition out of range"}
 	errReplayPart     = &apiError{Status: 400, Code: request.CodeInvalid, Text: "partition required for replay-mode consume"}
 	errBatchHeader    = &apiError{Status: 400, Code: "client_header_required", Text: "batch consume requires an X-Narad-Client header"}
+	errBrowserHeader  = &apiError{Status: 400, Code: errBatchHeader.Code, Text: "a consume with ack or stream from a browser requires an X-Narad-Client header"}
 )

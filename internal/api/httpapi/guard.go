@@ -20,6 +20,12 @@ func crossSite(r *http.Request) bool {
 	return !trustedType(r.Header.Get("Content-Type")) && r.Header.Get(clientHeader) == ""
 }
 
+// fromBrowser reports whether a request has a mark that browsers add and that a page cannot remove (CSRF-6).
+// Fetch metadata is sent only to secure origins, so the user agent counts too.
+func fromBrowser(r *http.Request) bool {
+	return r.Header.Get("Sec-Fetch-Site") != "" || r.Header.Get("Origin") != "" || strings.HasPrefix(r.Header.Get("User-Agent"), "Mozilla/")
+}
+
 // trustedType reports whether a media type, parameters aside, is one that an
 // HTML form cannot send.
 func trustedType(v string) bool {

@@ -1202,7 +1202,7 @@ paths:
             maximum: 1000
         - name: X-Narad-Client
           in: header
-          description: Any text, such as the name of your program. Required with max, and for a stream from a browser.
+          description: Any text, such as the name of your program. Required with max, and with ack or stream from a browser.
           schema:
             type: string
             minLength: 1

@@ -53,8 +53,7 @@ type ConsumeOptions struct {
 	Workers int // number of concurrent handlers; default 1
 	// InFlight is the maximum number of leased messages: those in a handler, waiting for a worker, or waiting
 	// to be acked. A value above Workers hides network latency from the handlers, but prefetched messages are
-	// unavailable to other consumers. The default is twice Workers. A message whose ack must be repeated may
-	// already have been replaced; nothing more is received while that exceeds InFlight.
+	// unavailable to other consumers. The default is twice Workers.
 	InFlight int
 	Wait     time.Duration // duration of one long poll; default DefaultWait
 	Grace    time.Duration // time for running handlers to finish at shutdown; default DefaultGrace

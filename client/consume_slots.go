@@ -59,20 +59,6 @@ func (s *slots) give(n int) {
 	s.cond.Signal()
 }
 
-// borrow takes n slots without waiting, for messages that replace others whose slots are about to be freed.
-func (s *slots) borrow(n int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.free -= n
-}
-
-// overdrawn reports whether borrowed slots are outstanding.
-func (s *slots) overdrawn() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.free < 0
-}
-
 // taken records that a worker has started a message.
 func (s *slots) taken() {
 	if s.waiting.Add(-1) > 0 {

@@ -397,7 +397,11 @@ func TestConsumeRefused(t *testing.T) {
 
 // newMeddler stands between a client and the node.
 func newMeddler(t *testing.T, f func(w http.ResponseWriter, r *http.Request, forward func())) *httptest.Server {
-	u, err := url.Parse(addr)
+	return newMeddlerTo(t, addr, f)
+}
+
+func newMeddlerTo(t *testing.T, target string, f func(w http.ResponseWriter, r *http.Request, forward func())) *httptest.Server {
+	u, err := url.Parse(target)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -7,12 +7,17 @@ import (
 	"net/http"
 	"net/http/httptrace"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
 
 // ackHeader lists the status of each ack in a receive request. A response without it has acked nothing.
 const ackHeader = "X-Narad-Ack"
+
+// maxAcked is the value of max that asks for one message for each ack that succeeds. A server that would ignore
+// the acks rejects it, and leases nothing.
+const maxAcked = "acked"
 
 // featureRetry is how long the client does without a feature after a server turned out not to have it. The
 // cluster may be in the middle of an upgrade.
@@ -29,7 +34,7 @@ func (c *Client) AckAndReceive(ctx context.Context, topic string, handles []stri
 		err = fmt.Errorf("%w: %d handles, at most %d", ErrBatchFull, len(handles), ReceiveMax)
 		return nil, slices.Repeat([]error{err}, len(handles)), err
 	}
-	first := c.receiveWithAcks(ctx, topic, handles, o)
+	first := c.receiveWithAcks(ctx, topic, handles, o, strconv.Itoa(max(o.Max, 1)))
 	acks = make([]error, len(handles))
 	var left []string
 	var at []int
@@ -89,8 +94,8 @@ func (x *exchange) mayHaveAcked(i int) bool {
 }
 
 // receiveWithAcks makes one attempt to ack and receive in one request. The request never waits for messages,
-// because an ack that fails or is ignored must be repeated before its lease ends.
-func (c *Client) receiveWithAcks(ctx context.Context, topic string, handles []string, o ReceiveOptions) (x exchange) {
+// because an ack that fails or is ignored must be repeated before its lease ends. most replaces o.Max.
+func (c *Client) receiveWithAcks(ctx context.Context, topic string, handles []string, o ReceiveOptions, most string) (x exchange) {
 	if since := c.noReceiveAcks.Load(); since != nil && time.Since(*since) < featureRetry {
 		return x
 	}
@@ -100,6 +105,7 @@ func (c *Client) receiveWithAcks(ctx context.Context, topic string, handles []st
 	o.Wait = 0
 	r := o.request(topic)
 	r.op, r.limit = opSettle, 1
+	r.query.Set("max", most)
 	r.query.Set("ack", strings.Join(handles, ","))
 	sent := 0 // net/http resends a GET by itself if a reused connection breaks
 	rep, err := c.do(httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{GetConn: func(string) { sent++ }}), r)
@@ -114,7 +120,7 @@ func (c *Client) receiveWithAcks(ctx context.Context, topic string, handles []st
 	case err == nil:
 		x.uncertain = rep.acks != ""
 		c.noReceiveAcks.Store(new(time.Now()))
-	case refused && e.Status == http.StatusBadRequest && e.Code == codeInvalidArgument: // it rejects unknown parameters
+	case refused && e.Status == http.StatusBadRequest && e.Code == codeInvalidArgument: // it rejects maxAcked, or unknown parameters
 		c.noReceiveAcks.Store(new(time.Now()))
 	default:
 		x.uncertain = Uncertain(err)

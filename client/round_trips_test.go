@@ -186,35 +186,42 @@ func TestConsumeAcksWithItsReceives(t *testing.T) {
 	}
 }
 
-func TestConsumeStopsReceivingWhileItsAcksFail(t *testing.T) {
+func TestConsumeKeepsToInFlightWhileItsAcksFail(t *testing.T) {
 	t.Parallel()
-	var failing atomic.Bool
-	var refused, handled atomic.Int64
-	failing.Store(true)
-	m := newMeddler(t, func(w http.ResponseWriter, r *http.Request, forward func()) {
-		switch q := r.URL.Query(); {
-		case !failing.Load():
-		case q.Has("ack"):
-			w.Header().Set("X-Narad-Ack", "503")
-			q.Del("ack")
-			r.URL.RawQuery = q.Encode()
-		case strings.HasSuffix(r.URL.Path, "/ack"):
-			refused.Add(1)
-			w.WriteHeader(503)
-			return
-		}
-		forward()
-	})
-	c := dialTo(t, m.URL, client.WithBackoff(time.Millisecond, time.Millisecond))
-	topic := newTopic(t, c, longLeases)
-	produceN(t, c, topic, 10)
-	consuming(t, c, topic, func(context.Context, client.Delivery) error { handled.Add(1); return nil }, client.ConsumeOptions{InFlight: 1})
-	eventually(t, func() bool { return refused.Load() > 40 }, "refused acks")
-	if n := handled.Load(); n > 2 {
-		t.Errorf("handled %d messages with one slot and no ack", n)
+	released := testutil.NewNode(t, t.TempDir())
+	released.Binary = testutil.ReleaseBinary(t, testutil.ReleaseFormat2)
+	released.Start()
+	for server, target := range map[string]string{"current": addr, "released": released.URL} {
+		t.Run(server, func(t *testing.T) {
+			var failing atomic.Bool
+			var refused, handled atomic.Int64
+			failing.Store(true)
+			m := newMeddlerTo(t, target, func(w http.ResponseWriter, r *http.Request, forward func()) {
+				switch q := r.URL.Query(); {
+				case !failing.Load():
+				case q.Has("ack"):
+					q.Set("ack", "0:0:1") // which fails, and leaves the lease in place
+					r.URL.RawQuery = q.Encode()
+				case strings.HasSuffix(r.URL.Path, "/ack"):
+					refused.Add(1)
+					w.WriteHeader(503)
+					return
+				}
+				forward()
+			})
+			c := dialTo(t, m.URL, client.WithBackoff(time.Millisecond, time.Millisecond))
+			topic := newTopic(t, c, longLeases)
+			produceN(t, c, topic, 10)
+			consuming(t, c, topic, func(context.Context, client.Delivery) error { handled.Add(1); return nil }, client.ConsumeOptions{InFlight: 1})
+			eventually(t, func() bool { return refused.Load() > 20 }, "refused acks")
+			d, err := c.DescribeTopic(bg, topic)
+			if err != nil || handled.Load() != 1 || d.Messages != nil && d.Messages.Leased != 1 {
+				t.Errorf("one slot and no ack: handled %d messages; %+v, %v", handled.Load(), d.Messages, err)
+			}
+			failing.Store(false)
+			awaitAcked(t, c, topic)
+		})
 	}
-	failing.Store(false)
-	awaitAcked(t, c, topic)
 }
 
 // BenchmarkConsumeSmall drains a backlog with few messages in flight, where round trips set the rate.

@@ -107,6 +107,22 @@ var streamChecks = map[string]check{
 		p.settle(s, topic, ms[2].Handle, "0").is(204, "")
 		waiting.wait().is(200, "").has(ackHeader, "204")
 	},
+	"C-29a": func(p *probe) {
+		s := p.server()
+		topic := p.withMessages(s, 6)
+		consume := "GET /v1/topics/" + topic + "/consume?max=acked"
+		first, second := p.take(s, topic, ""), p.take(s, topic, "")
+		p.run(s,
+			row{consume, "", 400, "…max=acked needs ack…", nil},
+			row{consume + "&ack=false", "", 400, "…max=acked needs ack…", nil},
+			row{consume + "&stream=true&ack=" + first.Handle, "", 400, "…excludes max and wait…", nil})
+		p.ask(s, consume+"&ack=0:0:1", "").is(204, "").has(ackHeader, "410")
+		var batch struct{ Messages []message }
+		p.ask(s, consume+"&ack="+first.Handle+",0:0:1,"+second.Handle, "").wants(200, &batch).has(ackHeader, "204,410,204")
+		if len(batch.Messages) != 2 {
+			p.Fatalf("got %+v, want two messages for two acks", batch.Messages)
+		}
+	},
 	"C-30": func(p *probe) {
 		s := p.server()
 		topic := p.withMessages(s, 4)

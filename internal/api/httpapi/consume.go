@@ -23,6 +23,9 @@ const (
 	paramAck, paramStream, paramWindow                                          = 7, 8, 9
 )
 
+// maxAcked is the value of max that asks for one message for each ack that succeeds (C-29a).
+const maxAcked = "acked"
+
 // consumeQuery is the query of a consume.
 type consumeQuery struct {
 	model.ConsumeRequest
@@ -57,6 +60,13 @@ func (a *API) consume(c *call, be *Backends) error {
 		return errBrowserHeader
 	case len(acks) > 0 && replay:
 		return request.Invalid("ack excludes offset and since: use POST /v1/topics/{topic}/ack")
+	case p[paramMax].value == maxAcked && len(acks) == 0:
+		return request.Invalid("max=acked needs ack with at least one receipt handle")
+	case p[paramMax].value == maxAcked:
+		if q.Max = c.ackFirst(&consumer, acks); q.Max == 0 {
+			c.empty(204)
+			return nil
+		}
 	case len(acks) > 0:
 		c.ackFirst(&consumer, acks)
 	}
@@ -93,8 +103,10 @@ func parseConsume(p *[len(consumeParams)]param) (q consumeQuery, err error) {
 	if q.window, err = parseStream(p); err != nil {
 		return q, err
 	}
-	if q.Max, err = intParam("max", most, 1, 1, model.ScanMessagesMax); err != nil {
-		return q, err
+	if most.value != maxAcked {
+		if q.Max, err = intParam("max", most, 1, 1, model.ScanMessagesMax); err != nil {
+			return q, err
+		}
 	}
 	if wait.set {
 		if q.Wait, err = time.ParseDuration(wait.value); err != nil || q.Wait < 0 {

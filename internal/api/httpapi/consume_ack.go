@@ -42,18 +42,21 @@ func parseAcks(dst []model.Settlement, p param) ([]model.Settlement, error) {
 	return dst, nil
 }
 
-// ackFirst applies the acks of a consume, and puts their statuses into whatever response follows.
-func (c *call) ackFirst(consumer *queue.Consumer, acks []model.Settlement) {
+// ackFirst applies the acks of a consume, and puts their statuses into whatever response follows. It returns
+// how many have succeeded.
+func (c *call) ackFirst(consumer *queue.Consumer, acks []model.Settlement) (acked int) {
 	var one [1]error
 	errs := consumer.Ack(c.req.Context(), one[:0], acks)
 	if len(errs) == 1 && errs[0] == nil {
 		c.resp.Header()[ackHeader] = ackedHeader
-		return
+		return 1
 	}
 	list := make([]byte, 0, 4*len(errs))
 	for _, err := range errs {
 		status := 204
-		if err != nil {
+		if err == nil {
+			acked++
+		} else {
 			r := request.Translate("ack", err)
 			if status = r.Status; request.LogServerError(c.api.log, c.api.limiter, "ack", c.topic, r) {
 				c.api.metrics.serverErrors.Inc()
@@ -62,4 +65,5 @@ func (c *call) ackFirst(consumer *queue.Consumer, acks []model.Settlement) {
 		list = append(strconv.AppendInt(list, int64(status), 10), ',')
 	}
 	c.resp.Header().Set(ackHeader, string(list[:len(list)-1]))
+	return acked
 }

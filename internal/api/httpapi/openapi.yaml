@@ -1174,7 +1174,7 @@ paths:
             type: string
         - name: max
           in: query
-          description: Return a batch of at most this many messages. Requires an X-Narad-Client header, and cannot be used with offset.
+          description: Return a batch of at most this many messages. Requires an X-Narad-Client header, and cannot be used with offset. With ack, the server also takes the word acked in place of a number, for as many messages as acks have succeeded.
           schema:
             type: integer
             format: int32

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -116,18 +118,35 @@ func (f *consumeFlags) check(given func(flag string) bool) error {
 	return nil
 }
 
-// receive acks the handles, if any, and receives messages. It says once for each pause of the topic why nothing arrives.
+// receive acks the handles, if any, and receives messages.
 func (f *consumeFlags) receive(ctx context.Context, cl *client.Client, r *app, topic string, handles []string, wait time.Duration) (ds []client.Delivery, acks []error, err error) {
 	var paused bool
 	ds, acks, err = cl.AckAndReceive(ctx, topic, handles, client.ReceiveOptions{Wait: wait, Max: f.max, Pin: client.Partition(f.partition), Lease: f.lease, Paused: &paused})
 	if err != nil {
 		return ds, acks, err
 	}
+	f.notePause(r.err, topic, paused)
+	return ds, acks, nil
+}
+
+// notePause records whether the topic is paused, and says so once for each pause.
+func (f *consumeFlags) notePause(notes io.Writer, topic string, paused bool) {
 	if paused && !f.paused {
-		note(r.err, "topic %q is paused; it delivers nothing until 'narad topic resume %[1]s'", topic)
+		note(notes, "topic %q is paused; it delivers nothing until 'narad topic resume %[1]s'", topic)
 	}
 	f.paused = paused
-	return ds, acks, nil
+}
+
+// watchPause notes the pauses of a topic until ctx ends, because a stream does not report them. It asks every
+// followWait, unless a message has set arrived since the last time.
+func (f *consumeFlags) watchPause(ctx context.Context, cl *client.Client, r *app, topic string, arrived *atomic.Bool) {
+	for more := true; more; more = pause(ctx, followWait) {
+		if arrived.Swap(false) {
+			f.paused = false
+		} else if t, err := cl.DescribeTopic(ctx, topic); err == nil { // the stream reports failures
+			f.notePause(r.err, topic, t.Paused)
+		}
+	}
 }
 
 // run consumes until the context ends, which is not an error. It retries after every transient failure.
@@ -169,11 +188,22 @@ func (f *consumeFlags) run(ctx context.Context, cl *client.Client, r *app, topic
 func (f *consumeFlags) runStream(ctx context.Context, cl *client.Client, r *app, topic string) error {
 	c := f.consumer(cl, r, topic)
 	retry := retrier{notes: r.err, what: fmt.Sprintf("consume %q", topic)}
-	o := client.StreamOptions{Window: f.window, Pin: client.Partition(f.partition), Lease: f.lease, Connected: retry.succeeded}
+	var arrived atomic.Bool
+	var watcher sync.WaitGroup
+	watching, stopWatching := context.WithCancel(ctx)
+	defer watcher.Wait()
+	defer stopWatching()
+	o := client.StreamOptions{Window: f.window, Pin: client.Partition(f.partition), Lease: f.lease, Connected: func() {
+		if !retry.worked {
+			watcher.Go(func() { f.watchPause(watching, cl, r, topic, &arrived) })
+		}
+		retry.succeeded()
+	}}
 	for ctx.Err() == nil {
 		for d, err := range cl.Stream(ctx, topic, o) {
 			switch {
 			case err == nil:
+				arrived.Store(true)
 				_, err = c.deliver(ctx, []client.Delivery{d})
 				err = survive(ctx, r.err, err)
 			case d.Topic != "": // only this message is affected

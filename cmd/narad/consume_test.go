@@ -24,11 +24,24 @@ func TestQ14ConsumeSaysThatATopicIsPaused(t *testing.T) {
 		want(t, "--wait "+wait, stderr, notice)
 	}
 
-	ctx, interrupt := context.WithTimeout(t.Context(), time.Minute)
-	defer interrupt()
-	notes := &interruptingWriter{interrupt: interrupt}
-	run(ctx, []string{"consume", "jobs", "--follow"}, stdio{in: strings.NewReader(""), out: &strings.Builder{}, err: notes})
-	want(t, "--follow", notes.text.String(), notice+`0 message\(s\)\n`)
+	for _, flag := range []string{"--follow", "--stream"} {
+		ctx, interrupt := context.WithTimeout(t.Context(), time.Minute)
+		defer interrupt()
+		notes := &interruptingWriter{interrupt: interrupt}
+		run(ctx, []string{"consume", "jobs", flag}, stdio{in: strings.NewReader(""), out: &strings.Builder{}, err: notes})
+		want(t, flag, notes.text.String(), notice+`0 message\(s\)\n`)
+	}
+}
+
+func TestQ14ConsumeStreamNoticesALaterPause(t *testing.T) {
+	startNode(t)
+	must(t, "", "topic", "create", "jobs")
+	f := follow(t, "consume", "jobs", "--stream", "--ack", "--raw")
+	put(t, "jobs", 0, "first")
+	f.await("first\n")
+	must(t, "", "topic", "pause", "jobs")
+	f.await(`topic "jobs" is paused`)
+	f.stop()
 }
 
 func TestConsumeAcksThePreviousMessage(t *testing.T) {

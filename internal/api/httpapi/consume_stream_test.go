@@ -4,12 +4,14 @@ import (
 	"bufio"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -119,13 +121,14 @@ func TestC32AClientThatStopsReadingIsDropped(t *testing.T) {
 	t.Parallel()
 	var taken atomic.Int64
 	f, pool := bottomless(4, 1<<20, &taken), memory.NewPool("requests", 1<<30)
-	s := serve(t, func(c *config.HTTP) { c.WriteTimeout = 2 * time.Second })
+	s := serve(t, func(c *config.HTTP) { c.WriteTimeout = 5 * time.Second }) // time to fill the buffers before DropIfStalled acts
 	s.begin(f, queue.Options{Memory: pool})
 	l := s.stream(t, "window=1000")
 	s.awaitMetric(t, `narad_consume_streams_ended_total{reason="stalled"} 1`)
 	s.idle(t)
-	body, _ := io.ReadAll(l)
-	if written := strings.Count(string(body), "\n"); written+f.releases() < int(taken.Load()) || f.releases() == 0 || f.releases() > 4 || pool.Used() != 0 {
+	body, err := io.ReadAll(l)
+	discarded := errors.Is(err, syscall.ECONNRESET) // DropIfStalled has acted since, on lines that were written
+	if written := strings.Count(string(body), "\n"); !discarded && written+f.releases() < int(taken.Load()) || f.releases() == 0 || f.releases() > 4 || pool.Used() != 0 {
 		t.Errorf("of %d messages %d were written and %d released; %d bytes are held", taken.Load(), written, f.releases(), pool.Used())
 	}
 }

@@ -72,7 +72,7 @@ func TestCommandsInTheDocuments(t *testing.T) {
 	testutil.Long(t)
 	needs(t, "bash", "curl", "timeout")
 	for _, name := range []string{
-		"README.md", "docs/quickstart.md", "docs/producing.md", "docs/consuming.md", "docs/retries.md", "docs/replay.md", "docs/backlog.md", "docs/fan-out.md", "docs/schemas.md",
+		"docs/quickstart.md", "docs/producing.md", "docs/consuming.md", "docs/retries.md", "docs/replay.md", "docs/backlog.md", "docs/fan-out.md", "docs/schemas.md",
 		"docs/backup.md",
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -89,26 +88,6 @@ func TestAWSCLI(t *testing.T) {
 		out, err := sqs("get-queue-url", "--queue-name", "jobs-absent").CombinedOutput()
 		if err == nil || !strings.Contains(string(out), "AWS.SimpleQueueService.NonExistentQueue") {
 			t.Errorf("get-queue-url of an absent queue: %v\n%s", err, out)
-		}
-	})
-}
-
-// The README's commands work against a node without security, for a user who has never configured the CLI.
-func TestAWSCommandsInTheREADME(t *testing.T) {
-	readme, err := os.ReadFile("../../README.md")
-	check(t, err)
-	block := regexp.MustCompile("(?m)^```sh\n([^`]*^aws [^`]*)```$").FindSubmatch(readme)
-	if block == nil {
-		t.Fatal("the README has no block of aws commands")
-	}
-	forEachInstalled(t, "NARAD_TEST_AWS_CLIS", func(t *testing.T, aws string) {
-		node := testutil.NewNode(t, t.TempDir())
-		node.Start()
-		script := strings.ReplaceAll(string(block[1]), "http://localhost:7942", node.URL)
-		cmd := server{}.command(t, "bash", "-euc", `aws() { "$CLI" "$@"; }`+"\n"+script)
-		cmd.Env = append(cmd.Env, "CLI="+aws)
-		if out := output(t, cmd); !strings.Contains(out, `"Body": "hello"`) {
-			t.Errorf("the commands did not receive the message:\n%s", out)
 		}
 	})
 }

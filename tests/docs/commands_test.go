@@ -17,13 +17,18 @@ import (
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
-// scripts returns the shell blocks of a document that talk to a node; the two that
-// start one or run the tests are for people.
+var (
+	// callsNode matches a script that runs curl or the narad command.
+	callsNode = regexp.MustCompile(`(?m)(^|[\s(])(curl|narad) `)
+	// startsNode matches a script that only starts a node in the foreground.
+	startsNode = regexp.MustCompile(`^narad (serve|server start|cluster dev)\b.*\n$`)
+)
+
+// scripts returns the shell blocks of a document that talk to a node. It leaves out those
+// that install the binary, and those that start the node, which the test has done.
 func scripts(t *testing.T, name string) []string {
 	t.Helper()
-	return slices.DeleteFunc(shellBlocks(t, name), func(s string) bool {
-		return !strings.Contains(s, "curl") && !strings.Contains(s, "./narad ")
-	})
+	return slices.DeleteFunc(shellBlocks(t, name), func(s string) bool { return !callsNode.MatchString(s) || startsNode.MatchString(s) })
 }
 
 // shellBlocks are those of a document, or with "name#A#B" those from its heading A up to B.
@@ -48,11 +53,24 @@ func shellBlocks(t *testing.T, name string) []string {
 
 // forNode rewrites a script for a node that is not where the document says, with
 // commands that run until Ctrl-C given two seconds and then that signal.
-func forNode(script, binary, url string) string {
+func forNode(script, url string) string {
 	script = strings.ReplaceAll(script, "localhost:7942", strings.TrimPrefix(url, "http://"))
-	script = regexp.MustCompile(`(?m)^(.*)\./narad (.*# until Ctrl-C)$`).ReplaceAllString(script, `${1}timeout --preserve-status -s INT 2 ./narad $2`)
-	script = strings.ReplaceAll(script, "./narad ", binary+" ")
+	script = regexp.MustCompile(`(?m)^(.*)\bnarad (.*# until Ctrl-C)$`).ReplaceAllString(script, `${1}timeout --preserve-status -s INT 2 narad $2`)
 	return strictShell + script
+}
+
+// pathWithNarad returns a PATH setting under which "narad" is the binary of this checkout.
+func pathWithNarad(t *testing.T) string {
+	t.Helper()
+	binary, err := filepath.Abs(testutil.Binary(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	dir := t.TempDir()
+	if err := os.Symlink(binary, filepath.Join(dir, "narad")); err != nil {
+		t.Fatal(err)
+	}
+	return "PATH=" + dir + string(os.PathListSeparator) + os.Getenv("PATH")
 }
 
 // strictShell ends a script at its first failure. curl exits 0 on any status; a tour must not hide a refusal.
@@ -164,10 +182,10 @@ func runScripts(t *testing.T, name string, node *testutil.Node, env ...string) {
 		t.Fatal("no command found: the document or this test has changed its form")
 	}
 	for _, block := range blocks {
-		script := strings.ReplaceAll(forNode(block, testutil.Binary(t), node.URL), "/var/lib/narad", node.Dir)
+		script := strings.ReplaceAll(forNode(block, node.URL), "/var/lib/narad", node.Dir)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		cmd := exec.CommandContext(ctx, "bash", "-c", script)
-		cmd.Env = append(append(os.Environ(), "NARAD_ADDR="+node.URL, "NARAD_CONFIG_DIR="+t.TempDir()), env...)
+		cmd.Env = append(append(os.Environ(), pathWithNarad(t), "NARAD_ADDR="+node.URL, "NARAD_CONFIG_DIR="+t.TempDir()), env...)
 		cmd.Dir = t.TempDir()
 		out, err := cmd.CombinedOutput()
 		cancel()

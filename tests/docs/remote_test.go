@@ -33,8 +33,8 @@ func TestTourOfTwoClusters(t *testing.T) {
 	host := fmt.Sprintf("127.1.%d.%d:", os.Getpid()/250%250, 1+os.Getpid()%250)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "bash", "-c", strings.NewReplacer("./narad ", testutil.Binary(t)+" ", "127.0.0.1:", host).Replace(script))
-	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), "NARAD_CONFIG_DIR="+t.TempDir())
+	cmd := exec.CommandContext(ctx, "bash", "-c", strings.ReplaceAll(script, "127.0.0.1:", host))
+	cmd.Dir, cmd.Env = t.TempDir(), append(os.Environ(), pathWithNarad(t), "NARAD_CONFIG_DIR="+t.TempDir())
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, time.Minute // so that the trap runs
 	out, err := cmd.CombinedOutput()
 	t.Logf("%s", out)

@@ -4,9 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -38,7 +36,7 @@ func rehearseChangesOfMembers(t *testing.T) {
 	out := rehearse(t, slices.Concat(
 		shellBlocks(t, "docs/secure-cluster.md#A secured cluster#Renew"),
 		shellBlocks(t, "docs/clusters.md#Grow it#Lose a node"),
-		[]string{"./narad consume orders --wait 1m\n"},
+		[]string{"narad consume orders --wait 1m\n"},
 		all[len(all)-1:], // the end of the rehearsal
 	))
 	for _, want := range []string{"n4 is no longer a member", "n3 is no longer a member", `{"id":1}`} {
@@ -53,15 +51,12 @@ func rehearseChangesOfMembers(t *testing.T) {
 func rehearse(t *testing.T, blocks []string) (printed string) {
 	needs(t, "bash", "curl", "openssl")
 	dir := t.TempDir()
-	if err := os.Symlink(testutil.Binary(t), filepath.Join(dir, "narad")); err != nil {
-		t.Fatal(err)
-	}
 	elsewhere := strings.NewReplacer("127.0.0.", fmt.Sprintf("127.%d.%d.", 100+rand.N(100), rand.N(256)), ":794", ":894")
 	script := elsewhere.Replace(strings.Join(blocks, ""))
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-c", strictShell+"trap 'tail -n 20 n?/narad.log' ERR\n"+script)
-	cmd.Dir, cmd.Env = dir, []string{"PATH=" + os.Getenv("PATH"), "NARAD_CONFIG_DIR=" + dir}
+	cmd.Dir, cmd.Env = dir, []string{pathWithNarad(t), "NARAD_CONFIG_DIR=" + dir}
 	cmd.SysProcAttr, cmd.WaitDelay = &syscall.SysProcAttr{Setpgid: true}, 10*time.Second
 	out, err := cmd.CombinedOutput()
 	if err != nil && cmd.Process != nil {

@@ -104,7 +104,7 @@ func TestCommandsInTheDocuments(t *testing.T) {
 // The documents about users and operating talk to a node that asks for passwords, as
 // the root user it made at its first start.
 func TestCommandsForASecuredNode(t *testing.T) {
-	for _, name := range []string{"docs/access.md", "docs/operations.md"} {
+	for _, name := range []string{"docs/access.md", "docs/operations.md", "docs/disk.md"} {
 		t.Run(name, func(t *testing.T) {
 			node := testutil.NewNode(t, t.TempDir())
 			node.Env = []string{"NARAD_SECURITY_ENABLED=true"}
@@ -122,7 +122,7 @@ func TestCommandsForASecuredNode(t *testing.T) {
 func TestCommandsForACluster(t *testing.T) {
 	testutil.Long(t)
 	url := playground(t)
-	runScripts(t, "docs/clusters.md#Try it#Grow it", &testutil.Node{URL: url, Dir: t.TempDir()})
+	runScripts(t, "docs/clusters.md#Try it#Failover", &testutil.Node{URL: url, Dir: t.TempDir()})
 }
 
 // playground runs "narad cluster dev" and returns the URL of its first node. The ports are

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"regexp"
 	"runtime"
 	"strings"
 	"syscall"
@@ -22,13 +21,9 @@ func TestTourOfTwoClusters(t *testing.T) {
 		t.Skip("gives the tour an address of its own: Linux only")
 	}
 	t.Parallel()
-	doc, err := os.ReadFile("../../docs/remote.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	script := "set -euxo pipefail\ntrap 'kill $(jobs -p); wait; tail -n 5 *.log' EXIT\n"
-	for _, m := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(string(doc), -1) {
-		script += m[1]
+	for _, page := range []string{"docs/remote.md", "docs/remote-failover.md"} {
+		script += strings.Join(shellBlocks(t, page), "")
 	}
 	host := fmt.Sprintf("127.1.%d.%d:", os.Getpid()/250%250, 1+os.Getpid()%250)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)

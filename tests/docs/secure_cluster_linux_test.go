@@ -15,12 +15,13 @@ import (
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
-// Both mostly wait, so they run side by side even where -parallel is 1.
+// The rehearsals mostly wait, so they run side by side even where -parallel is 1.
 func TestTheWayToASecuredCluster(t *testing.T) {
 	testutil.Long(t)
 	var wg sync.WaitGroup
 	wg.Go(func() { t.Run("upgrade", rehearseUpgrade) })
 	wg.Go(func() { t.Run("grow, shrink, replace", rehearseChangesOfMembers) })
+	wg.Go(func() { t.Run("lose a volume and a machine", rehearseLosses) })
 	wg.Wait()
 }
 
@@ -35,13 +36,31 @@ func rehearseChangesOfMembers(t *testing.T) {
 	all := shellBlocks(t, "docs/secure-cluster.md")
 	out := rehearse(t, slices.Concat(
 		shellBlocks(t, "docs/secure-cluster.md#A secured cluster#Renew"),
-		shellBlocks(t, "docs/clusters.md#Grow it#Lose a node"),
+		shellBlocks(t, "docs/scaling.md"),
 		[]string{"narad consume orders --wait 1m\n"},
 		all[len(all)-1:], // the end of the rehearsal
 	))
 	for _, want := range []string{"n4 is no longer a member", "n3 is no longer a member", `{"id":1}`} {
 		if !strings.Contains(out, want) {
 			t.Errorf("%s was not printed", want)
+		}
+	}
+}
+
+func rehearseLosses(t *testing.T) {
+	all := shellBlocks(t, "docs/secure-cluster.md")
+	add, _, _ := strings.Cut(shellBlocks(t, "docs/scaling.md")[0], "n4=") // only the shell function
+	out := rehearse(t, slices.Concat(
+		shellBlocks(t, "docs/secure-cluster.md#A secured cluster#Renew"),
+		[]string{add},
+		shellBlocks(t, "docs/recovery.md"),
+		[]string{"echo after the losses\nuntil narad replay orders; do sleep 1; done\n"},
+		all[len(all)-1:], // the end of the rehearsal
+	))
+	_, after, _ := strings.Cut(out, "after the losses")
+	for _, want := range []string{`{"id":1}`, `{"id":2}`} {
+		if !strings.Contains(after, want) {
+			t.Errorf("%s was not replayed after the losses", want)
 		}
 	}
 }
@@ -53,7 +72,7 @@ func rehearse(t *testing.T, blocks []string) (printed string) {
 	dir := t.TempDir()
 	elsewhere := strings.NewReplacer("127.0.0.", fmt.Sprintf("127.%d.%d.", 100+rand.N(100), rand.N(256)), ":794", ":894")
 	script := elsewhere.Replace(strings.Join(blocks, ""))
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "bash", "-c", strictShell+"trap 'tail -n 20 n?/narad.log' ERR\n"+script)
 	cmd.Dir, cmd.Env = dir, []string{pathWithNarad(t), "NARAD_CONFIG_DIR=" + dir}

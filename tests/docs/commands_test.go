@@ -3,6 +3,8 @@ package docs
 import (
 	"bufio"
 	"context"
+	"crypto/rand"
+	"encoding/hex"
 	"io"
 	"net"
 	"os"
@@ -56,6 +58,7 @@ func shellBlocks(t *testing.T, name string) []string {
 func forNode(script, url string) string {
 	script = strings.ReplaceAll(script, "localhost:7942", strings.TrimPrefix(url, "http://"))
 	script = regexp.MustCompile(`(?m)^(.*)\bnarad (.*# until Ctrl-C)$`).ReplaceAllString(script, `${1}timeout --preserve-status -s INT 2 narad $2`)
+	script = regexp.MustCompile(`(?m)^curl (.*)# until Ctrl-C$`).ReplaceAllString(script, `timeout 2 curl --fail $1 || [ $$? = 124 ]`)
 	return strictShell + script
 }
 
@@ -89,10 +92,7 @@ func needs(t *testing.T, tools ...string) {
 func TestCommandsInTheDocuments(t *testing.T) {
 	testutil.Long(t)
 	needs(t, "bash", "curl", "timeout")
-	for _, name := range []string{
-		"docs/quickstart.md", "docs/producing.md", "docs/consuming.md", "docs/retries.md", "docs/replay.md", "docs/backlog.md", "docs/fan-out.md", "docs/schemas.md",
-		"docs/backup.md",
-	} {
+	for _, name := range pagesForANode {
 		t.Run(name, func(t *testing.T) {
 			node := testutil.NewNode(t, t.TempDir())
 			node.Start()
@@ -104,10 +104,13 @@ func TestCommandsInTheDocuments(t *testing.T) {
 // The documents about users and operating talk to a node that asks for passwords, as
 // the root user it made at its first start.
 func TestCommandsForASecuredNode(t *testing.T) {
-	for _, name := range []string{"docs/access.md", "docs/operations.md", "docs/disk.md"} {
+	needs(t, "bash", "curl", "openssl")
+	secret := make([]byte, 32) // access keys need a cluster secret
+	_, _ = rand.Read(secret)
+	for _, name := range pagesForASecuredNode {
 		t.Run(name, func(t *testing.T) {
 			node := testutil.NewNode(t, t.TempDir())
-			node.Env = []string{"NARAD_SECURITY_ENABLED=true"}
+			node.Env = []string{"NARAD_SECURITY_ENABLED=true", "NARAD_CLUSTER_SECRET=" + hex.EncodeToString(secret)}
 			node.Start()
 			password, err := os.ReadFile(filepath.Join(node.Dir, "admin-password"))
 			if err != nil {

@@ -23,7 +23,7 @@ call "$1/$2/produce" --data-binary @-
 %s=$(call "$1/$2/consume?wait=10s")
 %s
 call -X POST "$1/$2/ack?receipt_handle=$handle"`
-	for d, name := range []string{"docs/quickstart.md", "docs/retries.md"} {
+	for d, name := range []string{"docs/quickstart.md", "docs/consuming.md", "docs/retries.md"} {
 		recipe := regexp.MustCompile(`(?m)^handle=.*?"\$(\w+)" \| sed .*$`).FindStringSubmatch(strings.Join(shellBlocks(t, name), ""))
 		if recipe == nil {
 			t.Fatalf("%s has no recipe: the document or this test has changed its form", name)

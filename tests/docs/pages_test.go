@@ -34,7 +34,7 @@ var pagesForASecuredNode = []string{
 	"docs/access.md",
 	"docs/disk.md",
 	"docs/operations.md",
-	"docs/sqs.md",
+	"docs/sqs.md", // except its aws command; TestREADMETour runs the AWS CLI
 }
 
 // pagesWithTheirOwnTest names the package and the test that runs each page's commands.

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -318,18 +319,27 @@ const listPageSize = 1000
 
 // Topics yields every topic the caller may see in order of name, fetched page by
 // page. An error is the last thing it yields.
-func (c *Client) Topics(ctx context.Context) iter.Seq2[Topic, error] { return c.topics(ctx, false) }
+func (c *Client) Topics(ctx context.Context) iter.Seq2[Topic, error] { return c.topics(ctx, "", false) }
+
+// TopicsWithPrefix is Topics for the names that start with prefix. It fetches only the pages that can hold them.
+func (c *Client) TopicsWithPrefix(ctx context.Context, prefix string) iter.Seq2[Topic, error] {
+	return c.topics(ctx, prefix, false)
+}
 
 // TopicsWithDepth is Topics with Topic.Messages, for which the server asks every partition's leader.
 func (c *Client) TopicsWithDepth(ctx context.Context) iter.Seq2[Topic, error] {
-	return c.topics(ctx, true)
+	return c.topics(ctx, "", true)
 }
 
-func (c *Client) topics(ctx context.Context, depth bool) iter.Seq2[Topic, error] {
+func (c *Client) topics(ctx context.Context, prefix string, depth bool) iter.Seq2[Topic, error] {
 	return func(yield func(Topic, error) bool) {
 		q := url.Values{"limit": {strconv.Itoa(listPageSize)}}
 		if depth {
 			q.Set("messages", "true")
+		}
+		if last := len(prefix) - 1; last >= 0 && prefix[last] > 0 {
+			// A page starts after its token, and "~" sorts after every character of a name.
+			q.Set("page_token", prefix[:last]+string([]byte{prefix[last] - 1, '~'}))
 		}
 		for {
 			var page struct {
@@ -341,11 +351,11 @@ func (c *Client) topics(ctx context.Context, depth bool) iter.Seq2[Topic, error]
 				return
 			}
 			for _, t := range page.Topics {
-				if !yield(t, nil) {
+				if strings.HasPrefix(t.Name, prefix) && !yield(t, nil) {
 					return
 				}
 			}
-			if page.Next == "" {
+			if page.Next == "" || page.Next > prefix && !strings.HasPrefix(page.Next, prefix) {
 				return
 			}
 			q.Set("page_token", page.Next)

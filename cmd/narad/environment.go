@@ -57,7 +57,7 @@ func environmentWarnings() (warnings []string) {
 
 // otherVariables lists the variables that narad reads but that are not settings.
 func otherVariables() []string {
-	return append(environment[:], clusterSecretEnv, previousSecretEnv, adminPasswordEnv, configDirEnv)
+	return append(environment[:], clusterSecretEnv, previousSecretEnv, adminPasswordEnv, configDirEnv, completionTimeoutEnv)
 }
 
 // unknownVariables lists the NARAD_* variables that are set but never read.

@@ -59,10 +59,22 @@ type login struct {
 // environment lists the variables of a login, in the order of its fields.
 var environment = [...]string{"NARAD_ADDR", "NARAD_USER", "NARAD_PASS", "NARAD_CA_FILE"}
 
-// login resolves each connection setting from the flag, the environment, the selected context or the default,
-// in that order. With --ctx the variables must be unset, so that a leftover variable cannot redirect a
-// command.
+// login returns the server and the credentials of a command. It may prompt for the password.
 func (r *app) login() (login, error) {
+	l, err := r.configuredLogin()
+	if err == nil {
+		err = r.readPassword(&l)
+	}
+	if err == nil {
+		l.Password = acceptedPassword(r.root.Context(), l, r.err)
+	}
+	return l, err
+}
+
+// configuredLogin resolves each connection setting from the flag, the environment, the selected context or the
+// default, in that order, but leaves the password flags to readPassword. With --ctx the variables must be unset,
+// so that a leftover variable cannot redirect a command.
+func (r *app) configuredLogin() (login, error) {
 	saved, err := loadContexts()
 	if err != nil {
 		return login{}, err
@@ -102,10 +114,6 @@ func (r *app) login() (login, error) {
 		l.CAFile = r.caFile
 	}
 	l.Server = cmp.Or(l.Server, defaultServer)
-	if err := r.readPassword(&l); err != nil {
-		return l, err
-	}
-	l.Password = r.acceptedPassword(l)
 	return l, nil
 }
 
@@ -242,17 +250,17 @@ const passwordProbeTimeout = 10 * time.Second
 // accepts only that form (INP-3). Either form can be right: the same Kubernetes Secret provides
 // NARAD_ADMIN_PASSWORD and NARAD_PASS, and a root user created by an earlier release has the line ending in
 // its password. A password that needs no trimming costs no request.
-func (r *app) acceptedPassword(l login) string {
+func acceptedPassword(ctx context.Context, l login, warnTo io.Writer) string {
 	trimmed := l
 	if trimmed.Password = userfile.TrimValue(l.Password); trimmed == l || l.User == "" {
 		return l.Password
 	}
-	ctx, cancel := context.WithTimeout(r.root.Context(), passwordProbeTimeout)
+	ctx, cancel := context.WithTimeout(ctx, passwordProbeTimeout)
 	defer cancel()
 	if !rejects(ctx, l) || rejects(ctx, trimmed) {
 		return l.Password
 	}
-	fmt.Fprintln(r.err, "warning: the password was accepted only without its line ending or byte order mark; remove that to avoid a failed login with each command")
+	fmt.Fprintln(warnTo, "warning: the password was accepted only without its line ending or byte order mark; remove that to avoid a failed login with each command")
 	return trimmed.Password
 }
 

@@ -17,7 +17,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Exit codes (docs/spec/operations.md).
+// Exit codes (docs/cli.md).
 const (
 	exitOK      = 0
 	exitFailure = 1
@@ -91,6 +91,9 @@ func newRoot(io stdio) *cobra.Command {
 	// Only client commands use these writers: a node keeps logging for as long as it takes to stop.
 	root.PersistentPreRun = func(cmd *cobra.Command, _ []string) {
 		r.out, r.err = stoppable(cmd.Context(), io.out), stoppable(cmd.Context(), io.err)
+		if cmd.Name() == cobra.ShellCompRequestCmd {
+			ignoreFlagErrors(root)
+		}
 	}
 	root.AddCommand(
 		serveCommand(io), serverCommand(r), versionCommand(r), contextCommand(r),
@@ -99,6 +102,7 @@ func newRoot(io stdio) *cobra.Command {
 		userCommand(r), remoteCommand(r), clusterCommand(r), benchCommand(r),
 		backupCommand(r), restoreCommand(r), migrateCommand(r),
 	)
+	addCompletion(r)
 	strict(root)
 	decimalFlags(root)
 	return root

@@ -30,8 +30,8 @@ func manual(t *testing.T, heading string) string {
 }
 
 // firstColumn returns the code spans in the first column of a section's tables, sorted.
-func firstColumn(section string) (spans []string) {
-	for _, cell := range regexp.MustCompile(`(?m)^\|[^|]*`).FindAllString(section, -1) {
+func firstColumn(text string) (spans []string) {
+	for _, cell := range regexp.MustCompile(`(?m)^\|[^|]*`).FindAllString(text, -1) {
 		for _, m := range regexp.MustCompile("`([^`]+)`").FindAllStringSubmatch(cell, -1) {
 			spans = append(spans, m[1])
 		}

@@ -14,6 +14,7 @@ import (
 var pagesForANode = []string{
 	"docs/backlog.md",
 	"docs/backup.md",
+	"docs/cli.md",
 	"docs/consuming.md",
 	"docs/dead-letters.md",
 	"docs/expiry.md",

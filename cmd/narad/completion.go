@@ -100,7 +100,7 @@ func (r *app) completeArgument(c *cobra.Command, args []string, typed string) ([
 		arg = all[len(args)]
 	}
 	switch parent := c.Parent().Name(); {
-	case arg == "FILE", arg == "<dir>", c.Name() == "migrate":
+	case arg == "FILE", arg == "<dir>", arg == "<directory>", c.Name() == "migrate":
 		return nil, cobra.ShellCompDirectiveDefault
 	case arg == "<name>" && parent == "ctx":
 		return completeContext(c, args, typed)

@@ -96,7 +96,7 @@ func TestCompletionCoversTheCommandTree(t *testing.T) {
 		{`^topic (detach|wait) <child>$`, "audit west"},
 		{`^topic skip <child>$|<remote child>$`, "west"},
 		{`--grant$`, "admin consume: create: produce: read:"},
-		{`(FILE|OLD_DIR|<dir>)$`, files},
+		{`(FILE|OLD_DIR|<dir(ectory)?>)$`, files},
 		{`^(topic create|remote \w+|user \w+) <name>$`, ""},
 		{`(<(handle|id|user|partition|statefulset|idempotency-key)>|\[message\])$`, ""},
 		{`^(remote test --topic|topic attach --remote-topic)$`, files}, // topics of another cluster

@@ -100,7 +100,7 @@ func newRoot(io stdio) *cobra.Command {
 		topicCommand(r), produceCommand(r), cancelCommand(r), consumeCommand(r), subscribeCommand(r), replayCommand(r),
 		ackCommand(r), nackCommand(r), extendCommand(r),
 		userCommand(r), remoteCommand(r), clusterCommand(r), benchCommand(r),
-		backupCommand(r), restoreCommand(r), migrateCommand(r),
+		backupCommand(r), restoreCommand(r), migrateCommand(r), manCommand(),
 	)
 	addCompletion(r)
 	strict(root)

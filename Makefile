@@ -7,11 +7,17 @@ BENCH ?= .
 PACKAGES ?= ./...
 # Flags for bench/peers; ARGS=-h lists them.
 ARGS ?=
+# Which systems make dist builds for, such as linux_amd64,darwin_arm64. Empty: all.
+TARGETS ?=
 
-.PHONY: build test lint bench microbench soak
+.PHONY: build dist test lint bench microbench soak
 
 build:
 	CGO_ENABLED=0 go build -buildvcs=true -o narad ./cmd/narad
+
+# Archives, packages and checksums in dist/. Publishes nothing.
+dist:
+	TARGETS='$(TARGETS)' .ci/goreleaser release --snapshot --clean
 
 test:
 	go test $(PACKAGES)

@@ -1,0 +1,15 @@
+#!/bin/sh
+# Stops the node when the package is removed, but not when it is upgraded. For a removal, dpkg passes
+# "remove" and rpm passes 0.
+set -e
+
+case $1 in
+remove | 0)
+  if [ -d /run/systemd/system ]; then
+    systemctl stop narad.service || true
+  fi
+  if command -v systemctl >/dev/null; then
+    systemctl --no-reload disable narad.service || true
+  fi
+  ;;
+esac

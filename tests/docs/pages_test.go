@@ -55,6 +55,7 @@ var pagesNotRun = map[string]string{
 	"CONTRIBUTING.md":    "its commands run the gate itself",
 	"docs/deploying.md":  "its commands need Docker, or root and systemd",
 	"docs/go-client.md":  "go get needs the published module",
+	"docs/install.md":    "its commands change the machine; .ci/dist installs in the same three ways",
 	"docs/kubernetes.md": "its commands need a Kubernetes cluster; tests/deploy tests the chart",
 	"docs/migrating.md":  "its commands need the data directories of an old cluster",
 }

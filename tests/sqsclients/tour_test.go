@@ -83,10 +83,10 @@ func readTour(t *testing.T) (start, tour string) {
 	t.Helper()
 	readme, err := os.ReadFile("../../README.md")
 	check(t, err)
-	intro, section, _ := strings.Cut(string(readme), "\n## A two-minute tour\n")
-	section, _, _ = strings.Cut(section, "\n## ")
+	intro, text, _ := strings.Cut(string(readme), "\n## A two-minute tour\n")
+	text, _, _ = strings.Cut(text, "\n## ")
 	start = strings.TrimSpace(regexp.MustCompile(`(?m)^narad server start[^#\n]*`).FindString(intro))
-	for _, block := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(section, -1) {
+	for _, block := range regexp.MustCompile("(?ms)^```sh\n(.*?)^```$").FindAllStringSubmatch(text, -1) {
 		tour += block[1]
 	}
 	if start == "" || tour == "" {

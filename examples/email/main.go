@@ -2,6 +2,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -10,6 +11,7 @@ import (
 	"net/smtp"
 	"os"
 	"os/signal"
+	"syscall"
 
 	"github.com/narad-mq/narad/client"
 )
@@ -22,14 +24,20 @@ func send(_ context.Context, job client.Delivery) error {
 	}
 	const from = "shop@example.com"
 	text := fmt.Appendf(nil, "From: %s\nTo: %s\nSubject: %s\n\n%s", from, email.To, mime.QEncoding.Encode("utf-8", email.Subject), email.Body)
-	return smtp.SendMail(os.Getenv("SMTP_ADDR"), nil, from, []string{email.To}, text)
+	return smtp.SendMail(cmp.Or(os.Getenv("SMTP_ADDR"), "localhost:1025"), nil, from, []string{email.To}, text)
 }
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	narad, err := client.New(os.Getenv("NARAD_ADDR"))
+	context.AfterFunc(ctx, func() { log.Print("stopping after the running jobs") })
+	var options []client.Option
+	if user := os.Getenv("NARAD_USER"); user != "" {
+		options = append(options, client.WithBasicAuth(user, os.Getenv("NARAD_PASS")))
+	}
+	narad, err := client.New(cmp.Or(os.Getenv("NARAD_ADDR"), "http://localhost:7942"), options...)
 	if err == nil {
+		// Consume extends leases, and retries while the server is unreachable.
 		err = narad.Consume(ctx, "emails", send, client.ConsumeOptions{Workers: 3})
 	}
 	if err != nil {

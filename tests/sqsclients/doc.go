@@ -1,6 +1,7 @@
 // Package sqsclients runs real, unmodified SQS clients against the narad binary: the AWS SDKs for Go,
 // JavaScript and Python, sqs-consumer, the AWS CLI and Celery. It is a module of its own, to keep the
-// AWS SDK out of the product's go.mod.
+// AWS SDK out of the product's go.mod. It also runs the Python and JavaScript programs in examples/,
+// which need the same packages.
 //
 // .ci/sqs installs the clients, names them in the variables below, and runs the tests. A test whose
 // variable is empty is skipped.

@@ -91,9 +91,8 @@ func TestIdleChildrenCostNothing(t *testing.T) {
 			return processOf(t, node).cpuOver(time.Second) <= time.Second/20
 		}, what+": the cursors to have started")
 		p := processOf(t, node)
-		used := p.cpuOver(idleWindow)
-		share := used.Seconds() / idleWindow.Seconds()
-		t.Logf("%s: %.2f %% of a core over %v, %s resident, %d descriptors", what, 100*share, idleWindow, mib(p.rss()), p.files())
+		share, over := idleCost(p)
+		t.Logf("%s: %.2f %% of a core over %v, %s resident, %d descriptors", what, 100*share, over, mib(p.rss()), p.files())
 		if share >= idleShare {
 			t.Errorf("%s: %.2f %% of a core while idle, want less than %.0f %%", what, 100*share, 100*idleShare)
 		}

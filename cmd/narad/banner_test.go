@@ -25,3 +25,12 @@ func TestBannersShowTheConsole(t *testing.T) {
 		t.Errorf("of a cluster:\n%s", &banner)
 	}
 }
+
+func TestCLI3DevRaftPortFollowsTheAPIPort(t *testing.T) {
+	for port, want := range map[int]string{7942: "127.0.0.1:7943", 0: "127.0.0.1:0"} {
+		var cfg config.Config
+		if err := devConfig(&cfg, port, t.TempDir(), func(string) string { return "" }); err != nil || cfg.Cluster.Addr != want {
+			t.Errorf("--port %d: Raft listens on %q, want %q: %v", port, cfg.Cluster.Addr, want, err)
+		}
+	}
+}

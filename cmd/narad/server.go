@@ -141,7 +141,11 @@ func devConfig(cfg *config.Config, port int, dataDir string, getenv func(string)
 		cfg.Cluster.NodeID = "dev" // a laptop's host name changes with its network; a node's id must not
 	}
 	if getenv("NARAD_CLUSTER_ADDR") == "" {
-		cfg.Cluster.Addr = net.JoinHostPort("127.0.0.1", strconv.Itoa(port+1))
+		raftPort := port + 1
+		if port == 0 {
+			raftPort = 0 // any free port, like the API's
+		}
+		cfg.Cluster.Addr = net.JoinHostPort("127.0.0.1", strconv.Itoa(raftPort))
 	}
 	if dataDir == "" {
 		home, err := os.UserHomeDir()

@@ -17,7 +17,7 @@ import (
 type release struct {
 	commit string
 	// conflicts are the findings that cannot be fixed without breaking a later release, by check.
-	// docs/upgrading.md gives the fix for each. The latest release has none.
+	// docs/migrating.md gives the fix for each. The latest release has none.
 	conflicts map[string][]string
 }
 

@@ -11,7 +11,7 @@ import (
 	"github.com/narad-mq/narad/internal/testing/testutil"
 )
 
-// The procedure of docs/access.md. With the chart, only a secured node has the cluster secret.
+// The procedure of docs/security.md. With the chart, only a secured node has the cluster secret.
 func TestAUTH15ASecuredFollowerSaysThatItWaitsForASecuredLeader(t *testing.T) {
 	for name, openSecret := range map[string]string{"open with the secret": clusterSecret, "open without": ""} {
 		t.Run(name, func(t *testing.T) {

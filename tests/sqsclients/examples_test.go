@@ -22,6 +22,7 @@ func TestExamplesPython(t *testing.T) {
 	forEachInstalled(t, "NARAD_TEST_PYTHONS", func(t *testing.T, python string) {
 		e := newExample(t, "python", "stopping after", "401")
 		check(t, os.Symlink(python, filepath.Join(e.bin, "python3")))
+		e.repeatSignal = true
 		e.disturb(e.followReadme())
 	})
 }
@@ -77,6 +78,7 @@ type example struct {
 	stopping, unauthorized       string // what the worker logs after a signal, and with wrong credentials
 	statusAfterSIGINT            int
 	mayRequeue                   bool // the worker may return a job that finished during its shutdown to the queue
+	repeatSignal                 bool // the job and the signal handler share a thread
 	relay                        *testutil.Relay
 	server                       server
 }
@@ -208,7 +210,14 @@ func (e *example) interruptJob(w *worker, signal syscall.Signal, status int) {
 		pid = -pid // Ctrl-C reaches the whole process group
 	}
 	check(t, syscall.Kill(pid, signal))
-	w.awaitLog(e.stopping)
+	testutil.Eventually(t, stepTimeout, func() bool {
+		logged := strings.Contains(readFile(t, w.log), e.stopping)
+		if !logged && e.repeatSignal {
+			// If a signal arrives just before a read blocks, Python runs the handler only when that read ends.
+			check(t, syscall.Kill(pid, signal))
+		}
+		return logged
+	}, "the worker to log "+e.stopping)
 	finish()
 	equal(t, fmt.Sprint("exit status after ", signal), w.wait(), status)
 	w.awaitLog(checksumLine(name, pipeContent))
